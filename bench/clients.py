@@ -1,13 +1,11 @@
 """Producing with several client processes at once: their total throughput, and the latency of acknowledgements meanwhile."""
 
-import multiprocessing
 import time
-from concurrent.futures import ProcessPoolExecutor
-from multiprocessing.synchronize import Barrier
 
 from brokers import Broker
 from confluent_kafka import KafkaError, Message, Producer
-from measurements import PRODUCER, TIMEOUT_SECONDS, create_topic, percentile, send
+from measurements import PRODUCER, TIMEOUT_SECONDS, create_topic, delete_topic, percentile, send
+from processes import together, wait_for_start
 from table import Figures
 
 PROCESSES = (1, 4, 8)
@@ -16,8 +14,6 @@ RECORD_BYTES = 1000
 BUFFER_KILOBYTES = 32768
 # One record of this many is timed.
 TIMED = 16
-# In a client process: the barrier at which all start together.
-_start: Barrier
 
 
 def produce_at_once(broker: Broker, topic: str, total_bytes: int) -> Figures:
@@ -26,22 +22,16 @@ def produce_at_once(broker: Broker, topic: str, total_bytes: int) -> Figures:
     for processes in PROCESSES:
         create_topic(broker, f"{topic}-{processes}")
         count = total_bytes // RECORD_BYTES // processes
-        # Not forked: the clients in this process have threads.
-        context = multiprocessing.get_context("spawn")
-        with ProcessPoolExecutor(processes, context, _join, (context.Barrier(processes),)) as pool:
-            jobs = [pool.submit(_produce, broker.bootstrap_servers, f"{topic}-{processes}", count) for _ in range(processes)]
-            shares = [job.result() for job in jobs]
+        with together(processes, _produce, broker.bootstrap_servers, f"{topic}-{processes}", count) as jobs:
+            pass
+        delete_topic(broker, f"{topic}-{processes}")
+        shares = [job.result() for job in jobs]
         seconds = max(ended for _, ended, _ in shares) - min(began for began, _, _ in shares)
         waits = [wait for _, _, some in shares for wait in some]
         who = "1 process" if processes == 1 else f"{processes} processes"
         figures[f"produce 1 kB from {who}, MB/s"] = count * processes * RECORD_BYTES / 1e6 / seconds
         figures[f"acknowledged p99 to {who}, ms"] = percentile(waits, 0.99)
     return figures
-
-
-def _join(start: Barrier) -> None:
-    global _start  # noqa: PLW0603 - a barrier can be given to a process only when that begins
-    _start = start
 
 
 def _produce(bootstrap_servers: str, topic: str, count: int) -> tuple[float, float, list[float]]:
@@ -61,12 +51,11 @@ def _produce(bootstrap_servers: str, topic: str, count: int) -> tuple[float, flo
     producer = Producer({"bootstrap.servers": bootstrap_servers, **PRODUCER, "queue.buffering.max.kbytes": BUFFER_KILOBYTES})
     # Connected before the clock starts.
     producer.list_topics(topic, timeout=TIMEOUT_SECONDS)
-    _start.wait(TIMEOUT_SECONDS)
+    wait_for_start()
     began = time.monotonic()
     left = send(producer, topic, RECORD_BYTES, count, delivered)
     ended = time.monotonic()
     if failures:
-        # Errors of the client library cannot be sent to another process.
         raise RuntimeError(f"{len(failures)} records failed: {failures[0]}")
     if left:
         raise RuntimeError(f"{left} records were not acknowledged within {TIMEOUT_SECONDS} s")

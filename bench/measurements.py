@@ -27,6 +27,11 @@ PRODUCER = {
     "batch.num.messages": 100000,
     "queue.buffering.max.messages": 500000,
 }
+# Settings of consumers that read as fast as they can. By default librdkafka pauses for a second when it holds 100,000 records:
+# that would measure the client.
+CONSUMER = {"group.id": "bench", "enable.auto.commit": False, "fetch.queue.backoff.ms": 0, "queued.min.messages": 10_000_000}
+# The queue has room for a whole round: while it is full, a client without that pause spins.
+LARGE_FETCHES = {"queued.max.messages.kbytes": 1024 * 1024, "max.partition.fetch.bytes": 4 * 1024 * 1024}
 
 
 def first_record(broker: Broker) -> Figures:
@@ -110,31 +115,25 @@ def send(
 
 def consume(broker: Broker, topic: str, expected: int, record_bytes: int) -> Figures:
     """Throughput from offset 0 by manual assignment; every record is counted."""
-    consumer = Consumer(
-        {
-            "bootstrap.servers": broker.bootstrap_servers,
-            "group.id": "bench",
-            "enable.auto.commit": False,
-            "queued.max.messages.kbytes": 262144,
-            "max.partition.fetch.bytes": 4 * 1024 * 1024,
-            # By default librdkafka pauses for a second when it holds 100,000 records: that would measure the client.
-            "fetch.queue.backoff.ms": 0,
-            "queued.min.messages": 10_000_000,
-        }
-    )
+    consumer = Consumer({"bootstrap.servers": broker.bootstrap_servers, **CONSUMER, **LARGE_FETCHES})
     cpu, began = cpu_seconds(broker.pids), time.monotonic()
+    read_all(consumer, topic, expected)
+    seconds, used = time.monotonic() - began, cpu_seconds(broker.pids) - cpu
+    consumer.close()
+    gigabytes = expected * record_bytes / 1e9
+    return {"consume 1 kB, MB/s": gigabytes * 1000 / seconds, "consume 1 kB, CPU-s per GB": used / gigabytes}
+
+
+def read_all(consumer: Consumer, topic: str, expected: int) -> None:
+    """Read all partitions from offset 0. RuntimeError when records are missing."""
     consumer.assign([TopicPartition(topic, partition, 0) for partition in range(PARTITIONS)])
     seen = 0
     while seen < expected:
         # When asked for more records than exist, consume() waits for its whole time-out.
         messages = consumer.consume(min(10000, expected - seen), timeout=10)
         if not messages:
-            raise RuntimeError(f"{broker.name}: only {seen} of {expected} records came back")
+            raise RuntimeError(f"only {seen} of {expected} records came back")
         seen += len(messages)
-    seconds, used = time.monotonic() - began, cpu_seconds(broker.pids) - cpu
-    consumer.close()
-    gigabytes = expected * record_bytes / 1e9
-    return {"consume 1 kB, MB/s": gigabytes * 1000 / seconds, "consume 1 kB, CPU-s per GB": used / gigabytes}
 
 
 def single_records(broker: Broker, topic: str, seconds: float) -> Figures:
@@ -196,6 +195,12 @@ def create_topic(broker: Broker, topic: str) -> None:
     admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers, "log_level": 0})
     for future in admin.create_topics([NewTopic(topic, PARTITIONS, broker.replication_factor)]).values():
         future.result()
+
+
+def delete_topic(broker: Broker, topic: str) -> None:
+    """Free its disk space: seven rounds with three brokers write 100 GB."""
+    admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers, "log_level": 0})
+    admin.delete_topics([topic])[topic].result()
 
 
 def percentile(values: list[float], share: float) -> float:

@@ -7,7 +7,7 @@ import re
 import subprocess
 
 from brokers import Broker
-from measurements import TIMEOUT_SECONDS, create_topic
+from measurements import TIMEOUT_SECONDS, create_topic, delete_topic
 from peers.apache_kafka import SHIPPED_FLAGS
 from peers.java import java
 from table import Figures
@@ -29,7 +29,9 @@ def perf_tools(broker: Broker, topic: str, total_bytes: int) -> Figures:
     figures = parse_produced(produced, count)
     # By default it gives up after 10 s, in which the first group may not have formed.
     patience = ["--timeout", str(int(TIMEOUT_SECONDS / 2 * 1000))]
-    return figures | parse_consumed(_run("ConsumerPerformance", *common, *patience), count)
+    figures |= parse_consumed(_run("ConsumerPerformance", *common, *patience), count)
+    delete_topic(broker, topic)
+    return figures
 
 
 def _run(tool: str, *arguments: str) -> str:

@@ -2,13 +2,13 @@
 
 import os
 import socket
-import threading
 import time
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 
 from brokers import Broker, resident_mb
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
-from measurements import PARTITIONS, SINGLE_BYTES, SINGLE_RATE, TIMEOUT_SECONDS, create_topic, percentile
+from measurements import CONSUMER, PARTITIONS, SINGLE_BYTES, SINGLE_RATE, TIMEOUT_SECONDS, create_topic, percentile, read_all
+from processes import together, wait_for_start
 from table import Figures
 from tinykraft_wire.protocol import codec
 from tinykraft_wire.protocol.headers import RequestHeader, encode_request_header
@@ -29,21 +29,14 @@ def cold_readers(broker: Broker, topic: str, number: int) -> Figures:
     producer = Producer({"bootstrap.servers": broker.bootstrap_servers, "acks": "all", "linger.ms": 0})
     for count in range(SINGLE_RATE):
         _acknowledged_ms(producer, written, count)  # warms connections up
-    ended = threading.Event()
-    readers = [threading.Thread(target=_read, args=(broker, topic, ended), daemon=True) for _ in range(COLD_READERS)]
-    for reader in readers:
-        reader.start()
     took: list[float] = []
-    try:
+    # In threads of this process, readers would keep the writer waiting for the interpreter lock.
+    with together(COLD_READERS, _read, broker.bootstrap_servers, topic) as readers:
         due = time.monotonic()
-        while not ended.is_set():
+        while not any(reader.done() for reader in readers):
             due += 1 / SINGLE_RATE
             took.append(_acknowledged_ms(producer, written, len(took)))
             time.sleep(max(0.0, due - time.monotonic()))
-    finally:
-        ended.set()
-        for reader in readers:
-            reader.join(TIMEOUT_SECONDS)
     return {f"acknowledged p99 with {COLD_READERS} cold readers, ms": percentile(took, 0.99)}
 
 
@@ -59,19 +52,12 @@ def _acknowledged_ms(producer: Producer, topic: str, number: int) -> float:
     return (time.monotonic() - began) * 1000
 
 
-def _read(broker: Broker, topic: str, ended: threading.Event) -> None:
-    """From offset 0 to the end, or until another reader has ended."""
-    settings = {"bootstrap.servers": broker.bootstrap_servers, "group.id": "bench-cold", "enable.auto.commit": False}
-    consumer = Consumer({**settings, "fetch.queue.backoff.ms": 0, "queued.min.messages": 10_000_000})
-    partitions = [TopicPartition(topic, partition, 0) for partition in range(PARTITIONS)]
-    try:
-        left = sum(consumer.get_watermark_offsets(one, TIMEOUT_SECONDS)[1] for one in partitions)
-        consumer.assign(partitions)
-        while left > 0 and not ended.is_set():
-            left -= len(consumer.consume(10_000, timeout=0.5))
-    finally:
-        ended.set()
-        consumer.close()
+def _read(bootstrap_servers: str, topic: str) -> None:
+    """In a client process: from offset 0 to the end."""
+    with closing(Consumer({"bootstrap.servers": bootstrap_servers, **CONSUMER})) as consumer:
+        ends = [consumer.get_watermark_offsets(TopicPartition(topic, index), TIMEOUT_SECONDS)[1] for index in range(PARTITIONS)]
+        wait_for_start()
+        read_all(consumer, topic, sum(ends))
 
 
 def stalled_readers(broker: Broker, topic: str) -> Figures:
