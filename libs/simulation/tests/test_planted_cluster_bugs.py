@@ -54,7 +54,7 @@ def nothing_is_truncated(patch: pytest.MonkeyPatch) -> None:
 
     def careless(self: Partition, fetch: Any, max_bytes: int, *, at_least_one: bool) -> Any:
         self._check_range(fetch.offset)
-        return self.log.read(fetch.offset, max_bytes, self.log.log_end_offset, at_least_one=at_least_one)
+        return self.log.slice(fetch.offset, max_bytes, self.log.log_end_offset, at_least_one=at_least_one)
 
     patch.setattr(Partition, "read_as_follower", careless)
 

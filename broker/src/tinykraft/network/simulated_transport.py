@@ -62,6 +62,7 @@ class SimulatedTransport(asyncio.Transport):
         self._medium = medium
         self.local = local
         self.remote = remote
+        self.name = f"{local[0]}:{local[1]} to {remote[0]}:{remote[1]}"
         self.peer: SimulatedTransport | None = None
         # Gets the error if no connection is made; None once there is one.
         self.on_failure: Callable[[OSError], None] | None = None
@@ -85,10 +86,6 @@ class SimulatedTransport(asyncio.Transport):
         self._left = False
         self._silent = False
         medium.transports[local, remote] = self
-
-    @property
-    def name(self) -> str:
-        return f"{self.local[0]}:{self.local[1]} to {self.remote[0]}:{self.remote[1]}"
 
     def accepted(self) -> "SimulatedTransport":
         """The other end, at the listener."""

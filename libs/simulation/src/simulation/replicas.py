@@ -8,12 +8,13 @@ started.
 import contextlib
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import lru_cache
 from typing import Any, NamedTuple
 
 from tinykraft.storage.simulated import SimulatedStorage
 from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft_wire.protocol.types import uuid_from_base64
-from tinykraft_wire.record.batch import crc_is_right, iter_batches
+from tinykraft_wire.record.batch import BatchHeader, crc_is_right, iter_batches
 from tinykraft_wire.record.records import iter_records
 
 from simulation.disk_view import IDENTITY, PARTITION_DIRECTORY, Key
@@ -21,6 +22,7 @@ from simulation.world import DATA
 
 # This topic is not read here (`compacted`).
 COMPACTED = "compacted"
+DECODED_MAX = 1024
 
 
 class Batch(NamedTuple):
@@ -34,11 +36,17 @@ class Batch(NamedTuple):
     is_control: bool
 
 
+@lru_cache(maxsize=DECODED_MAX)
+def _decoded(header: BatchHeader, data: bytes) -> Batch:
+    """The replicas of a partition have the same bytes, which are decoded once."""
+    values = tuple(record.value or b"" for record in iter_records(data, header))
+    return Batch(header.base_offset, header.next_offset, header.partition_leader_epoch, header.crc, values, header.is_control)
+
+
 @dataclass
 class _Segment:
     """The position up to which a segment file was read."""
 
-    name: str
     file: Any
     cuts: int
     position: int = 0
@@ -61,11 +69,14 @@ class LogView:
     # How often the log restarted beyond its previous end.
     restarts: int = 0
     _segments: dict[int, _Segment] = field(default_factory=dict)
+    # The entries of the directory at the last look.
+    _files: dict[str, Any] = field(default_factory=dict)
 
     def look(self, inside: Mapping[str, Any]) -> tuple[list[Batch], int | None]:
         """The batches appended since the last call, and the offset of the first truncated one, or None."""
         if self._is_read(inside):
             return [], None
+        self._files = dict(inside)
         files = sorted((int(name[:-4]), file) for name, file in inside.items() if name.endswith(".log"))
         before = self._forget(dict(files))
         came: list[Batch] = []
@@ -76,7 +87,7 @@ class LogView:
                     # The log restarted after a snapshot or at the leader's start offset, or this is its first read.
                     self.restarts += self.end > 0
                     self.batches, self.records, self.end, before = {}, {}, base, {}
-                segment = self._segments[base] = _Segment(f"{base:020d}.log", file, file.cuts)
+                segment = self._segments[base] = _Segment(file, file.cuts)
             self._read(segment, came)
         self.begin_at(files[0][0] if files else self.end)
         gone = [base for base, batch in before.items() if self.batches.get(base) != batch]
@@ -91,11 +102,10 @@ class LogView:
             self.start = start
 
     def _is_read(self, inside: Mapping[str, Any]) -> bool:
-        """Whether the segments are the known ones, and completely read."""
-        count = sum(name.endswith(".log") for name in inside)
-        return count == len(self._segments) and all(
-            one.is_uncut(inside.get(one.name)) and one.position == len(one.file.content) for one in self._segments.values()
-        )
+        """Whether the files are the known ones, and the segments completely read."""
+        if inside != self._files:
+            return False
+        return all(one.position == len(one.file.content) and one.cuts == one.file.cuts for one in self._segments.values())
 
     def _forget(self, files: Mapping[int, Any]) -> dict[int, Batch]:
         """Forget replaced or truncated segments, which are then read again from the start; returns their batches."""
@@ -129,12 +139,10 @@ class LogView:
             for header, data in iter_batches(bytes(content[segment.position :])):
                 if header.base_offset != self.end or not crc_is_right(data, header):
                     break
-                values = tuple(record.value or b"" for record in iter_records(data, header))
-                place = (header.base_offset, header.next_offset, header.partition_leader_epoch)
-                batch = Batch(*place, header.crc, values, header.is_control)
+                batch = _decoded(header, bytes(data))
                 self.batches[batch.base] = batch
                 if not batch.is_control:
-                    self.records.update(enumerate(values, batch.base))
+                    self.records.update(enumerate(batch.values, batch.base))
                 self.end = batch.end
                 segment.position += header.size
                 came.append(batch)
