@@ -232,6 +232,19 @@ def test_deadlines_move_with_the_requests(world: World) -> None:
     assert world.connection.connected
 
 
+@pytest.mark.parametrize("timeout_ms", [100, 5000])
+def test_the_timer_of_an_answered_request_does_not_change_the_next_deadline(world: World, timeout_ms: int) -> None:
+    world.ask("a", 500)
+    transport = world.open()
+    (first,) = transport.take()
+    transport.deliver(beat(first))
+    world.ask("b", timeout_ms)
+    world.run_for(timeout_ms - 1)
+    assert world.results == [("a", 0)]
+    world.run_for(1)
+    assert world.results == [("a", 0), ("b", "no response in time")]
+
+
 def test_garbage_ends_the_connection(world: World) -> None:
     world.ask("a")
     transport = world.open()

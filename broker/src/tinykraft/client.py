@@ -1,7 +1,8 @@
 """An `exchange` on the network and clock ports: how one broker asks another.
 
-Opens on the first request, and again on the first request after it was lost. One timer per connection, for its earliest
-deadline. Bound: a connection attempt lasts no longer than the requests that wait for it, and than `connect_ms`.
+Opens on the first request, and again on the first request after it was lost. One timer per connection, at or before
+its earliest deadline: it stays when a response arrives, so a follower does not set one for each fetch.
+Bound: a connection attempt lasts no longer than the requests that wait for it, and than `connect_ms`.
 """
 
 import asyncio
@@ -103,6 +104,7 @@ class ClientConnection:
         deadline_ms = self._clock.monotonic_ms() + timeout_ms
         link.exchange.submit(request, deadline_ms, on_done, version_max=version_max, answered=answered)
         self.progressed(link)
+        self._wake_by(link, deadline_ms)
 
     def close(self) -> None:
         """No more requests; those that are open fail."""
@@ -115,14 +117,14 @@ class ClientConnection:
     def opened(self, link: _Link) -> None:
         link.exchange.start(self._clock.monotonic_ms())
         self.progressed(link)
+        self._wake_by(link, link.exchange.next_deadline())
 
     def progressed(self, link: _Link) -> None:
-        """Write what is to be written, and see to the deadline."""
+        """Write what is to be written, or drop a link that has failed."""
         if link.exchange.failure is not None:
             self._drop(link, str(link.exchange.failure))
             return
         link.write()
-        self._set_timer(link)
 
     def lost(self, link: _Link, reason: str) -> None:
         self._drop(link, reason)
@@ -151,18 +153,17 @@ class ClientConnection:
         if current and not self._closed:
             self._on_lost(reason)
 
-    def _set_timer(self, link: _Link) -> None:
-        deadline_ms = link.exchange.next_deadline()
-        if link.transport is None and deadline_ms is not None:
-            deadline_ms = min(deadline_ms, link.connect_by_ms)
-        if link is not self._link or (self._timer is not None and deadline_ms == self._timer_at_ms):
+    def _wake_by(self, link: _Link, deadline_ms: int | None) -> None:
+        if link is not self._link or deadline_ms is None:
             return
+        if link.transport is None:
+            deadline_ms = min(deadline_ms, link.connect_by_ms)
         if self._timer is not None:
+            if self._timer_at_ms <= deadline_ms:
+                return
             self._timer.cancel()
-            self._timer = None
-        if deadline_ms is not None:
-            self._timer_at_ms = deadline_ms
-            self._timer = self._clock.call_at(deadline_ms, lambda: self._on_timer(link))
+        self._timer_at_ms = deadline_ms
+        self._timer = self._clock.call_at(deadline_ms, lambda: self._on_timer(link))
 
     def _on_timer(self, link: _Link) -> None:
         self._timer = None
@@ -173,3 +174,4 @@ class ClientConnection:
             self._drop(link, f"cannot connect to {host}:{port} in time")
             return
         self.progressed(link)
+        self._wake_by(link, link.exchange.next_deadline())

@@ -137,7 +137,8 @@ class ReplicaFetcher:
         self._timer = None
         if self._closed or self._under_way:
             return
-        self._wake_rested()
+        if self._resting:
+            self._wake_rested()
         if len(self._resting) == len(self._partitions):
             if self._resting:
                 self._schedule(max(1, min(self._resting.values()) - self._clock.monotonic_ms()))
@@ -202,7 +203,7 @@ class ReplicaFetcher:
             self._schedule(self._limits.backoff_ms)
             return
         assert isinstance(outcome, FetchResponse)
-        if outcome.error_code != ErrorCode.NONE:
+        if outcome.error_code:
             self._lose_session()
             lost_track = outcome.error_code in (ErrorCode.FETCH_SESSION_ID_NOT_FOUND, ErrorCode.INVALID_FETCH_SESSION_EPOCH)
             self._schedule(0 if lost_track else self._limits.backoff_ms)

@@ -33,7 +33,7 @@ class DivergingEpoch(NamedTuple):
     end_offset: int
 
 
-@dataclass(slots=True, frozen=True)
+@dataclass(slots=True)
 class FollowerFetch:
     """What a follower asks of its leader."""
 
@@ -205,7 +205,7 @@ class Partition:
                 self.produces.fail(ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND)
 
     def answer_deletions(self) -> None:
-        """Fail produces whose records no live replica has."""
+        """Answer DeleteRecords requests whose records no live replica has."""
         if self.leader is not None and self.deletions:
             self.deletions.advance(self.leader.low_watermark(self.log.log_start_offset), ErrorCode.NONE)
 
@@ -247,7 +247,8 @@ class Partition:
             self.log.append_as_follower(records)
         self.lag = max(0, high_watermark - self.log.log_end_offset)
         self.high_watermark = max(self.high_watermark, min(high_watermark, self.log.log_end_offset))
-        self.log.advance_start(min(log_start_offset, self.high_watermark))
+        if log_start_offset > self.log.log_start_offset:
+            self.log.advance_start(min(log_start_offset, self.high_watermark))
 
     def truncate(self, end: DivergingEpoch) -> None:
         """Cut what the leader does not have. Where this log does not know the leader's epoch it is cut to the end of the one

@@ -188,7 +188,8 @@ class Connection(asyncio.BufferedProtocol):
             self._head = bytes(data[position:])
         finally:
             self._cutting = False
-            self._flush()
+            if self._slots and self._slots[0].parts is not None:
+                self._flush()
 
     def _checked_length(self, data: memoryview, position: int) -> int:
         (length,) = LENGTH.unpack_from(data, position)
@@ -364,7 +365,7 @@ class Connection(asyncio.BufferedProtocol):
             slot = self._slots.popleft()
             ready += slot.parts or []
             slot.figures.observe(slot.queued_ms, now - slot.arrived_ms, slot.frame_bytes)
-        if len(ready) > 1 and any(isinstance(part, FileSlice) for part in ready):
+        if FileSlice in map(type, ready):
             self.transfer = Transfer(ready, self._transport, self._acceptor.network, self._acceptor.clock, self._transferred)
             self.transfer.advance()
             return

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
-from tinykraft_wire.protocol.messages.fetch import FetchRequest, PartitionData
+from tinykraft_wire.protocol.messages.fetch import FetchRequest
 
 from tinykraft.log.file_slice import Batches
 from tinykraft.replication.follower_session import PartitionKey
@@ -21,14 +21,18 @@ from tinykraft.server.fetch_sessions import FetchContext, Wanted
 
 @dataclass(slots=True)
 class Found:
-    """The result of reading one partition."""
+    """The result of reading one partition. Most are never reported, so the response is made of them only when it is sent."""
 
     key: PartitionKey
     wanted: Wanted
-    data: PartitionData
     # None when this broker has no such partition.
     partition: Partition | None = None
+    error: ErrorCode = ErrorCode.NONE
+    diverging: DivergingEpoch | None = None
+    batches: Batches | None = None
     size: int = 0
+    high_watermark: int = -1
+    log_start_offset: int = -1
 
 
 class Reader(Protocol):
@@ -153,9 +157,14 @@ class FollowerReader:
 
     def due(self) -> Iterable[tuple[PartitionKey, Wanted]]:
         partitions, unread = self._asked.partitions, self._session.unread
-        for key in [key for key in unread if key not in partitions]:
-            del unread[key]
-        return [(key, partitions[key]) for key in unread]
+        due = []
+        for key in list(unread):
+            wanted = partitions.get(key)
+            if wanted is None:
+                del unread[key]
+            else:
+                due.append((key, wanted))
+        return due
 
     def _fetch(self, wanted: Wanted) -> FollowerFetch:
         return FollowerFetch(
@@ -171,13 +180,13 @@ class FollowerReader:
     def arrived(self, found: Sequence[Found], now_ms: int) -> None:
         """A fetch offset shows that the follower has all earlier records, unless its log diverges from ours."""
         for one in found:
-            if one.partition is not None and not one.data.error_code and one.data.diverging_epoch.epoch < 0:
+            if one.partition is not None and not (one.error or one.diverging):
                 self._replicas.observe_follower(one.partition, self._fetch(one.wanted))
         self._session.fetched_ms = now_ms
 
     def looked(self, found: Sequence[Found]) -> None:
         for one in found:
-            if one.partition is not None and not (one.data.error_code or one.size or one.data.diverging_epoch.epoch >= 0):
+            if one.partition is not None and not (one.error or one.size or one.diverging):
                 self._session.served(one.partition, one.wanted.fetch_offset, one.wanted.told)
 
     def wait(self, found: Sequence[Found], lacking: int, look: Callable[[], None], answer: Callable[[], None]) -> None:

@@ -78,9 +78,7 @@ class RealFile:
         position = self._size
         if self._tail_is_dirty:
             self.truncate(position)
-        length = 0
-        for buffer in buffers:
-            length += len(buffer)
+        length = sum(map(len, buffers))
         try:
             written = os.pwritev(self._descriptor, buffers[:WRITE_BUFFERS_MAX], position) if HAS_PWRITEV else 0
             if written != length:

@@ -9,6 +9,7 @@ Not done: read_committed beyond the high watermark (there are no transactions), 
 
 import uuid
 from collections.abc import Sequence
+from operator import attrgetter
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.fetch import (
@@ -35,6 +36,7 @@ READ_COMMITTED = 1
 TOPIC_IDS_SINCE, LEADERS_SINCE = 13, 16
 MISSING = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 WRONG_LEADER = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
+_SIZE = attrgetter("size")
 
 
 def handle(request: FetchRequest, context: RequestContext, broker: BrokerServices) -> FetchResponse | Deferred:
@@ -98,9 +100,9 @@ class PendingFetch:
             self._is_new = False
             self._reader.arrived(found, self._arrived_ms)
         self._reader.looked(found)
-        size = sum(one.size for one in found)
+        size = sum(map(_SIZE, found))
         if self._is_due or size >= self._min_bytes or self._is_urgent(found):
-            self._answer(found)
+            self._answer(found, size)
         elif self._reads.waited and not self._looks_again:
             # Records may have arrived meanwhile, before this request was listening.
             self._looks_again = True
@@ -124,9 +126,10 @@ class PendingFetch:
         """Whether something must be reported at once, or nothing can arrive."""
         missing = 0
         for one in found:
-            if one.data.diverging_epoch.epoch >= 0 or one.data.error_code not in (ErrorCode.NONE, *MISSING):
+            if one.error in MISSING:
+                missing += 1
+            elif one.error or one.diverging:
                 return True
-            missing += one.data.error_code != ErrorCode.NONE
         return missing == len(self._asked.partitions)
 
     def _end(self) -> None:
@@ -145,68 +148,78 @@ class PendingFetch:
         for key, wanted in self._reader.due():
             one = self._read_partition(key, wanted, min(wanted.max_bytes, left), at_least_one=is_empty)
             found.append(one)
-            is_empty = is_empty and not one.size
-            left = max(0, left - one.size)
+            if one.size:
+                left, is_empty = max(0, left - one.size), False
         return found
 
     def _read_partition(self, key: PartitionKey, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Found:
-        topic_id, name, index = key
-        topic = self._broker.replicas.name_of(topic_id) if self._by_id else name
-        data = PartitionData(partition_index=index, high_watermark=-1, records=b"", aborted_transactions=None)
-        found = Found(key, wanted, data)
+        found, topic = Found(key, wanted), self._topic_of(key)
         try:
             if topic is None:
                 raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
-            partition = found.partition = self._broker.replicas.find(topic, index)
+            partition = found.partition = self._broker.replicas.find(topic, key[2])
             batches = self._reader.read(partition, wanted, max_bytes, at_least_one=at_least_one)
         except KafkaError as error:
-            self._refuse(found, topic or "", error.code)
+            found.error = error.code
+            if found.partition is not None and error.code is ErrorCode.OFFSET_OUT_OF_RANGE and self._reader.is_follower:
+                # Kafka's followers send a ListOffsets for it.
+                found.log_start_offset = found.partition.log.log_start_offset
             return found
         if isinstance(batches, DivergingEpoch):
-            data.diverging_epoch = EpochEndOffset(epoch=batches.epoch, end_offset=batches.end_offset)
+            found.diverging = batches
         elif batches is not None:
-            data.records, found.size = [batches], len(batches)
-        data.high_watermark = data.last_stable_offset = partition.high_watermark
-        data.log_start_offset = partition.log.log_start_offset
-        if self._request.isolation_level == READ_COMMITTED:
-            data.aborted_transactions = []
+            found.batches, found.size = batches, len(batches)
+        found.high_watermark, found.log_start_offset = partition.high_watermark, partition.log.log_start_offset
         return found
 
-    def _refuse(self, found: Found, topic: str, code: ErrorCode) -> None:
-        """Report an error, and what the reader needs to correct its request."""
-        found.data.error_code = code
-        if found.partition is not None and code is ErrorCode.OFFSET_OUT_OF_RANGE and self._reader.is_follower:
-            # Kafka's followers send a ListOffsets for it.
-            found.data.log_start_offset = found.partition.log.log_start_offset
-        if code in WRONG_LEADER and self._context.api_version >= LEADERS_SINCE:
-            leader_id, leader_epoch = self._broker.leader_of(topic, found.data.partition_index)
-            found.data.current_leader = LeaderIdAndEpoch(leader_id=leader_id, leader_epoch=leader_epoch)
+    def _topic_of(self, key: PartitionKey) -> str | None:
+        topic_id, name, _ = key
+        return self._broker.replicas.name_of(topic_id) if self._by_id else name
 
     # Answering.
 
-    def _answer(self, found: Sequence[Found]) -> None:
+    def _answer(self, found: Sequence[Found], size: int) -> None:
         """All partitions in a full fetch; in an incremental one only those with news."""
         self._end()
-        self._broker.replicas.figures.served(sum(one.size for one in found), to_follower=self._reader.is_follower)
+        self._broker.replicas.figures.served(size, to_follower=self._reader.is_follower)
         topics: dict[tuple[uuid.UUID, str], FetchableTopicResponse] = {}
+        leaders: set[int] = set()
         session, is_incremental = self._asked.session, self._asked.is_incremental
         for one in found:
             if not _is_news(one, is_incremental=is_incremental):
                 continue
-            topic_id, name, _ = one.key
+            topic_id, name, index = one.key
             topic = topics.get((topic_id, name))
             if topic is None:
                 topic = topics[topic_id, name] = FetchableTopicResponse(topic=name, topic_id=topic_id)
-            topic.partitions.append(one.data)
+            data = self._partition_data(one)
+            topic.partitions.append(data)
+            if one.error in WRONG_LEADER and self._context.api_version >= LEADERS_SINCE:
+                leader_id, leader_epoch = self._broker.leader_of(self._topic_of(one.key) or "", index)
+                data.current_leader = LeaderIdAndEpoch(leader_id=leader_id, leader_epoch=leader_epoch)
+                leaders.add(leader_id)
             if is_incremental and session is not None and one.size:
                 session.serve_last(one.key)
         session_id = session.session_id if session is not None else NO_SESSION
-        endpoints = self._leaders(found) if self._context.api_version >= LEADERS_SINCE else []
+        endpoints = self._endpoints(leaders) if leaders else []
         self._context.respond(FetchResponse(session_id=session_id, responses=list(topics.values()), node_endpoints=endpoints))
 
-    def _leaders(self, found: Sequence[Found]) -> list[NodeEndpoint]:
+    def _partition_data(self, one: Found) -> PartitionData:
+        data = PartitionData(
+            partition_index=one.key[2],
+            error_code=one.error,
+            high_watermark=one.high_watermark,
+            last_stable_offset=one.high_watermark,
+            log_start_offset=one.log_start_offset,
+            aborted_transactions=[] if self._request.isolation_level == READ_COMMITTED and not one.error else None,
+            records=b"" if one.batches is None else [one.batches],
+        )
+        if one.diverging:
+            data.diverging_epoch = EpochEndOffset(epoch=one.diverging.epoch, end_offset=one.diverging.end_offset)
+        return data
+
+    def _endpoints(self, nodes: set[int]) -> list[NodeEndpoint]:
         """The endpoints of the leaders that the reader should have asked (KIP-951)."""
-        nodes = {one.data.current_leader.leader_id for one in found if one.data.error_code in WRONG_LEADER}
         reachable = [self._broker.reachable(node, self._context.listener_name) for node in sorted(nodes)]
         return [
             NodeEndpoint(node_id=broker.broker_id, host=endpoint.host, port=endpoint.port, rack=broker.rack)
@@ -216,10 +229,9 @@ class PendingFetch:
 
 def _is_news(one: Found, *, is_incremental: bool) -> bool:
     """Whether it must be reported; remembers it as reported. After an error everything is news (the high watermark is -1)."""
-    now = (one.data.high_watermark, one.data.log_start_offset)
-    diverges = one.data.diverging_epoch.epoch >= 0
-    if is_incremental and one.wanted.told == now and not (one.data.error_code or one.size or diverges):
+    now = (one.high_watermark, one.log_start_offset)
+    if is_incremental and one.wanted.told == now and not (one.error or one.size or one.diverging):
         return False
     # A follower that truncates its log ignores the rest of this response (`ReplicaFetcher._take`).
-    one.wanted.told = UNTOLD if diverges else now
+    one.wanted.told = UNTOLD if one.diverging else now
     return True

@@ -172,6 +172,8 @@ def _leaders(answers: list[TopicProduceResponse], context: RequestContext, broke
         for answer in topic.partition_responses
         if answer.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
     }
+    if not nodes:
+        return []
     reachable = [broker.reachable(node, context.listener_name) for node in sorted(nodes)]
     return [
         NodeEndpoint(node_id=found.broker_id, host=endpoint.host, port=endpoint.port, rack=found.rack)

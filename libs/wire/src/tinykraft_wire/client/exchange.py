@@ -12,6 +12,7 @@ import sys
 from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from functools import cache
 
 from tinykraft_wire import __version__
 from tinykraft_wire.client.frames import BadFrame, FrameReader
@@ -62,6 +63,7 @@ class _Asked:
     correlation_id: int = 0
 
 
+@cache
 def response_class(request: type[Request]) -> type[Response]:
     """The response class, from the module of the request."""
     found: type[Response] = getattr(sys.modules[request.__module__], request.__name__.replace("Request", "Response"))
@@ -239,14 +241,14 @@ class Exchange:
         assert self._versions is not None
         cls = type(asked.request)
         first, last = self._versions.get(cls.API_KEY, (0, -1))
+        version = min(last, asked.version_max)
+        if version >= first and version >= cls.VERSIONS[0]:
+            return version
         name = cls.__name__.removesuffix("Request")
         if last < 0:
             raise RequestUnsupported(f"the broker does not support {name}")
-        version = min(last, asked.version_max)
-        if version < max(first, cls.VERSIONS[0]):
-            ours = f"{cls.VERSIONS[0]} to {asked.version_max}"
-            raise RequestUnsupported(f"the broker supports {name} from version {first} to {last}, this client from {ours}")
-        return version
+        ours = f"{cls.VERSIONS[0]} to {asked.version_max}"
+        raise RequestUnsupported(f"the broker supports {name} from version {first} to {last}, this client from {ours}")
 
     def _send(self, asked: _Asked, version: int) -> None:
         cls = type(asked.request)
@@ -260,6 +262,6 @@ class Exchange:
             RequestHeader(cls.API_KEY, version, self._correlation_id, self._client_id), flexible=cls.is_flexible(version)
         )
         size = len(header) + codec.encoded_size(body)
-        self._output += [size.to_bytes(4, "big") + bytes(header), *body]
+        self._output += [size.to_bytes(4, "big") + header, *body]
         if asked.answered:
             self._in_flight.append(asked)

@@ -43,6 +43,9 @@ class FrameReader:
     def feed(self, data: Buffer) -> Iterator[memoryview]:
         """The frames that are complete with these bytes. `data` may be used again once the iterator has ended."""
         view = memoryview(data)
+        if self._frame is None and not self._head and self._is_one_frame(view):
+            yield memoryview(bytes(view[LENGTH_BYTES:]))
+            return
         while view:
             if self._frame is None:
                 missing = LENGTH_BYTES - len(self._head)
@@ -56,6 +59,11 @@ class FrameReader:
             self._frame[self._filled : self._filled + len(part)] = part
             view = view[len(part) :]
             yield from self.filled(len(part))
+
+    def _is_one_frame(self, view: memoryview) -> bool:
+        """The usual case: a small response arrives in one piece."""
+        length = len(view) - LENGTH_BYTES
+        return FRAME_BYTES_MIN <= length <= self._frame_bytes_max and int.from_bytes(view[:LENGTH_BYTES], "big") == length
 
     def _begin(self) -> None:
         length = int.from_bytes(self._head, "big", signed=True)

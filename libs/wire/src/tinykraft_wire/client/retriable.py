@@ -39,11 +39,9 @@ _PASSING = frozenset(
     }
 )
 RETRIABLE = STALE_METADATA | STALE_COORDINATOR | _PASSING
+_BY_NUMBER = {int(code): code for code in ErrorCode}
 
 
 def error_of(code: int) -> ErrorCode:
     """The error of a response; a number this release does not know is UNKNOWN_SERVER_ERROR."""
-    try:
-        return ErrorCode(code)
-    except ValueError:
-        return ErrorCode.UNKNOWN_SERVER_ERROR
+    return _BY_NUMBER.get(code, ErrorCode.UNKNOWN_SERVER_ERROR)

@@ -7,6 +7,7 @@ can name it without any cost on the way.
 
 import struct
 import uuid
+from functools import lru_cache
 from typing import Any
 
 from tinykraft_wire.protocol.message import Message, Struct
@@ -17,6 +18,7 @@ ELEMENTS_MAX = 250_000
 UVARINT_BYTES_MAX = 5
 # Compact lengths allow more, but Kafka reads no longer strings, and older versions have two bytes for a length.
 STRING_BYTES_MAX = 2**15 - 1
+UUIDS_KEPT = 4096
 FIXED = {
     "boolean": ("?", 1),
     "int8": ("b", 1),
@@ -64,6 +66,12 @@ def write_uvarint(out: bytearray, value: int) -> None:
         out.append(value & 0x7F | 0x80)
         value >>= 7
     out.append(value)
+
+
+@lru_cache(maxsize=UUIDS_KEPT)
+def read_uuid(raw: bytes) -> uuid.UUID:
+    """The same topic ids come in every request. A UUID is slow to make, and slow to compare with anything but itself."""
+    return uuid.UUID(bytes=raw)
 
 
 def take_elements(count: int, size_min: int, left: int, name: str) -> None:
@@ -141,7 +149,7 @@ class Source:
             "refuse_string": refuse_string,
             "refuse_text": refuse_text,
             "refuse_field": refuse_field,
-            "UUID": uuid.UUID,
+            "read_uuid": read_uuid,
         }
         self._temporaries = 0
 

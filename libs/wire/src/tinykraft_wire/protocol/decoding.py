@@ -34,7 +34,7 @@ class _Decoder:
         self._run(1, [f for f in present if f.tag is None])
         for field in self.cls.FIELDS:
             if field not in present or field.tag is not None:
-                self._default(field)
+                self._default(field, f"o.{field.name}")
         if self.flexible:
             self._tagged([f for f in present if f.tag is not None])
         source.add(1, "return o, p")
@@ -43,11 +43,18 @@ class _Decoder:
     def _label(self, field: Field) -> str:
         return f"{self.cls.__name__}.{field.name}"
 
-    def _default(self, field: Field) -> None:
+    def _default(self, field: Field, target: str) -> None:
+        """What `Field.default_value` makes, without a call."""
+        source = self.source
         if field.default is not ...:
-            self.source.add(1, f"o.{field.name} = {self.source.name(field.default, 'default')}")
+            source.add(1, f"{target} = {source.name(field.default, 'default')}")
+        elif field.kind == "array":
+            source.add(1, f"{target} = []")
         else:
-            self.source.add(1, f"o.{field.name} = {self.source.name(field.default_value, 'make')}()")
+            made = source.temporary("made")
+            source.add(1, f"{target} = {made} = new({source.name(field.kind, 'cls')})")
+            for inner in field.kind.FIELDS:
+                self._default(inner, f"{made}.{inner.name}")
 
     def _run(self, indent: int, fields: list[Field]) -> None:
         """Read fields in order, neighbours of fixed size together."""
@@ -71,7 +78,7 @@ class _Decoder:
         source.add(indent, f"p += {layout.size}", label)
         for field in fields:
             if field.kind == "uuid":
-                source.add(indent, f"o.{field.name} = UUID(bytes=o.{field.name})", self._label(field))
+                source.add(indent, f"o.{field.name} = read_uuid(o.{field.name})", self._label(field))
 
     def _value(self, indent: int, field: Field, target: str) -> None:
         """Read one value of any kind into `target`."""
@@ -132,7 +139,7 @@ class _Decoder:
             indent += 1
         element = field.element
         least = size_min(element, self.version, self.flexible)
-        source.add(indent, f"take_elements({length}, {least}, end - p, {label!r})", label)
+        source.add(indent, f"if {length}: take_elements({length}, {least}, end - p, {label!r})", label)
         if element in FIXED and element != "uuid":
             code, size = FIXED[element]
             unpack = source.name(struct.unpack_from, "unpack")
@@ -144,7 +151,7 @@ class _Decoder:
         source.add(indent, f"for _ in range({length}):", label)
         if element == "uuid":
             source.add(indent + 1, "if end - p < 16: raise IndexError", label)
-            source.add(indent + 1, f"{item} = UUID(bytes=bytes(b[p:p + 16]))", label)
+            source.add(indent + 1, f"{item} = read_uuid(bytes(b[p:p + 16]))", label)
             source.add(indent + 1, "p += 16", label)
         elif isinstance(element, str):
             self._sized(indent + 1, element, False, item, label)
@@ -164,8 +171,10 @@ class _Decoder:
         source.add(2, f"take_elements(count, 2, end - p, {label!r})", label)
         source.add(2, "last = -1", label)
         source.add(2, "for _ in range(count):", label)
-        source.add(3, "tag, p = read_uvarint(b, p)", label)
-        source.add(3, "size, p = read_uvarint(b, p)", label)
+        for name in ("tag", "size"):
+            source.add(3, f"{name} = b[p]", label)
+            source.add(3, f"if {name} < 128: p += 1", label)
+            source.add(3, f"else: {name}, p = read_uvarint(b, p)", label)
         source.add(3, f"if tag <= last or size > end - p: refuse_length({label!r}, size, end - p)", label)
         source.add(3, "last, start, whole = tag, p, end", label)
         source.add(3, "end = p + size", label)

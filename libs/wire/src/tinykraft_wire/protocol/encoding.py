@@ -5,7 +5,7 @@ from typing import Any
 
 from tinykraft_wire.protocol.compiler import FIXED, STRING_BYTES_MAX, Source, fixed_struct
 from tinykraft_wire.protocol.message import Struct
-from tinykraft_wire.protocol.types import Field
+from tinykraft_wire.protocol.types import NEVER, Field
 
 _built: dict[tuple[type[Struct], int, bool], Any] = {}
 
@@ -48,10 +48,16 @@ class _Encoder:
     def _label(self, field: Field) -> str:
         return f"{self.cls.__name__}.{field.name}"
 
+    def _differs(self, field: Field, value: str) -> str:
+        """An expression: whether `value` is not the field's default. Comparing whole structs would cost a call each."""
+        if isinstance(field.kind, str) or field.nullable is not NEVER:
+            default = self.source.name(field.default_value(), "default")
+            return f"({value} is not {default} and {value} != {default})"
+        return "(" + " or ".join(self._differs(inner, f"{value}.{inner.name}") for inner in field.kind.FIELDS) + ")"
+
     def _refuse(self, field: Field) -> None:
-        default = self.source.name(field.default_value(), "default")
         # A list that may be null in other versions counts as unset both ways.
-        unset = f"o.{field.name} != {default}" + (f" and o.{field.name} is not None" if field.kind == "array" else "")
+        unset = self._differs(field, f"o.{field.name}") + (f" and o.{field.name} is not None" if field.kind == "array" else "")
         self.source.add(1, f"if {unset}: refuse_field({self._label(field)!r}, {self.version})", self._label(field))
 
     def _run(self, fields: list[Field]) -> None:
@@ -173,16 +179,17 @@ class _Encoder:
             return
         source.add(1, "tags = []")
         for field in sorted(fields, key=lambda field: field.tag or 0):
-            label, default = self._label(field), source.name(field.default_value(), "default")
-            source.add(1, f"if o.{field.name} != {default}:", label)
+            label = self._label(field)
+            source.add(1, f"if {self._differs(field, f'o.{field.name}')}:", label)
             source.add(2, "out = bytearray()", label)
             source.add(2, f"tags.append(({field.tag}, out))", label)
             source.add(2, "parts, outer = [out], parts", label)
             self._value(2, field, f"o.{field.name}")
             source.add(2, "parts = outer", label)
         source.add(1, "out = parts[-1]")
-        source.add(1, "write_uvarint(out, len(tags))")
+        # No message declares a tag above 127, so the count and each tag take one byte.
+        source.add(1, "out.append(len(tags))")
         source.add(1, "for tag, body in tags:")
-        source.add(2, "write_uvarint(out, tag)")
+        source.add(2, "out.append(tag)")
         source.add(2, "write_uvarint(out, len(body))")
         source.add(2, "out += body")

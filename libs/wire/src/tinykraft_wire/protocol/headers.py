@@ -8,7 +8,7 @@ import struct
 from typing import NamedTuple
 
 from tinykraft_wire.protocol.api_keys import ApiKey
-from tinykraft_wire.protocol.compiler import LongNumber, MalformedMessage, read_uvarint, write_uvarint
+from tinykraft_wire.protocol.compiler import LongNumber, MalformedMessage, read_uvarint
 from tinykraft_wire.protocol.types import Buffer
 
 _FIXED = struct.Struct(">hhih")
@@ -42,7 +42,7 @@ def decode_request_header(frame: Buffer, flexible_from: int | None) -> tuple[Req
         elif length != -1:
             raise MalformedMessage(f"RequestHeader.client_id: its length {length} is negative")
         if flexible_from is not None and api_version >= flexible_from:
-            position = _skip_tagged(frame, position)
+            position = _skip_tagged(frame, position) if frame[position] else position + 1
     except LongNumber as error:
         raise MalformedMessage(f"RequestHeader: {error}") from error
     except (struct.error, IndexError) as error:
@@ -80,7 +80,7 @@ def encode_request_header(header: RequestHeader, *, flexible: bool) -> bytearray
     out = bytearray(_FIXED.pack(header.api_key, header.api_version, header.correlation_id, length))
     out += client_id
     if flexible:
-        write_uvarint(out, 0)
+        out.append(0)  # no tagged fields
     return out
 
 

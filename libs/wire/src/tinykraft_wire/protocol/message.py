@@ -100,7 +100,7 @@ def _compile_constructor(cls: type[Struct]) -> Any:
     parameters, body = [], []
     for field in cls.FIELDS:
         name, shared = field.name, field.default is not ...
-        namespace[f"_d_{name}"] = field.default if shared else field.default_value
+        namespace[f"_d_{name}"] = field.default if shared else list if field.kind == "array" else field.kind
         if shared:
             parameters.append(f"{name}=_d_{name}")
             body.append(f" self.{name} = {name}")
