@@ -19,8 +19,9 @@ from tinykraft_wire.protocol.messages.offset_for_leader_epoch import (
     OffsetForLeaderTopic,
 )
 from tinykraft_wire.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from tinykraft_wire.record.batch import TimestampType, read_header, stamp
 from tinykraft_wire.record.builder import build_batch
-from tinykraft_wire.record.compression import ZSTD
+from tinykraft_wire.record.compression import NONE, ZSTD
 from tinykraft_wire.record.records import Record
 
 from .conftest import Target
@@ -232,6 +233,14 @@ def list_offsets(raw: Raw, topic: str, *timestamps: int, version: int = 11) -> l
 
 class TestOffsets:
     """ListOffsets and OffsetForLeaderEpoch."""
+
+    @pytest.mark.parametrize("codec", [NONE, ZSTD])
+    def test_a_header_without_a_max_timestamp(self, raw: Raw, led_topic: MakeTopic, codec: int) -> None:
+        topic = led_topic(retention_ms="-1")
+        right = build_batch([Record(0, timestamp, b"k", b"v") for timestamp in (1000, 5000, 3000)], codec=codec)
+        _, parts = stamp(right, read_header(right), timestamp_type=TimestampType.CREATE_TIME, max_timestamp=-1)
+        assert code(produce(raw, topic, b"".join(parts))) == "NONE"
+        assert [list_offsets(raw, topic, timestamp)[0][:3] for timestamp in (1001, -3)] == [("NONE", 5000, 1)] * 2
 
     def test_special_times(self, raw: Raw, led_topic: MakeTopic) -> None:
         topic = led_topic(6)

@@ -1,4 +1,4 @@
-"""What a compacted log loses at its front: nothing before its successor is durable, and then as much as was promised."""
+"""What a log loses at its front: nothing before its successor is durable, and then as much as was promised."""
 
 import pytest
 from tinykraft.log.partition_log import PartitionLog
@@ -6,6 +6,7 @@ from tinykraft_wire.record.builder import build_batch
 from tinykraft_wire.record.records import Record
 
 from .disk import Config, Disk
+from .test_validation import changed
 
 COMPACTED = Config(segment_bytes=2**20, cleanup_policy="compact", file_delete_delay_ms=100)
 
@@ -74,3 +75,11 @@ def test_a_full_disk_moves_the_start_and_no_more(disk: Disk) -> None:
     disk.storage.capacity_bytes = disk.storage.used_bytes
     disk.settle()
     assert (log.log_start_offset, len(log.segments), disk.failures) == (7, 1, [])
+
+
+def test_a_new_batch_without_a_max_timestamp_keeps_its_segment(disk: Disk) -> None:
+    log = disk.open(Config(retention_ms=1000))
+    log.append_as_leader(build_batch([Record(0, 1000, b"k", b"old")]), 0, 1000)
+    log.append_as_leader(changed(build_batch([Record(0, 5000, b"k", b"new")]), max_timestamp=-1), 0, 5000)
+    assert log.apply_retention(5500, log.log_end_offset) == 0
+    assert log.apply_retention(6500, log.log_end_offset) == 1

@@ -16,7 +16,9 @@ from tinykraft.log.validation import (
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.record.batch import CRC_START, BatchHeader, TimestampType, checksum, pack_header, read_header
 from tinykraft_wire.record.builder import build_batch
+from tinykraft_wire.record.compression import DECOMPRESSED_BYTES_MAX, SNAPPY
 from tinykraft_wire.record.records import Record
+from tinykraft_wire.record.varint import write_varint
 
 NOW = 1_700_000_000_000
 HOUR = 3_600_000
@@ -30,11 +32,11 @@ RULES = ValidationRules(
 BATCH = build_batch([Record(0, NOW, b"k", b"v"), Record(1, NOW + 1, None, b"w")])
 
 
-def changed(**fields: int) -> bytes:
+def changed(original: bytes = BATCH, /, **fields: int) -> bytes:
     """The batch with another header and a right checksum."""
-    header = read_header(BATCH)._replace(**fields)
-    batch = pack_header(header) + BATCH[61:]
-    return pack_header(header._replace(crc=checksum(batch))) + BATCH[61:]
+    header = read_header(original)._replace(**fields)
+    batch = pack_header(header) + original[61:]
+    return pack_header(header._replace(crc=checksum(batch))) + original[61:]
 
 
 def refusal(batch: bytes, rules: ValidationRules = RULES) -> KafkaError:
@@ -168,6 +170,31 @@ def test_a_client_does_not_set_the_timestamp_type() -> None:
 
 def test_a_header_that_lies_about_the_newest_time() -> None:
     assert refusal(changed(max_timestamp=NOW + 2 * HOUR)).code is ErrorCode.INVALID_TIMESTAMP
+
+
+@pytest.mark.parametrize("codec", range(5))
+def test_a_missing_max_timestamp_is_repaired(codec: int) -> None:
+    right = build_batch([Record(0, NOW + delta, b"k", b"v") for delta in (1, 7, 0)], codec=codec)
+    sent = changed(right, max_timestamp=-1)
+    assert validate_client_batch(sent, read_header(sent), RULES, NOW) == (read_header(right), right)
+
+
+def test_records_without_timestamps_need_no_repair() -> None:
+    batch = build_batch([Record(0, -1, b"k", b"v")])
+    assert validate_client_batch(batch, read_header(batch), RULES, NOW) is None
+
+
+def test_a_missing_max_timestamp_does_not_evade_the_bounds() -> None:
+    ahead = build_batch([Record(0, NOW + 2 * HOUR, b"k", b"v")])
+    assert refusal(changed(ahead, max_timestamp=-1)).code is ErrorCode.INVALID_TIMESTAMP
+
+
+def test_decompression_for_a_repair_is_bounded() -> None:
+    bomb = bytearray(BATCH[:61])
+    # A snappy block begins with its size, which is not zig-zag encoded: this declares twice the limit.
+    write_varint(bomb, DECOMPRESSED_BYTES_MAX)
+    error = refusal(changed(bytes(bomb), attributes=SNAPPY, max_timestamp=-1, batch_length=len(bomb) - 12))
+    assert f"larger than {DECOMPRESSED_BYTES_MAX} bytes" in str(error)
 
 
 def test_named_records_are_bounded() -> None:

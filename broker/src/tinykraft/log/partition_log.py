@@ -134,7 +134,8 @@ class PartitionLog:
         `now_ms` is wall time.
         """
         header, batch = only_batch(buffer)
-        validate_client_batch(batch, header, self._rules, now_ms)
+        if repaired := validate_client_batch(batch, header, self._rules, now_ms):
+            header, batch = repaired
         if header.producer_id >= 0:
             known = self.producers.check(header)
             if known is not None:

@@ -1,10 +1,10 @@
 """What a leader checks before it takes a batch from a client, and a follower before it takes batches from its leader: header
 and checksum, as Kafka 4.3 answers.
 
-Records are opened in three cases only: the topic is compacted (each needs a key), `message.timestamp.before.max.ms` is set
-(a batch's oldest timestamp is not in its header), or a timestamp is out of bounds and the answer names the records.
-A batch of Kafka's own clients says the truth in its header; one that lies about its max timestamp harms its topic's
-ListOffsets alone (docs/adr).
+Records are opened in four cases only: the topic is compacted (each needs a key), `message.timestamp.before.max.ms` is set
+(a batch's oldest timestamp is not in its header), a timestamp is out of bounds and the answer names the records, or the header
+has no max timestamp. Retention, ListOffsets and the expiry of producers rely on that field, so it is repaired whenever the
+records are opened; otherwise it is trusted (docs/adr/0001). `iter_records` bounds the decompressed size.
 """
 
 from dataclasses import dataclass
@@ -27,6 +27,7 @@ from tinykraft_wire.record.batch import (
     iter_batches,
     peek_size,
     read_header,
+    stamp,
 )
 from tinykraft_wire.record.compression import ZSTD
 from tinykraft_wire.record.records import InvalidRecord, iter_records
@@ -122,8 +123,13 @@ def validate_size_and_crc(batch: Buffer, header: BatchHeader, max_message_bytes:
     check_crc(batch, header)
 
 
-def validate_client_batch(batch: Buffer, header: BatchHeader, rules: ValidationRules, now_ms: int) -> None:
-    """Everything a batch of a client must be; raises KafkaError with the code of the answer."""
+def validate_client_batch(
+    batch: Buffer, header: BatchHeader, rules: ValidationRules, now_ms: int
+) -> tuple[BatchHeader, Buffer] | None:
+    """Everything a batch of a client must be; raises KafkaError with the code of the answer.
+
+    Returns the batch to append instead when its max timestamp had to be repaired. Source: ``LogValidator``.
+    """
     if header.base_offset != 0:
         raise InvalidRecord(f"the base offset of a batch from a client must be 0, it is {header.base_offset}")
     validate_size_and_crc(batch, header, rules.max_message_bytes)
@@ -137,8 +143,13 @@ def validate_client_batch(batch: Buffer, header: BatchHeader, rules: ValidationR
         raise InvalidRecord(f"unknown compression codec {header.codec}")
     if header.producer_id != NO_PRODUCER_ID and header.base_sequence < 0:
         raise InvalidRecord(f"the sequence number {header.base_sequence} of producer {header.producer_id} is negative")
-    if _needs_records(header, rules, now_ms):
-        _validate_records(batch, header, rules, now_ms)
+    if not _needs_records(header, rules, now_ms):
+        return None
+    max_timestamp = _validate_records(batch, header, rules, now_ms)
+    if max_timestamp == header.max_timestamp:
+        return None
+    repaired, parts = stamp(batch, header, timestamp_type=header.timestamp_type, max_timestamp=max_timestamp)
+    return repaired, b"".join(parts)
 
 
 def _needs_records(header: BatchHeader, rules: ValidationRules, now_ms: int) -> bool:
@@ -147,15 +158,18 @@ def _needs_records(header: BatchHeader, rules: ValidationRules, now_ms: int) -> 
     if rules.timestamp_type is TimestampType.LOG_APPEND_TIME:
         return header.timestamp_type is TimestampType.LOG_APPEND_TIME
     if header.max_timestamp == NO_TIMESTAMP:
-        return header.timestamp_type is TimestampType.LOG_APPEND_TIME
+        # Sarama left the field to the broker until February 2025.
+        return True
     return rules.timestamp_before_max_ms != TIMESTAMP_BOUND_NONE or header.max_timestamp - now_ms > rules.timestamp_after_max_ms
 
 
-def _validate_records(batch: Buffer, header: BatchHeader, rules: ValidationRules, now_ms: int) -> None:
-    """Record by record; the answer says INVALID_TIMESTAMP when one timestamp was wrong, else INVALID_RECORD."""
+def _validate_records(batch: Buffer, header: BatchHeader, rules: ValidationRules, now_ms: int) -> int:
+    """The largest timestamp of the records. A refusal is INVALID_TIMESTAMP when one timestamp was wrong, else INVALID_RECORD."""
+    max_timestamp = NO_TIMESTAMP
     errors: list[RecordError] = []
     code = ErrorCode.INVALID_RECORD
     for index, record in enumerate(iter_records(batch, header)):
+        max_timestamp = max(max_timestamp, record.timestamp)
         if rules.keys_required and record.key is None:
             errors.append(RecordError(index, "Compacted topic cannot accept message without key"))
         elif problem := _timestamp_problem(record.timestamp, header, rules, now_ms):
@@ -166,6 +180,7 @@ def _validate_records(batch: Buffer, header: BatchHeader, rules: ValidationRules
         raise RecordValidationError(code, f"{len(errors)} records were rejected due to {what}", errors[:RECORD_ERRORS_MAX])
     if rules.timestamp_type is TimestampType.CREATE_TIME and header.max_timestamp - now_ms > rules.timestamp_after_max_ms:
         raise KafkaError(ErrorCode.INVALID_TIMESTAMP, f"the batch's max timestamp {header.max_timestamp} is out of range")
+    return max_timestamp
 
 
 def _timestamp_problem(timestamp: int, header: BatchHeader, rules: ValidationRules, now_ms: int) -> str | None:
