@@ -400,8 +400,8 @@ def test_deleting_offsets_and_groups(target: Target, member: NewMember) -> None:
     for topic in topics.values():
         assert one.commit(topic, 3) == "NONE"
 
-    def delete_offset(topic: str, group: str = one.group) -> Any:
-        item = OffsetDeleteRequestPartition(partition_index=0)
+    def delete_offset(topic: str, group: str = one.group, index: int = 0) -> Any:
+        item = OffsetDeleteRequestPartition(partition_index=index)
         request = OffsetDeleteRequest(group_id=group, topics=[OffsetDeleteRequestTopic(name=topic, partitions=[item])])
         return admin.ask(request)
 
@@ -409,6 +409,9 @@ def test_deleting_offsets_and_groups(target: Target, member: NewMember) -> None:
         subscribed = delete_offset("t")
         assert (subscribed.error_code, subscribed.topics[0].partitions[0].error_code) == (0, ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC)
         assert delete_offset("u").topics[0].partitions[0].error_code == 0
+        for absent in (delete_offset("t", index=99), delete_offset("u", index=-1), delete_offset("never-made")):
+            assert (absent.error_code, absent.topics[0].partitions[0].error_code) == (0, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+        assert delete_offset("never-made", "no-such-group").error_code == ErrorCode.GROUP_ID_NOT_FOUND
         assert delete_offset("u", "no-such-group").error_code == ErrorCode.GROUP_ID_NOT_FOUND
         assert delete_offset("u", "").error_code == ErrorCode.INVALID_GROUP_ID
         names = [one.group, "no-such-group"]

@@ -34,8 +34,8 @@ def test_topics_are_decided_one_by_one(ready: Node) -> None:
     assert response.error_code == 0
     assert {topic.name: codes(topic.partitions) for topic in response.topics} == {
         "t": ["GROUP_SUBSCRIBED_TO_TOPIC"],
-        "u": ["NONE", "NONE"],
-        "none": ["NONE"],
+        "u": ["NONE", "UNKNOWN_TOPIC_OR_PARTITION"],
+        "none": ["UNKNOWN_TOPIC_OR_PARTITION"],
     }
     assert kept(ready) == {("t", 0): 10, ("u", 1): 11}
 
