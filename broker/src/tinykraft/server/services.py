@@ -11,7 +11,7 @@ from tinykraft.clock.randomness import Randomness
 from tinykraft.config import BrokerConfig
 from tinykraft.group.manager import GroupManager
 from tinykraft.log.log_manager import LogManager
-from tinykraft.metadata.image import BrokerImage, EndpointImage
+from tinykraft.metadata.image import BrokerImage, EndpointImage, PartitionImage
 from tinykraft.metadata.publisher import MetadataPublisher
 from tinykraft.raft.driver import RaftDriver
 from tinykraft.replication.manager import ReplicaManager
@@ -80,6 +80,10 @@ class BrokerServices:
         broker = self.metadata.image.brokers.get(node_id)
         endpoint = broker.endpoint(listener_name) if broker is not None and not broker.fenced else None
         return (broker, endpoint) if broker is not None and endpoint is not None else None
+
+    def offline_replicas(self, partition: PartitionImage, listener_name: str) -> list[int]:
+        """The replicas whose brokers are not `reachable` (KIP-112). Kafka also counts those in a failed log directory."""
+        return [replica for replica in partition.replicas if self.reachable(replica, listener_name) is None]
 
 
 @dataclass(slots=True)

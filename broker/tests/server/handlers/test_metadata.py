@@ -6,9 +6,12 @@ from typing import Any
 import pytest
 from tinykraft.server.authorized_operations import CLUSTER_OPERATIONS, NOT_ASKED, TOPIC_OPERATIONS
 from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.create_topics import CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest
+from tinykraft_wire.protocol.messages.describe_topic_partitions import DescribeTopicPartitionsRequest
 from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 
 from ..world import Node, running
+from .brokers import heartbeat, register
 
 
 def asked(*names: str | None, ids: list[uuid.UUID] | None = None, **options: Any) -> MetadataRequest:
@@ -153,3 +156,17 @@ def test_operations_are_told_to_who_asks(node: Node, version: int) -> None:
     # Also of what does not exist, as in Kafka.
     assert [topic.topic_authorized_operations for topic in full.topics] == [TOPIC_OPERATIONS] * 2
     assert full.cluster_authorized_operations == (CLUSTER_OPERATIONS if version <= 10 else NOT_ASKED)
+
+
+def test_replicas_of_a_fenced_broker_are_offline(node: Node) -> None:
+    def offline() -> list[list[int]]:
+        requests = (asked("t"), DescribeTopicPartitionsRequest())
+        return [node.ask(request).topics[0].partitions[0].offline_replicas for request in requests]
+
+    epoch = register(node, 2)
+    assignments = [CreatableReplicaAssignment(partition_index=0, broker_ids=[1, 2])]
+    topic = CreatableTopic(name="t", num_partitions=-1, replication_factor=-1, assignments=assignments)
+    node.ask(CreateTopicsRequest(topics=[topic], timeout_ms=1000))
+    assert offline() == [[2], [2]]
+    heartbeat(node, 2, epoch)
+    assert offline() == [[], []]

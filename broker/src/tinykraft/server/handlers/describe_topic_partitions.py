@@ -34,7 +34,7 @@ def handle(
         if left <= 0:
             return DescribeTopicPartitionsResponse(topics=found, next_cursor=Cursor(topic_name=name, partition_index=first))
         page = [index for index in sorted(topic.partitions) if index >= first]
-        found.append(_topic(topic, page[:left]))
+        found.append(_topic(topic, page[:left], context, broker))
         if len(page) > left:
             return DescribeTopicPartitionsResponse(topics=found, next_cursor=Cursor(topic_name=name, partition_index=page[left]))
         left -= len(page)
@@ -64,17 +64,21 @@ def _missing(name: str) -> DescribeTopicPartitionsResponseTopic:
     )
 
 
-def _topic(topic: TopicImage, indexes: list[int]) -> DescribeTopicPartitionsResponseTopic:
+def _topic(
+    topic: TopicImage, indexes: list[int], context: RequestContext, broker: BrokerServices
+) -> DescribeTopicPartitionsResponseTopic:
     return DescribeTopicPartitionsResponseTopic(
         name=topic.name,
         topic_id=topic.topic_id,
         is_internal=topic.name in topic_names.INTERNAL,
         topic_authorized_operations=TOPIC_OPERATIONS,
-        partitions=[_partition(index, topic.partitions[index]) for index in indexes],
+        partitions=[_partition(index, topic.partitions[index], context, broker) for index in indexes],
     )
 
 
-def _partition(index: int, state: PartitionImage) -> DescribeTopicPartitionsResponsePartition:
+def _partition(
+    index: int, state: PartitionImage, context: RequestContext, broker: BrokerServices
+) -> DescribeTopicPartitionsResponsePartition:
     return DescribeTopicPartitionsResponsePartition(
         error_code=ErrorCode.NONE if state.leader >= 0 else ErrorCode.LEADER_NOT_AVAILABLE,
         partition_index=index,
@@ -84,4 +88,5 @@ def _partition(index: int, state: PartitionImage) -> DescribeTopicPartitionsResp
         isr_nodes=list(state.isr),
         eligible_leader_replicas=list(state.elr),
         last_known_elr=list(state.last_known_elr),
+        offline_replicas=broker.offline_replicas(state, context.listener_name),
     )

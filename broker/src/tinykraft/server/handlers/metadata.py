@@ -47,9 +47,9 @@ def _answer(request: MetadataRequest, context: RequestContext, broker: BrokerSer
     image = broker.metadata.image
     wants_all = request.topics is None or (context.api_version == 0 and not request.topics)
     if wants_all:
-        topics = [_topic(topic, request, broker) for _, topic in sorted(image.topics.items())]
+        topics = [_topic(topic, request, context, broker) for _, topic in sorted(image.topics.items())]
     else:
-        topics = [_asked(item.name, item.topic_id, request, broker) for item in request.topics or []]
+        topics = [_asked(item.name, item.topic_id, request, context, broker) for item in request.topics or []]
     brokers = []
     for _, registered in sorted(image.brokers.items()):
         endpoint = registered.endpoint(context.listener_name)
@@ -73,16 +73,18 @@ def _refusal(request: MetadataRequest) -> MetadataResponse:
     return MetadataResponse(topics=topics)
 
 
-def _asked(name: str | None, topic_id: uuid.UUID, request: MetadataRequest, broker: BrokerServices) -> MetadataResponseTopic:
+def _asked(
+    name: str | None, topic_id: uuid.UUID, request: MetadataRequest, context: RequestContext, broker: BrokerServices
+) -> MetadataResponseTopic:
     image = broker.metadata.image
     if topic_id != ZERO_UUID:
         by_id = image.topic_by_id(topic_id)
         if by_id is None:
             return MetadataResponseTopic(error_code=ErrorCode.UNKNOWN_TOPIC_ID, name=None, topic_id=topic_id)
-        return _topic(by_id, request, broker)
+        return _topic(by_id, request, context, broker)
     topic = image.topics.get(name or "")
     if topic is not None:
-        return _topic(topic, request, broker)
+        return _topic(topic, request, context, broker)
     operations = _operations(request)
     if topic_names.problem(name or "") is not None:
         return MetadataResponseTopic(
@@ -128,17 +130,17 @@ def _create(name: str, broker: BrokerServices) -> None:
     broker.controller.submit(request, CREATE_VERSION, done)
 
 
-def _topic(topic: TopicImage, request: MetadataRequest, broker: BrokerServices) -> MetadataResponseTopic:
+def _topic(topic: TopicImage, request: MetadataRequest, context: RequestContext, broker: BrokerServices) -> MetadataResponseTopic:
     return MetadataResponseTopic(
         topic_authorized_operations=_operations(request),
         name=topic.name,
         topic_id=topic.topic_id,
         is_internal=topic.name in topic_names.INTERNAL,
-        partitions=[_partition(index, state, broker) for index, state in sorted(topic.partitions.items())],
+        partitions=[_partition(index, state, context, broker) for index, state in sorted(topic.partitions.items())],
     )
 
 
-def _partition(index: int, state: PartitionImage, broker: BrokerServices) -> MetadataResponsePartition:
+def _partition(index: int, state: PartitionImage, context: RequestContext, broker: BrokerServices) -> MetadataResponsePartition:
     """Name no leader whose connections have just ended.
 
     A client that lost its connection asks at once, before the controller has elected a new leader. If the response named the dead
@@ -153,4 +155,5 @@ def _partition(index: int, state: PartitionImage, broker: BrokerServices) -> Met
         leader_epoch=state.leader_epoch,
         replica_nodes=list(state.replicas),
         isr_nodes=list(state.isr),
+        offline_replicas=broker.offline_replicas(state, context.listener_name),
     )
