@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.message import Request
+from tinykraft_wire.protocol.messages import alter_configs
 from tinykraft_wire.protocol.messages.create_partitions import (
     CreatePartitionsAssignment,
     CreatePartitionsRequest,
@@ -22,12 +23,14 @@ from tinykraft_wire.protocol.messages.create_topics import (
     CreateTopicsRequest,
 )
 from tinykraft_wire.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
+from tinykraft_wire.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from tinykraft_wire.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
     AlterConfigsResource,
     IncrementalAlterConfigsRequest,
 )
 from tinykraft_wire.protocol.types import UUID
+from waiting import wait_until
 
 from .conftest import Target
 from .raw import Raw
@@ -35,6 +38,7 @@ from .raw import Raw
 TIMEOUT_MS = 30_000
 STRANGER = UUID(int=77)
 TOPIC, BROKER = 2, 4
+DYNAMIC_TOPIC_CONFIG = 1
 SET, DELETE, APPEND, SUBTRACT = range(4)
 # A topic or resource, the code, and the text; None where the brokers use words of their own.
 Told = tuple[str | None, str, str | None]
@@ -262,3 +266,35 @@ def test_a_resource_that_is_named_twice(raw: Raw, there: str) -> None:
     found = said(raw, request)
     assert {one[:2] for one in found} == {(there, "INVALID_REQUEST")}
     assert {one[2] for one in found} == {"Each resource must appear at most once."}
+
+
+def replace(name: str, *settings: tuple[str, str | None], kind: int = TOPIC) -> alter_configs.AlterConfigsRequest:
+    configs = [alter_configs.AlterableConfig(name=key, value=value) for key, value in settings]
+    resource = alter_configs.AlterConfigsResource(resource_type=kind, resource_name=name, configs=configs)
+    return alter_configs.AlterConfigsRequest(resources=[resource])
+
+
+@pytest.mark.parametrize("version", range(3))
+def test_alter_configs_replaces_all_settings(raw: Raw, there: str, version: int) -> None:
+    def settings() -> dict[str, str]:
+        resource = DescribeConfigsResource(resource_type=TOPIC, resource_name=there, configuration_keys=None)
+        (result,) = raw.ask(DescribeConfigsRequest(resources=[resource])).results
+        return {one.name: one.value for one in result.configs if one.config_source == DYNAMIC_TOPIC_CONFIG}
+
+    for new in ({"retention.ms": "5", "segment.ms": "70000"}, {"retention.ms": "6"}, {}):
+        assert told(raw, replace(there, *new.items()), version) == [(there, "NONE")]
+        wait_until(lambda new=new: settings() == new, f"the settings to be {new}")
+
+
+def test_replacements_that_are_refused(raw: Raw, there: str) -> None:
+    cases = [
+        (replace("no-such"), "UNKNOWN_TOPIC_OR_PARTITION"),
+        (replace(there, ("no.such", "1")), "INVALID_CONFIG"),
+        (replace(there, ("retention.ms", "x")), "INVALID_CONFIG"),
+        (replace(there, ("retention.ms", None)), "INVALID_REQUEST"),
+        (replace(there, ("retention.ms", "5"), ("retention.ms", "6")), "INVALID_REQUEST"),
+        (replace("1", ("node.id", "5"), kind=BROKER), "INVALID_REQUEST"),
+        # It would remove the cluster's min.insync.replicas.
+        (replace("", kind=BROKER), "INVALID_CONFIG"),
+    ]
+    assert [told(raw, request)[0][1] for request, _ in cases] == [code for _, code in cases]

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages import describe_producers
 from tinykraft_wire.protocol.messages.describe_cluster import DescribeClusterRequest
 from tinykraft_wire.protocol.messages.describe_topic_partitions import DescribeTopicPartitionsRequest, TopicRequest
 from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, ForgottenTopic
@@ -130,6 +131,22 @@ class TestProduce:
         assert [(code(again), again.base_offset) for again in (send(0, 2), send(3))] == [("NONE", 0), ("NONE", 3)]
         assert code(send(9)) == "OUT_OF_ORDER_SEQUENCE_NUMBER"
         assert (code(send(0, epoch=1)), code(send(4, epoch=0))) == ("NONE", "INVALID_PRODUCER_EPOCH")
+
+    def test_producers_are_described(self, raw: Raw, led_topic: MakeTopic) -> None:
+        topic, now = led_topic(2), int(time.time() * 1000)
+        records = batch(b"a", b"b", timestamp=now, producer_id=7, producer_epoch=3, base_sequence=0)
+        assert code(produce(raw, topic, records)) == "NONE"
+        asked = {topic: [0, 1, 2], "never-made": [0], "a b": [0]}
+        topics = [describe_producers.TopicRequest(name=name, partition_indexes=indexes) for name, indexes in asked.items()]
+        response = raw.ask(describe_producers.DescribeProducersRequest(topics=topics))
+        producer = describe_producers.ActiveProducer(
+            producer_id=7, producer_epoch=3, last_sequence=1, last_timestamp=now, coordinator_epoch=-1
+        )
+        assert [[(code(one), one.active_producers) for one in answer.partitions] for answer in response.topics] == [
+            [("NONE", [producer]), ("NONE", []), ("UNKNOWN_TOPIC_OR_PARTITION", [])],
+            [("UNKNOWN_TOPIC_OR_PARTITION", [])],
+            [("INVALID_TOPIC_EXCEPTION", [])],
+        ]
 
     def test_records_that_are_refused_are_named(self, raw: Raw, led_topic: MakeTopic) -> None:
         topic = led_topic(message_timestamp_after_max_ms="1000")

@@ -31,6 +31,7 @@ RANGES = {
     "INIT_PRODUCER_ID": (0, 5),
     "OFFSET_FOR_LEADER_EPOCH": (2, 4),
     "DESCRIBE_CONFIGS": (1, 4),
+    "ALTER_CONFIGS": (0, 2),
     "DESCRIBE_LOG_DIRS": (1, 5),
     "CREATE_PARTITIONS": (0, 3),
     "DELETE_GROUPS": (0, 2),
@@ -38,6 +39,7 @@ RANGES = {
     "LIST_PARTITION_REASSIGNMENTS": (0, 0),
     "OFFSET_DELETE": (0, 0),
     "ELECT_LEADERS": (0, 2),
+    "DESCRIBE_PRODUCERS": (0, 0),
     "UNREGISTER_BROKER": (0, 0),
     # Between nodes.
     "VOTE": (0, 2),
@@ -63,6 +65,7 @@ ON_BOTH = {
     "CREATE_TOPICS",
     "DELETE_TOPICS",
     "DESCRIBE_CONFIGS",
+    "ALTER_CONFIGS",
     "CREATE_PARTITIONS",
     "INCREMENTAL_ALTER_CONFIGS",
     "LIST_PARTITION_REASSIGNMENTS",
@@ -135,6 +138,7 @@ def test_what_each_listener_serves() -> None:
 # What `tinykraft start` loads before the first request: parts and codecs of what a node does by itself, and no handler.
 MESSAGES_AT_START = {
     "allocate_producer_ids",
+    "alter_configs",
     "alter_partition",
     "api_versions",
     "assign_replicas_to_dirs",

@@ -6,6 +6,7 @@ from enum import IntEnum
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.message import Record
+from tinykraft_wire.protocol.messages.alter_configs import AlterConfigsRequest, AlterConfigsResponse
 from tinykraft_wire.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
     AlterConfigsResource,
@@ -78,6 +79,33 @@ def refuse_alter(request: IncrementalAlterConfigsRequest, error: KafkaError) -> 
             for resource in request.resources
         ]
     )
+
+
+def replace_configs(request: AlterConfigsRequest, context: DecisionContext) -> Result[Record, AlterConfigsResponse]:
+    """Replace all settings of each resource: those that the request does not name return to their defaults."""
+    changes = _as_changes(request)
+    for resource in changes.resources:
+        named = {item.name for item in resource.configs}
+        omitted = sorted(context.image.config(resource.resource_type, resource.resource_name).keys() - named)
+        resource.configs += [AlterableConfig(name=name, config_operation=Operation.DELETE, value=None) for name in omitted]
+    result = alter_configs(changes, context)
+    return Result(AlterConfigsResponse(responses=result.response.responses), result.records)
+
+
+def refuse_replace(request: AlterConfigsRequest, error: KafkaError) -> AlterConfigsResponse:
+    return AlterConfigsResponse(responses=refuse_alter(_as_changes(request), error).responses)
+
+
+def _as_changes(request: AlterConfigsRequest) -> IncrementalAlterConfigsRequest:
+    resources = [
+        AlterConfigsResource(
+            resource_type=one.resource_type,
+            resource_name=one.resource_name,
+            configs=[AlterableConfig(name=item.name, config_operation=Operation.SET, value=item.value) for item in one.configs],
+        )
+        for one in request.resources
+    ]
+    return IncrementalAlterConfigsRequest(resources=resources, validate_only=request.validate_only)
 
 
 def _alter(resource: AlterConfigsResource, context: DecisionContext) -> list[Record]:

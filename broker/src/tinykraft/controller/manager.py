@@ -14,6 +14,7 @@ from typing import Any
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.message import Record, Request, Response
 from tinykraft_wire.protocol.messages.allocate_producer_ids import AllocateProducerIdsRequest, AllocateProducerIdsResponse
+from tinykraft_wire.protocol.messages.alter_configs import AlterConfigsRequest
 from tinykraft_wire.protocol.messages.alter_partition import AlterPartitionRequest, AlterPartitionResponse
 from tinykraft_wire.protocol.messages.assign_replicas_to_dirs import AssignReplicasToDirsRequest, AssignReplicasToDirsResponse
 from tinykraft_wire.protocol.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
@@ -61,6 +62,7 @@ DECISIONS: dict[type[Request], tuple[Decide, Refuse]] = {
     DeleteTopicsRequest: (topics.delete_topics, topics.refuse_delete),
     CreatePartitionsRequest: (topics.create_partitions, topics.refuse_partitions),
     IncrementalAlterConfigsRequest: (configs.alter_configs, configs.refuse_alter),
+    AlterConfigsRequest: (configs.replace_configs, configs.refuse_replace),
     ElectLeadersRequest: (leaders.elect_leaders, leaders.refuse_elections),
     ControllerRegistrationRequest: (brokers.register_controller, _refusing(ControllerRegistrationResponse)),
     UnregisterBrokerRequest: (brokers.unregister, _refusing(UnregisterBrokerResponse)),
@@ -179,7 +181,7 @@ class ControllerManager:
                 self._append(result.records, committed)
                 if isinstance(request, SIGNS_OF_LIFE):
                     held = self._sessions.hold(request.broker_id)
-                if isinstance(request, IncrementalAlterConfigsRequest):
+                if isinstance(request, AlterConfigsRequest | IncrementalAlterConfigsRequest):
                     # What may lead may have changed.
                     self._append_own(leaders.elect_unclean(self._context()))
             elif isinstance(request, BrokerHeartbeatRequest):

@@ -1,0 +1,49 @@
+"""DescribeProducers (API key 61), version 0: the producers that this broker's replicas remember, as leader or as follower.
+
+A partition that is named twice is described once, so the response is bounded by the state of this broker.
+Source: ``ReplicaManager.activeProducerState``.
+"""
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.describe_producers import (
+    ActiveProducer,
+    DescribeProducersRequest,
+    DescribeProducersResponse,
+    PartitionResponse,
+    TopicResponse,
+)
+
+from tinykraft.metadata import topic_names
+from tinykraft.server.services import BrokerServices, RequestContext
+
+
+def handle(request: DescribeProducersRequest, context: RequestContext, broker: BrokerServices) -> DescribeProducersResponse:
+    asked: dict[str, dict[int, None]] = {}
+    for topic in request.topics:
+        asked.setdefault(topic.name, {}).update(dict.fromkeys(topic.partition_indexes))
+    topics = [
+        TopicResponse(name=name, partitions=[_partition(name, index, broker) for index in indexes])
+        for name, indexes in asked.items()
+    ]
+    return DescribeProducersResponse(topics=topics)
+
+
+def _partition(topic: str, index: int, broker: BrokerServices) -> PartitionResponse:
+    if topic_names.problem(topic) is not None:
+        return PartitionResponse(partition_index=index, error_code=ErrorCode.INVALID_TOPIC_EXCEPTION)
+    try:
+        partition = broker.replicas.find(topic, index)
+    except KafkaError as error:
+        return PartitionResponse(partition_index=index, error_code=error.code)
+    producers = [
+        ActiveProducer(
+            producer_id=producer_id,
+            producer_epoch=entry.epoch,
+            last_sequence=entry.last_sequence,
+            last_timestamp=entry.last_timestamp,
+            coordinator_epoch=entry.coordinator_epoch,
+            current_txn_start_offset=entry.txn_first_offset,
+        )
+        for producer_id, entry in partition.log.producers.items()
+    ]
+    return PartitionResponse(partition_index=index, active_producers=producers)

@@ -1,0 +1,15 @@
+"""DescribeProducers: the idempotent producers of each partition."""
+
+from tinykraft_wire.protocol.messages.describe_producers import ActiveProducer, DescribeProducersRequest, TopicRequest
+
+from ..world import Node, batch, codes
+
+
+def test_each_partition_is_described_once(node: Node) -> None:
+    node.topic("t", 2)
+    node.produce_batch("t", batch(b"a", b"b", producer_id=7, producer_epoch=3, base_sequence=0))
+    node.produce("t", b"without a producer id", index=1)
+    (topic,) = node.ask(DescribeProducersRequest(topics=[TopicRequest(name="t", partition_indexes=[0, 1, 2, 0])] * 2)).topics
+    assert codes(topic.partitions) == ["NONE", "NONE", "UNKNOWN_TOPIC_OR_PARTITION"]
+    producer = ActiveProducer(producer_id=7, producer_epoch=3, last_sequence=1, last_timestamp=1001, coordinator_epoch=-1)
+    assert [one.active_producers for one in topic.partitions] == [[producer], [], []]

@@ -1,0 +1,33 @@
+"""AlterConfigs (33): replace all settings of topics and brokers. IncrementalAlterConfigs succeeds it (KIP-339).
+
+1 is the same as 0, 2 is flexible.
+"""
+
+from tinykraft_wire.protocol.message import Request, Response, Struct
+from tinykraft_wire.protocol.messages.incremental_alter_configs import AlterConfigsResourceResponse
+from tinykraft_wire.protocol.types import array, boolean, int8, int32, string
+
+
+class AlterableConfig(Struct):
+    name: str = string()
+    value: str | None = string(nullable="0+")
+
+
+class AlterConfigsResource(Struct):
+    resource_type: int = int8()
+    resource_name: str = string()
+    configs: list[AlterableConfig] = array(AlterableConfig)
+
+
+class AlterConfigsRequest(Request, key=33, versions="0-2", flexible="2+", listeners=("broker", "controller")):
+    """The new settings, resource by resource."""
+
+    resources: list[AlterConfigsResource] = array(AlterConfigsResource)
+    validate_only: bool = boolean()
+
+
+class AlterConfigsResponse(Response, key=33, versions="0-2", flexible="2+"):
+    """The outcome for each resource."""
+
+    throttle_time_ms: int = int32()
+    responses: list[AlterConfigsResourceResponse] = array(AlterConfigsResourceResponse)

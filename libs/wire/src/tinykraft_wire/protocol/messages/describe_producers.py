@@ -1,0 +1,46 @@
+"""DescribeProducers (61): the idempotent producers that partitions remember (KIP-664).
+
+There is one version.
+"""
+
+from tinykraft_wire.protocol.message import Request, Response, Struct
+from tinykraft_wire.protocol.types import array, int16, int32, int64, string
+
+
+class TopicRequest(Struct):
+    name: str = string()
+    partition_indexes: list[int] = array(int32)
+
+
+class DescribeProducersRequest(Request, key=61, versions="0", flexible="0+", listeners=("broker",)):
+    """The partitions to describe."""
+
+    topics: list[TopicRequest] = array(TopicRequest)
+
+
+class ActiveProducer(Struct):
+    producer_id: int = int64()
+    producer_epoch: int = int32()
+    last_sequence: int = int32(default=-1)
+    last_timestamp: int = int64(default=-1)
+    coordinator_epoch: int = int32()
+    current_txn_start_offset: int = int64(default=-1)
+
+
+class PartitionResponse(Struct):
+    partition_index: int = int32()
+    error_code: int = int16()
+    error_message: str | None = string(nullable="0+", default=None)
+    active_producers: list[ActiveProducer] = array(ActiveProducer)
+
+
+class TopicResponse(Struct):
+    name: str = string()
+    partitions: list[PartitionResponse] = array(PartitionResponse)
+
+
+class DescribeProducersResponse(Response, key=61, versions="0", flexible="0+"):
+    """The producers of each partition."""
+
+    throttle_time_ms: int = int32()
+    topics: list[TopicResponse] = array(TopicResponse)
