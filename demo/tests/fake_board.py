@@ -63,7 +63,7 @@ def main() -> int:
     prepare.make_keys = lambda *arguments: None
     prepare.migrate = lambda *arguments: None
     prepare.create_topics = lambda *arguments: None
-    prepare.spread_leaders = lambda layout: None
+    prepare.spread_leaders = lambda *arguments: None
     prepare.check_cluster = lambda layout: (layout.data / prepare.CLUSTER_FILE).touch()
     try:
         supervisor.Supervisor(FakeLayout(Path(sys.argv[1]), int(sys.argv[2])), say=lambda text: print(text, flush=True)).run(

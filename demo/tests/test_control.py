@@ -73,6 +73,14 @@ def test_what_a_killed_drill_has_broken_is_restored(board: Supervised, drill: "s
     assert (body["run"]["state"], body["run"]["problem"]) == ("failed", turn.DIED)
 
 
+def test_a_suspended_drill_is_ended_and_the_next_one_may_run(board: Supervised, drill: "subprocess.Popen[str]") -> None:
+    drill.send_signal(signal.SIGSTOP)
+    assert drill.wait(30) == -signal.SIGTERM
+    board.until("a drill is suspended; ending it")
+    check_whole(board)
+    turn.take(board.layout, "acks").lock.release()
+
+
 def test_the_next_start_is_whole_when_the_supervisor_was_killed_as_well(
     board: Supervised, drill: "subprocess.Popen[str]"
 ) -> None:

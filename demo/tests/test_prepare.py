@@ -1,6 +1,7 @@
 """Topics, tables, and the cluster that a data directory belongs to."""
 
 import base64
+import socket
 import sqlite3
 import time
 from dataclasses import replace
@@ -66,6 +67,15 @@ def test_a_broker_that_is_not_there_is_said_and_a_stop_is_heard(monkeypatch: pyt
         prepare.create_topics("127.0.0.1:1", go_on)
     with pytest.raises(Stop):
         prepare.create_topics("127.0.0.1:1", stop)
+
+
+def test_brokers_that_hang_delay_neither_a_stop_nor_the_start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        monkeypatch.setattr(Layout, "bootstrap_servers", f"127.0.0.1:{silent.getsockname()[1]}")
+        with pytest.raises(Stop):
+            prepare.spread_leaders(Layout(tmp_path), stop)
+        monkeypatch.setattr(prepare, "REQUEST_TIMEOUT_SECONDS", 0.1)
+        prepare.spread_leaders(Layout(tmp_path), go_on)
 
 
 def test_a_data_directory_stays_with_its_cluster(tmp_path: Path) -> None:

@@ -7,7 +7,6 @@ import time
 import uuid
 from collections.abc import Callable
 from concurrent.futures import Future
-from contextlib import suppress
 
 from confluent_kafka import ElectionType, KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic, ResourceType
@@ -110,13 +109,15 @@ def check_cluster(layout: Layout) -> None:
         )
 
 
-def spread_leaders(layout: Layout) -> None:
+def spread_leaders(layout: Layout, check: Check) -> None:
     """After a start the broker that was first leads nearly everything. Let the preferred replicas lead, all in sync by now."""
     if len(layout.broker_ids) > 1:
         admin = AdminClient({"bootstrap.servers": layout.bootstrap_servers, "log_level": 0})
-        # Otherwise the controller does it within five minutes.
-        with suppress(KafkaException, TimeoutError):
-            admin.elect_leaders(ElectionType.PREFERRED).result(REQUEST_TIMEOUT_SECONDS)
+        # Otherwise the controller does it within five minutes. The client's `request_timeout` fails here with a SystemError.
+        election, deadline = admin.elect_leaders(ElectionType.PREFERRED), time.monotonic() + REQUEST_TIMEOUT_SECONDS
+        while not election.done() and time.monotonic() < deadline:
+            check()
+            time.sleep(POLL_SECONDS)
 
 
 def _wait_created(future: "Future[None]", check: Check) -> None:

@@ -108,7 +108,7 @@ class Supervisor:
                 self.say(f"creating topics on {self.layout.bootstrap_servers}")
                 prepare.create_topics(self.layout.bootstrap_servers, self.raise_if_stopped)
                 prepare.check_cluster(self.layout)
-        prepare.spread_leaders(self.layout)
+        prepare.spread_leaders(self.layout, self.raise_if_stopped)
 
     def _wait_ready(self) -> None:
         """Wait until all started children are ready; DemoError with the end of a log when one fails."""
@@ -129,6 +129,9 @@ class Supervisor:
             self._save()
         for child in self._note_ready():
             self.say(f"{child.spec.name} is ready again")
+        if turn.is_suspended(self.layout):
+            self.say("a drill is suspended; ending it, so that what it has changed is restored")
+            turn.end(self.layout)
         if turn.restore_dead(self.layout):
             self.say("a drill was killed; what it had changed is restored")
 

@@ -28,7 +28,7 @@ def layout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Layout]:
     """Of a board that runs. The handlers of signals are put back."""
     layout = Layout(tmp_path)
     monkeypatch.setattr(drill, "require_running", lambda data: (layout, State(1, 8000)))
-    before = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGHUP)}
+    before = {number: signal.getsignal(number) for number in drill.ENDING}
     yield layout
     for number, handler in before.items():
         signal.signal(number, handler)
@@ -119,6 +119,16 @@ def test_the_end_of_the_board_ends_it_in_order(layout: Layout, monkeypatch: pyte
     with pytest.raises(SystemExit, match="the drill was ended by SIGTERM"):
         run(monkeypatch, ended)
     assert restored == ["acks"]
+
+
+def test_ctrl_z_ends_it(layout: Layout, monkeypatch: pytest.MonkeyPatch) -> None:
+    def suspended(name: str, drill: Drill) -> Outcome:
+        assert callable(signal.getsignal(signal.SIGTSTP)), "the signal would stop the tests"
+        signal.raise_signal(signal.SIGTSTP)
+        raise AssertionError("it continued")
+
+    with pytest.raises(SystemExit, match="the drill was ended by SIGTSTP"):
+        run(monkeypatch, suspended)
 
 
 def test_a_board_that_cannot_run_it_says_why(layout: Layout, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -25,6 +25,8 @@ MEASURED_SINGLE = Text("복제본이 하나일 때", "with one replica")
 NONE_OF_THEM = Text("이 가운데에는 없습니다", "none of these answers")
 HOLDS = Text("이 문장은 맞습니다", "this sentence holds")
 DOES_NOT_HOLD = Text("이번에는 이 문장이 맞지 않았습니다", "this time the sentence does not hold")
+# Ctrl-Z as well: a drill that pauses leaves the board broken, and measures its own pause.
+ENDING = (signal.SIGTERM, signal.SIGHUP, signal.SIGTSTP)
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -37,7 +39,7 @@ def run(arguments: argparse.Namespace) -> int:
     layout, _ = require_running(arguments.data)
     frame = DRILLS[arguments.name]
     boards.check(layout, frame.name, arguments.replicas)
-    for number in (signal.SIGTERM, signal.SIGHUP):
+    for number in ENDING:
         signal.signal(number, _end)
     if arguments.lock is None:
         own = turn.take(layout, frame.name, replicas=arguments.replicas)
@@ -90,9 +92,10 @@ def _explain(terminal: Terminal, frame: Frame, outcome: Outcome, language: str, 
 
 
 def _end(number: int, frame: object) -> None:
-    """The board ends, or the terminal was closed. Once is enough: what is broken is being restored.
+    """The board ends, the terminal was closed, or Ctrl-Z. Once is enough: what is broken is being restored.
 
     SystemExit, since asyncio keeps other exceptions for a task that nobody may ask.
     """
-    signal.signal(number, signal.SIG_IGN)
+    for one in ENDING:
+        signal.signal(one, signal.SIG_IGN)
     raise SystemExit(f"the drill was ended by {signal.Signals(number).name}; what it had changed is restored")

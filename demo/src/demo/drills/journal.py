@@ -12,6 +12,9 @@ from pathlib import Path
 
 from demo.errors import DemoError
 
+# Fields of /proc/PID/stat, counted from behind the name of the program.
+STATE, START_TIME = 0, 19
+
 
 class Journal:
     """The changes of the drill that runs in this process. Every method raises DemoError when the file cannot be written."""
@@ -71,8 +74,17 @@ def restore(path: Path) -> None:
 
 def start_time(pid: int) -> str:
     """When a process was started, in ticks since the machine was; empty when it has ended, and where /proc is missing."""
+    return _stat(pid, START_TIME)
+
+
+def is_suspended(pid: int) -> bool:
+    """Whether a signal has stopped the process; False where /proc is missing."""
+    return _stat(pid, STATE) == "T"
+
+
+def _stat(pid: int, field: int) -> str:
     try:
-        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[19]
+        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[field]
     except OSError:
         return ""
 

@@ -2,6 +2,7 @@
 
 The lock comes with the journal of the drill's changes and the report of its run. When a drill has died, its lock is free and its
 journal still exists: the supervisor sees that within a tenth of a second and restores everything (`restore_dead`).
+It ends a drill that is suspended, which would keep the lock and leave the board broken.
 """
 
 import contextlib
@@ -80,21 +81,24 @@ def restore_dead(layout: Layout) -> bool:
     return True
 
 
-def end(layout: Layout) -> None:
-    """End the drill that runs, if any; kill it when it does not end in time."""
-    for numbers in ((signal.SIGTERM, signal.SIGCONT), (signal.SIGKILL,)):  # it may be suspended itself
-        for number in numbers:
-            _signal_holder(layout, number)
-        deadline = time.monotonic() + END_SECONDS
-        while lock.holder(layout.drill_lock_file) is not None and time.monotonic() < deadline:
-            time.sleep(POLL_SECONDS)
-
-
-def _signal_holder(layout: Layout, number: int) -> None:
+def is_suspended(layout: Layout) -> bool:
+    """Whether a drill has the turn, and a signal has stopped it."""
     pid = lock.holder(layout.drill_lock_file)
-    if pid:
+    return pid is not None and journal.is_suspended(pid)
+
+
+def end(layout: Layout) -> None:
+    """End the drill that runs, if any, and not the next one; kill it when it does not end in time."""
+    pid = lock.holder(layout.drill_lock_file)
+    for numbers in ((signal.SIGTERM, signal.SIGCONT), (signal.SIGKILL,)):  # it may be suspended itself
+        if not pid or lock.holder(layout.drill_lock_file) != pid:
+            return
         with contextlib.suppress(ProcessLookupError):
-            os.kill(pid, number)
+            for number in numbers:
+                os.kill(pid, number)
+        deadline = time.monotonic() + END_SECONDS
+        while lock.holder(layout.drill_lock_file) == pid and time.monotonic() < deadline:
+            time.sleep(POLL_SECONDS)
 
 
 def _turn(layout: Layout, held: lock.Lock) -> Turn:
