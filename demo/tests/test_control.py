@@ -11,6 +11,7 @@ import pytest
 import requests
 from demo.drills import turn
 from demo.loopback import new_session
+from lessons.drills import DRILLS
 from waiting import wait_until
 
 from .supervised import Supervised, is_alive, supervised_on
@@ -120,7 +121,7 @@ def test_a_second_drill_is_refused_wherever_it_is_started(board: Supervised, dri
 
 
 def test_a_drill_from_the_page_is_reported_to_its_end(board: Supervised) -> None:
-    assert ask(board, "GET") == (200, {"run": None})
+    assert ask(board, "GET") == (200, {"run": None, "offered": list(DRILLS)})
     status, begun = ask(board, "POST", {**ORDER, "replicas": 3})
     assert status == 201
     assert (begun["name"], begun["by"], begun["replicas"], begun["state"]) == ("popular-stops", "minji", 3, "running")

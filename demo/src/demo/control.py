@@ -67,7 +67,7 @@ class Control:
         if request.path != "/run":
             return Answer(HTTPStatus.NOT_FOUND, {"title": "only /run exists"})
         if request.method == "GET":
-            return Answer(HTTPStatus.OK, {"run": self._latest()})
+            return Answer(HTTPStatus.OK, {"run": self._latest(), "offered": boards.offered(self._layout)})
         if request.method == "POST":
             return self._post(request.body)
         return Answer(HTTPStatus.METHOD_NOT_ALLOWED, {"title": "/run takes GET and POST"})

@@ -41,8 +41,8 @@ def _check_owner(layout: Layout) -> None:
         return
     own = {layout.state_file.parent, layout.drill_directory, layout.log_directory, layout.ledger_directory}
     own |= {layout.public_key_file.parent}
-    # ./board simulate and ./board pictures may have run before the first ./board up.
-    known = "valkey", "simulation", "pictures", DISK_HAS, *(service.name for service in SERVICES.values())
+    # ./board simulate, ./board pictures and the second board of the lessons may have run before the first ./board up.
+    known = "valkey", "simulation", "pictures", "lessons", DISK_HAS, *(service.name for service in SERVICES.values())
     own |= {layout.data / name for name in known}
     for brokers in (1, BROKERS):
         made = Layout(layout.data, brokers=brokers)

@@ -1,11 +1,14 @@
 """Which drills a board refuses, and why."""
 
+import shlex
 from pathlib import Path
 
 import pytest
+from demo.__main__ import build_parser
 from demo.drills import boards
 from demo.errors import DemoError
 from demo.layout import Layout
+from demo.preconditions import check_data_directory
 from lessons.drills import DRILLS
 
 
@@ -13,12 +16,13 @@ from lessons.drills import DRILLS
 def test_lessons_that_only_write_and_read_run_everywhere(layout: Layout) -> None:
     for name in boards.ON_ANY_BOARD:
         boards.check(layout, name, 3)
+    assert set(boards.offered(layout)) == boards.ON_ANY_BOARD
 
 
 def test_what_breaks_brokers_needs_three_of_the_boards_own() -> None:
     boards.check(Layout(Path("/data")), "leader-dies", 3)
     with pytest.raises(
-        DemoError, match="leader-dies breaks brokers, and those of this board are not its own; on every board run"
+        DemoError, match="leader-dies needs three brokers, and those of this board are not its own; on every board run"
     ):
         boards.check(Layout(Path("/data"), external_broker="kafka:9092"), "leader-dies", 3)
     with pytest.raises(DemoError, match="leader-dies needs three brokers, and this board has one"):
@@ -31,3 +35,16 @@ def test_one_replica_is_for_drills_whose_answer_it_changes() -> None:
             boards.check(Layout(Path("/data")), drill.name, 1)
     with pytest.raises(DemoError, match="one-post runs with 3 replicas only; with 1 run "):
         boards.check(Layout(Path("/data")), "one-post", 1)
+
+
+def test_a_refusal_names_commands_for_a_second_board_that_disturbs_no_first_one(tmp_path: Path) -> None:
+    first = Layout(tmp_path / "data", brokers=1)
+    with pytest.raises(DemoError) as refusal:
+        boards.check(first, "acks", 3)
+    lines = str(refusal.value).splitlines()[1:]
+    up, drill, down = (build_parser().parse_args(shlex.split(line.partition("./board")[2])) for line in lines)
+    assert up.data == drill.data == down.data and drill.name == "acks"
+    second = Layout(tmp_path / up.data, up.port_base, brokers=up.brokers)
+    assert "acks" in boards.offered(second) and not second.ports().keys() & first.ports().keys()
+    check_data_directory(second)
+    check_data_directory(first)

@@ -1,5 +1,6 @@
 """Which drills a board can run. Most lessons only write and read; the others break brokers, and need three of the board's own."""
 
+from lessons import tools
 from lessons.drills import DRILLS
 
 from demo.errors import DemoError
@@ -13,20 +14,22 @@ ON_ANY_BOARD = frozenset(
 )
 
 
+def offered(layout: Layout) -> list[str]:
+    """The names of the drills that this board can run."""
+    has_own_cluster = not layout.external_broker and len(layout.broker_ids) >= BROKERS
+    return [name for name in DRILLS if has_own_cluster or name in ON_ANY_BOARD]
+
+
 def check(layout: Layout, name: str, replicas: int) -> None:
     """DemoError when this board cannot run the drill."""
     if replicas != BROKERS and DRILLS[name].single is None:
         single = ", ".join(drill.name for drill in DRILLS.values() if drill.single is not None)
         raise DemoError(f"{name} runs with {BROKERS} replicas only; with 1 run {single}")
-    if name in ON_ANY_BOARD:
+    if name in offered(layout):
         return
     if layout.external_broker:
-        raise DemoError(f"{name} breaks brokers, and those of this board are not its own; {_others()}")
-    if len(layout.broker_ids) < BROKERS:
-        raise DemoError(
-            f"{name} needs three brokers, and this board has one: start another with ./board up --data DIR; {_others()}"
-        )
-
-
-def _others() -> str:
-    return f"on every board run {', '.join(sorted(ON_ANY_BOARD))}"
+        why = f"{name} needs three brokers, and those of this board are not its own"
+    else:
+        why = f"{name} needs three brokers, and this board has one"
+    others = f"on every board run {', '.join(sorted(ON_ANY_BOARD))}"
+    raise DemoError("\n    ".join([f"{why}; {others}. A second board can run it:", *tools.on_second_board(DRILLS[name])]))

@@ -2,15 +2,31 @@
 
 Commands have these gaps: `{broker}`, an address; `{brokers}`, all of them, for when one of them is down; `{kill}`, `{hang}`,
 `{resume}` and `{restart}`, what kills, stops, continues and restarts the broker whose id is in the shell's variable `id`.
+Where a board cannot run a drill, a second one can, without any of these tools.
 """
 
 from dataclasses import dataclass
 
 from lessons.drill import Drill
+from lessons.text import Text
 
 # What docker-compose.yml calls its first broker; this name means nothing outside its network.
 IN_COMPOSE = "broker-1:"
 USUAL = "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094"
+SECOND_DATA, SECOND_PORT_BASE = "data/lessons", 28000
+
+NOT_OFFERED = Text(
+    "이 훈련에는 보드가 직접 켠 브로커 세 대가 필요합니다. 프로젝트 폴더에서 다음 명령을 실행하면 연습용 보드를 따로 켜서 "
+    "측정합니다. 지금 보드는 건드리지 않습니다.",
+    "This drill needs three brokers that the board has started itself. In the project's directory, these commands measure it "
+    "on a second board, and leave this one alone.",
+)
+NEEDED = Text(
+    "프로젝트 폴더에서 한 줄씩 실행하세요. Apache Kafka(4.2 이상)의 bin 폴더가 PATH에 있어야 합니다. 없다면 연습용 보드를 따로 "
+    "켜서 측정할 수 있습니다.",
+    "Run them line by line in the project's directory, with the directory bin of Apache Kafka (4.2 or newer) in your PATH. "
+    "Without it, a second board can measure the same.",
+)
 
 
 @dataclass(frozen=True)
@@ -48,3 +64,12 @@ def commands(drill: Drill, where: Place) -> tuple[str, ...]:
     lines = tuple(line.format(**gaps) for line in drill.kafka)
     is_killed = any("{kill}" in line for line in drill.kafka)
     return (*lines, where.start) if is_killed and where.start else lines
+
+
+def on_second_board(drill: Drill, language: str | None = None) -> tuple[str, ...]:
+    """Commands that run the drill on a board with brokers of its own; without `language`, in that of the shell."""
+    return (
+        f"BOARD_BOOTSTRAP_SERVERS= ./board up --detach --data {SECOND_DATA} --port-base {SECOND_PORT_BASE}",
+        f"./board drill {drill.name} --data {SECOND_DATA}" + (f" --language {language}" if language else ""),
+        f"./board down --data {SECOND_DATA}",
+    )

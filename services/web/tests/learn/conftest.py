@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from lessons.drills import DRILLS
 from tinykraft_cluster.values import Broker, Cluster, Partition
 
 from ..pages.conftest import guest, join, pytest_generate_tests
@@ -33,6 +34,7 @@ class ControlPort:
     def __init__(self) -> None:
         self.run: Json | None = None
         self.refusal: str | None = None
+        self.offered = list(DRILLS)
         self.orders: list[Json] = []
         self._server = ThreadingHTTPServer(("127.0.0.1", 0), _handler(self))
         self._server.daemon_threads = True
@@ -64,7 +66,7 @@ class ControlPort:
 
     def answer(self, method: str, body: Json) -> tuple[int, Json]:
         if method == "GET":
-            return 200, {"run": self.run}
+            return 200, {"run": self.run, "offered": self.offered}
         if self.refusal is not None:
             return 400, {"title": self.refusal}
         if self.run is not None and self.run["state"] == "running":

@@ -189,6 +189,25 @@ def test_elsewhere_the_page_shows_commands_and_no_verdict(guest: Any, looked: An
     page = guest.get("/learn/12")
     assert "docker compose kill broker-$id" in page.text and "이렇게 보였다면" in page.text and "다르게 보였다면" in page.text
     assert "예상과 같" not in page.text and "예상과 달" not in page.text
+    assert "PATH" in page.text and "./board drill leader-dies" in page.text and "changes_without" in page.text
+
+
+def test_a_lesson_that_these_brokers_cannot_show_leads_to_a_second_board(guest: Any, control: ControlPort) -> None:
+    control.offered = ["one-post"]
+    assert "가입하고 누르기" in guest.get("/learn/1").text and "가입하고 누르기" not in guest.get("/learn/12").text
+    assert press(guest).location == "/learn/12#run" and control.orders == []
+    page = guest.get("/learn/12")
+    assert "./board drill leader-dies --data data/lessons --language ko" in page.text and LEADER_DIES.why.ko in page.text
+    # What listens on the port of somebody else's broker is not ours to kill.
+    assert "lsof" not in page.text and "예상과 같" not in page.text
+
+
+def test_pressing_in_another_tab_keeps_the_result_that_was_not_seen_yet(join: Any, control: ControlPort) -> None:
+    staff = join("minji", is_staff=True)
+    press(staff)
+    control.end(1, holds=True)
+    staff.post("/learn/13", answer="1")
+    assert "예상과 같았습니다" in staff.get("/learn/12").text
 
 
 def test_english_is_as_complete(join: Any, control: ControlPort) -> None:

@@ -50,10 +50,17 @@ def _ask(control: Control, method: str, body: dict[str, Any] | None = None) -> A
     return ask(method, f"{control.url}/run", body=body, headers=headers).body
 
 
+def status() -> tuple[Run | None, list[str]]:
+    """The latest run, and the names of the drills that this board can run. Unavailable."""
+    if settings.CONTROL is None:
+        return None, []
+    found = _ask(settings.CONTROL, "GET")
+    return None if found["run"] is None else Run(**found["run"]), found["offered"]
+
+
 def latest() -> Run | None:
     """The run that began last, on a page or in a shell; None before the first, and where no drill can be started. Unavailable."""
-    found = None if settings.CONTROL is None else _ask(settings.CONTROL, "GET")["run"]
-    return None if found is None else Run(**found)
+    return status()[0]
 
 
 def start(name: str, replicas: int, by: str) -> Run:

@@ -4,7 +4,6 @@ import logging
 from dataclasses import dataclass
 from enum import StrEnum
 
-from django.conf import settings
 from django.http import HttpRequest
 from django.utils.translation import gettext as _
 from django.utils.translation import ngettext
@@ -20,7 +19,7 @@ log = logging.getLogger(__name__)
 
 
 class Gate(StrEnum):
-    """`SHELL`: this board offers no drills on its pages, so the visitor does the same with Kafka's tools."""
+    """`SHELL`: this board does not offer the drill on its pages, so the visitor gets commands to copy."""
 
     SHELL = "shell"
     SILENT = "silent"
@@ -41,18 +40,19 @@ class State:
     missing: tuple[str, ...] = ()
 
 
-def find(request: HttpRequest) -> State:
+def find(request: HttpRequest, name: str) -> State:
+    """For the drill of this name."""
     try:
         look = looks.shown(request)
     except Unavailable:
         look = None
-    if settings.CONTROL is None:
-        return State(Gate.SHELL, None, look)
     try:
-        run = control.latest()
+        run, offered = control.status()
     except Unavailable as error:
         log.warning("the supervisor does not answer: %s", error)
         return State(Gate.SILENT, None, look)
+    if name not in offered:
+        return State(Gate.SHELL, None, look)
     if run is not None and run.is_running:
         return State(Gate.BUSY, run, look)
     if missing := _missing(look.cluster if look is not None and look.is_current else Cluster()):

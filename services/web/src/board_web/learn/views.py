@@ -11,6 +11,7 @@ from urllib.parse import urlencode
 from django.conf import settings
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
+from django.utils.translation import get_language
 from django.utils.translation import gettext as _
 from django.views.decorators.http import require_http_methods, require_safe
 from lessons import tools
@@ -80,12 +81,17 @@ def _page(request: HttpRequest, shown: Drill, context: dict[str, Any]) -> HttpRe
     answer = request.POST.get("answer", "")
     if answer not in map(str, range(len(shown.answers))):
         return _show(request, shown, context, _("Choose an answer first."))
-    Predictions(request.session).choose(shown.name, int(answer))
+    found, predictions = state.find(request, shown.name), Predictions(request.session)
+    # The next run replaces the report of the last one, whose page may have been closed before its end.
+    predictions.learn_from(found.run)
+    predictions.choose(shown.name, int(answer))
+    if found.gate == Gate.SHELL:
+        return see_other(request.path + RUN)
     user = user_of(request)
-    if settings.CONTROL is not None and user is None:
+    if user is None:
         return see_other(f"/signup?{urlencode({'next': request.path})}")
     # To others the page says what they can do.
-    if settings.CONTROL is not None and user is not None and user.is_staff:
+    if user.is_staff:
         problem = _start(request, shown, int(answer), user.name)
         if problem:
             return _show(request, shown, context, problem)
@@ -125,7 +131,7 @@ def _running(shown: Drill, name: str) -> Run | None:
 
 
 def _show(request: HttpRequest, shown: Drill, context: dict[str, Any], problem: str = "") -> HttpResponse:
-    found, predictions = state.find(request), Predictions(request.session)
+    found, predictions = state.find(request, shown.name), Predictions(request.session)
     predictions.learn_from(found.run)
     result, ordinary, run = predictions.latest(shown.name), predictions.result(shown.name), found.run
     measured = result.outcome["answer"] if result is not None and result.outcome is not None else None
@@ -144,6 +150,9 @@ def _show(request: HttpRequest, shown: Drill, context: dict[str, Any], problem: 
         "run": run if run is not None and (run.is_running or run.name == shown.name) else None,
         "run_drill": DRILLS.get(run.name) if run is not None else None,
         "commands": tools.commands(shown, tools.place(settings.KAFKA_BOOTSTRAP_SERVERS)),
+        "has_supervisor": settings.CONTROL is not None,
+        "why_second_board": tools.NEEDED if settings.CONTROL is None else tools.NOT_OFFERED,
+        "second_board": tools.on_second_board(shown, get_language()),
         "problem": problem,
         "follows": found.gate in (Gate.BUSY, Gate.BROKEN, Gate.SILENT),
     }
