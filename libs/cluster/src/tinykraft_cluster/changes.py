@@ -132,7 +132,7 @@ def _partitions(before: Cluster, after: Cluster) -> Iterator[PartitionChange]:
             yield PartitionCreated(*key)
         elif new is None:
             yield PartitionDeleted(*key)
-        else:
+        elif old is not new:
             yield from _partition(old, new)
 
 

@@ -13,6 +13,7 @@ import contextlib
 import math
 import time
 from collections import defaultdict
+from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
 from types import TracebackType
@@ -36,6 +37,8 @@ ANSWER_SECONDS = 1.0
 # How long a look waits for a broker that has answered before, and how long for the one that describes the cluster.
 PATIENCE_SECONDS, GUIDE_SECONDS = 0.15, 0.25
 RECENT_SECONDS = 3.0
+# The start of a log moves only when records are deleted, and asking for it costs a broker as much as asking for the end.
+STARTS_SECONDS = 3.0
 NO_AGES: dict[Place, float] = {}
 
 
@@ -78,6 +81,9 @@ class Watch:
         self._written: dict[Place, int | None] = {}
         self._memory = Memory()
         self._looked_at = -math.inf
+        # When all brokers were last asked for the starts of their logs, and what the cluster was like then.
+        self._starts_at = -math.inf
+        self._starts_of: Overview | None = None
         self._patience: float | None = None
 
     async def __aenter__(self) -> Self:
@@ -173,11 +179,16 @@ class Watch:
         if self._patience is not None:
             # It comes with the others, or for the next look: nobody answers while there is no controller.
             asked = []
+        with_starts = seen is not self._starts_of or time.monotonic() - self._starts_at >= STARTS_SECONDS
+        if with_starts:
+            self._starts_at, self._starts_of = time.monotonic(), seen
         for node_id, broker in seen.brokers.items():
             newest = self._reports[node_id]
-            names = newest.answer.names if newest.answer is not None else NO_NAMES
-            question = _report(node_id, self._memory.of(picture.led_by, node_id, seen), names)
-            asked += newest.ask(partial(self._to(broker).ask, question))
+            question = _report(node_id, self._memory.of(picture.led_by, node_id, seen), newest.answer, with_starts=with_starts)
+            task = newest.ask(partial(self._to(broker).ask, question))
+            # One that is known to hang is asked again, but only a first look waits for it.
+            if not newest.hangs or self._patience is None:
+                asked += task
         await self._wait(asked)
         answers = [self._reports[node_id].answer for node_id in sorted(seen.brokers)]
         return [report for report in answers if report is not None]
@@ -213,12 +224,19 @@ class Watch:
         return {place: max(0.0, (now_ms - at) / 1000) for place, at in self._written.items() if at is not None}
 
 
-def _report(node_id: int, led: tuple[TopicPartition, ...], expected: Names) -> Question[Report]:
+def _report(node_id: int, led: tuple[TopicPartition, ...], last: Report | None, *, with_starts: bool) -> Question[Report]:
+    """Without `with_starts` those of the last report are used again, if it has all of them."""
+
+    async def log_starts(connection: Connection) -> Mapping[TopicPartition, int]:
+        if not with_starts and last is not None and last.starts.keys() == set(led):
+            return last.starts
+        return await questions.offsets(connection, led, EARLIEST)
+
     async def ask(connection: Connection) -> Report:
         starts, ends, (names, groups) = await asyncio.gather(
-            questions.offsets(connection, led, EARLIEST),
+            log_starts(connection),
             questions.offsets(connection, led, LATEST),
-            _groups(connection, expected),
+            _groups(connection, NO_NAMES if last is None else last.names),
         )
         return connection.memory.of(Report, node_id, starts, ends, names, groups)
 

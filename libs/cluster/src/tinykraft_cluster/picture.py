@@ -2,12 +2,14 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
+from functools import lru_cache
 
 from tinykraft_cluster.questions import Coordinated, Names, Overview
 from tinykraft_cluster.record_times import Place
 from tinykraft_cluster.values import Group, Partition, Position, TopicPartition
 
 OFFSETS_TOPIC = "__consumer_offsets"
+PARTITIONS_REMEMBERED = 4096
 
 
 @dataclass(frozen=True)
@@ -26,9 +28,19 @@ def led_by(node_id: int, seen: Overview) -> tuple[TopicPartition, ...]:
 
 
 def with_offsets(seen: Overview, *reports: Report) -> dict[TopicPartition, Partition]:
-    starts = {key: offset for report in reports for key, offset in report.starts.items()}
-    ends = {key: offset for report in reports for key, offset in report.ends.items()}
-    return {key: replace(one, log_start=starts.get(key), log_end=ends.get(key)) for key, one in sorted(seen.partitions.items())}
+    """Only the leader's offsets count: a broker that has hung still reports those of the partitions that it led before."""
+    by_node: dict[int | None, Report] = {report.node_id: report for report in reports}
+    found = {}
+    for key, one in sorted(seen.partitions.items()):
+        report = by_node.get(one.leader)
+        found[key] = one if report is None else _with_range(one, report.starts.get(key), report.ends.get(key))
+    return found
+
+
+@lru_cache(PARTITIONS_REMEMBERED)
+def _with_range(partition: Partition, log_start: int | None, log_end: int | None) -> Partition:
+    """Most partitions are as they were in the last look. They stay the same objects, which are quick to compare."""
+    return replace(partition, log_start=log_start, log_end=log_end)
 
 
 def has_all_groups(partitions: Mapping[TopicPartition, Partition], *reports: Report) -> bool:
@@ -59,8 +71,11 @@ def with_groups(
     partitions: Mapping[TopicPartition, Partition], ages: Mapping[Place, float], *reports: Report
 ) -> dict[str, Group]:
     """`ages` are those of `next_records`, in seconds."""
+    coordinators = {one.leader for one in partitions.values() if one.topic == OFFSETS_TOPIC}
+    # A broker that has hung reports its former groups until it learns that they have moved. The later report counts.
+    ordered = sorted(reports, key=lambda report: report.node_id in coordinators)
     found = {
-        group.group_id: _group(group, report.node_id, partitions, ages) for report in reports for group in report.groups or ()
+        group.group_id: _group(group, report.node_id, partitions, ages) for report in ordered for group in report.groups or ()
     }
     return dict(sorted(found.items()))
 
@@ -72,16 +87,9 @@ def _group(
     positions = []
     for key in sorted(group.committed.keys() | owners.keys()):
         committed, partition, owner = group.committed.get(key), partitions.get(key), owners.get(key)
-        position = Position(
-            group.group_id,
-            *key,
-            committed,
-            None if partition is None else partition.log_end,
-            None if owner is None else owner.member_id,
-            None if owner is None else owner.host,
-        )
-        if partition is not None and committed is not None and position.lag is not None:
-            age = ages.get(_next_record(partition, committed)) if position.lag > 0 else 0.0
-            position = replace(position, seconds_behind=age)
-        positions.append(position)
+        log_end, age = None if partition is None else partition.log_end, None
+        if partition is not None and committed is not None and log_end is not None:
+            age = ages.get(_next_record(partition, committed)) if committed < log_end else 0.0
+        member, host = (None, None) if owner is None else (owner.member_id, owner.host)
+        positions.append(Position(group.group_id, *key, committed, log_end, member, host, age))
     return Group(group.group_id, group.state, coordinator, group.members, tuple(positions))

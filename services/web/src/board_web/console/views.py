@@ -18,7 +18,8 @@ def show_map(request: HttpRequest) -> HttpResponse:
         "topics": maps.matching(look.cluster, wanted) if wanted else (),
         "summary": telling.summary(look.cluster),
         "trouble": telling.trouble(look),
-        "lines": telling.lines(look),
+        # Called only when something new has happened.
+        "lines": lambda: telling.lines(look),
         "groups": maps.readers(look.cluster, TOPICS),
     }
     return render(request, "console/map.html", context)

@@ -1,6 +1,6 @@
 """What pages show of the cluster: `cluster_map`, the table of partitions and brokers, `time_steps`, `time_shown` and `lag_line`.
 
-A row of the map that looks as before is not rendered again.
+The rows of the map are written here: their numbers change with every look, and as a template they cost a third of the page.
 """
 
 from collections.abc import Collection
@@ -9,6 +9,7 @@ from typing import Any
 
 from django import template
 from django.template.loader import get_template
+from django.utils.html import escape
 from django.utils.safestring import SafeString, mark_safe
 from django.utils.translation import get_language, gettext_lazy
 
@@ -16,6 +17,7 @@ from board_web.console import maps
 from board_web.console.looks import LAG_SECONDS, Look
 from board_web.console.telling import clock
 from board_web.live.parts import noted
+from board_web.pages.templatetags.board import number
 
 register = template.Library()
 REMEMBERED = 2048
@@ -41,7 +43,7 @@ def cluster_map(context: template.Context, look: Look, topics: Collection[str] =
     return {
         "request": request,
         "map": drawn,
-        "rows": [_row(row, language) for row in drawn.rows],
+        "rows": mark_safe("".join(_row(row, language) for row in drawn.rows)),
         # Those with trouble first.
         "listed": sorted(drawn.folded, key=lambda one: (not one.short, one.topic))[:FOLDED_MAX],
         "is_current": look.is_current,
@@ -101,9 +103,32 @@ def _lag(group: str, known: tuple[int | None, ...], now: int, spans: int, langua
 
 
 @lru_cache(REMEMBERED)
-def _row(row: maps.Row, language: str) -> SafeString:
-    """`language` is that of the texts in the template."""
-    name = row.topic.removesuffix(SUFFIX)
-    tiles = [None if tile is None else {**vars(tile), "word": STATES[tile.state]} for tile in row.tiles]
-    context = {"row": row, "tiles": tiles, "name": name, "suffix": row.topic[len(name) :]}
-    return mark_safe(get_template("console/_partition.html").render(context))
+def _row(row: maps.Row, language: str) -> str:
+    """`language` is that of the words on the tiles. The name of the topic is the only text that comes from outside."""
+    topic = escape(row.topic)
+    name = f'{topic.removesuffix(SUFFIX)}<span class="long">{SUFFIX}</span>' if topic.endswith(SUFFIX) else topic
+    cells = (
+        f'<th scope="row"><a href="/console/topics/{topic}/{row.index}">{name}·{row.index}</a></th>',
+        *map(_tile, row.tiles),
+        f'<td class="end">{"–" if row.end is None else number(row.end)}</td>',
+        *map(_reader, row.readers),
+    )
+    return "\n".join((f'<tr data-key="{topic}·{row.index}">', *cells, "</tr>"))
+
+
+def _tile(tile: maps.Tile | None) -> str:
+    if tile is None:
+        return "<td></td>"
+    end = "" if tile.end is None else f" <span>{number(tile.end)}</span>"
+    return f'<td><span class="tile b{tile.place} {tile.state}"><b>{STATES[tile.state]}</b>{end}</span></td>'
+
+
+def _reader(reader: maps.Reader | None) -> str:
+    if reader is None:
+        return "<td></td>"
+    if reader.committed is None:
+        return "<td>–</td>"
+    if reader.lag is None:
+        return f"<td>{number(reader.committed)}</td>"
+    kind, sign = ("lag", f"−{number(reader.lag)}") if reader.lag else ("read", "✓")
+    return f'<td class="{kind}">{number(reader.committed)} {sign}</td>'

@@ -2,6 +2,10 @@
 
 The element is written with `data-live`, and its content is noted in the request, so that the stream can send what has changed
 without taking a page apart. What belongs to one reader alone must stand outside.
+
+`{% remembered a b %}…{% endremembered %}` is rendered only when these values or the language are new: an open page is rendered
+twice a second, and most of it stays the same. The values are hashable, and are all that the content depends on; it has no `live`
+in it. Django's `cache` tag would turn them into text and hash that, which takes about as long as rendering a small part.
 """
 
 from django import template
@@ -13,6 +17,8 @@ from django.utils.translation import get_language
 from board_web.live.parts import KEY, Parts
 
 register = template.Library()
+# For each use of the tag. When there are more, all are forgotten.
+REMEMBERED_MAX = 64
 
 
 class LiveNode(template.Node):
@@ -38,3 +44,28 @@ def live(parser: Parser, token: Token) -> LiveNode:
     content = parser.parse(("endlive",))
     parser.delete_first_token()
     return LiveNode(content, parser.compile_filter(element), parser.compile_filter(name))
+
+
+class RememberedNode(template.Node):
+    """See the module. Threads share it: at worst two of them render the same."""
+
+    def __init__(self, content: NodeList, values: list[FilterExpression]) -> None:
+        self._content = content
+        self._values = values
+        self._known: dict[tuple[object, ...], SafeString] = {}
+
+    def render(self, context: template.Context) -> SafeString:
+        key = get_language(), *(value.resolve(context) for value in self._values)
+        html = self._known.get(key)
+        if html is None:
+            if len(self._known) >= REMEMBERED_MAX:
+                self._known.clear()
+            html = self._known[key] = self._content.render(context)
+        return html
+
+
+@register.tag
+def remembered(parser: Parser, token: Token) -> RememberedNode:
+    content = parser.parse(("endremembered",))
+    parser.delete_first_token()
+    return RememberedNode(content, [parser.compile_filter(value) for value in token.split_contents()[1:]])
