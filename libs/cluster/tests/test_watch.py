@@ -5,12 +5,14 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 import pytest
-from confluent_kafka import Producer
+from confluent_kafka import Producer, TopicPartition
+from confluent_kafka.admin import AdminClient
 from tinykraft.testing import BrokerProcess
 from tinykraft.testing import Cluster as Brokers
+from tinykraft_cluster import look, questions
 from tinykraft_cluster.changes import BrokerStopped, changes
 from tinykraft_cluster.connection import Connection
-from tinykraft_cluster.look import Watch
+from tinykraft_cluster.look import NoAnswer, Watch
 from tinykraft_cluster.memory import Memory
 from tinykraft_cluster.values import Cluster
 from waiting import TIMEOUT_SECONDS
@@ -56,6 +58,38 @@ def test_connections_stay_open_and_nothing_is_made_twice(
         assert len(opened) == 2
 
     watching(kafka_broker.bootstrap_servers, scenario, TIMEOUT_SECONDS)
+
+
+def test_the_start_of_a_log_is_asked_for_when_it_is_due(
+    kafka_broker: BrokerProcess, kafka_topic: Callable[..., str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    topic, address = kafka_topic(partitions=1), {"bootstrap.servers": kafka_broker.bootstrap_servers}
+    producer, admin = Producer({**address}), AdminClient({**address})
+    producer.produce(topic, b"x")
+    assert producer.flush(TIMEOUT_SECONDS) == 0
+
+    async def scenario(watch: Watch) -> None:
+        await looked_until(watch, lambda found: found.partitions[topic, 0].log_start == 0)
+        for deleted in admin.delete_records([TopicPartition(topic, 0, 1)]).values():
+            deleted.result(TIMEOUT_SECONDS)
+        await looked_until(watch, lambda found: found.partitions[topic, 0].log_start == 1)
+
+    monkeypatch.setattr(look, "STARTS_SECONDS", 0.1)
+    watching(kafka_broker.bootstrap_servers, scenario, TIMEOUT_SECONDS)
+
+
+def test_a_broker_that_is_known_to_hang_is_not_waited_for(kafka_broker: BrokerProcess, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def timed_out(*arguments: object) -> None:
+        raise NoAnswer("silence", hangs=True)
+
+    async def scenario(watch: Watch) -> None:
+        for question in (timed_out, lambda *arguments: asyncio.Event().wait()):
+            monkeypatch.setattr(questions, "groups", question)
+            await looked_until(watch, lambda found: all(one.hangs for one in found.brokers.values()))
+
+    for name in ("PATIENCE_SECONDS", "RECENT_SECONDS"):
+        monkeypatch.setattr(look, name, 10 * TIMEOUT_SECONDS)
+    watching(kafka_broker.bootstrap_servers, scenario, 10 * TIMEOUT_SECONDS)
 
 
 def end_of_metadata(found: Cluster) -> int:

@@ -114,3 +114,22 @@ def test_a_group_keeps_its_line_while_its_coordinator_moves() -> None:
 def test_a_look_comes_back_as_it_was() -> None:
     look: Look = next_look(next_look(None, 1000, cluster(lag=3)), 1500, cluster(alive=(1, 3)))
     assert decode(encode(look)) == look
+
+
+def test_a_replica_that_leaves_twice_is_told_twice() -> None:
+    look = next_look(None, 1000, cluster())
+    for at_ms, alive in ((1500, (1, 2)), (2000, (1, 2, 3)), (2500, (1, 2))):
+        look = next_look(look, at_ms, cluster(alive))
+    told = [(one.change.left, one.count) for one in look.happenings if isinstance(one.change, IsrChanged)]
+    assert told == [((3,), 9), ((), 9), ((3,), 9)]
+
+
+def test_a_broker_that_has_hung_is_not_down_before_it_is_back() -> None:
+    def with_broker(**state: bool) -> Cluster:
+        return replace(cluster(), brokers={**cluster().brokers, 3: Broker(3, "localhost", 9003, **state)})
+
+    hung = next_look(None, 1000, with_broker(fenced=True, hangs=True))
+    resumed = next_look(hung, 1500, with_broker(fenced=True, answers=True))
+    assert resumed.cluster.brokers[3].hangs
+    assert not next_look(resumed, 2000, cluster()).cluster.brokers[3].hangs
+    assert not next_look(hung, 1500, with_broker(fenced=True)).cluster.brokers[3].hangs

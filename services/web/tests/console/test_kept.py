@@ -118,6 +118,7 @@ def test_one_can_go_back(client: Redis) -> None:
     assert [ask(f"?at={started + at}").cluster.cluster_id for at in (-5, 0, 9_999, 10_000, 99_999)] == ["0", "0", "0", "1", "2"]
     assert [ask(f"?at={started + at}").at_ms - started for at in (-5, 10_500)] == [0, 10_500]
     assert ask(f"?at={started + 10**9}").at_ms <= time.time() * 1000
+    assert ask(f"?at=-{'9' * 14}").at_ms == started
     assert ask("?at=-3000").at_ms == pytest.approx(time.time() * 1000 - 3000, abs=60_000)
 
 

@@ -41,3 +41,10 @@ def test_a_thousand_partitions_and_a_hundred_groups_are_folded() -> None:
 def test_what_matches_nothing_shows_nothing() -> None:
     found = cluster({"orders": 1})
     assert draw(found, matching(found, "payments")).rows == ()
+
+
+def test_what_matches_and_has_no_room_is_folded() -> None:
+    found = cluster({"orders": 1000, "orders-late": 2, "payments": 1})
+    drawn = draw(found, matching(found, "orders"))
+    assert (len(drawn.rows), [one.topic for one in drawn.folded]) == (2, ["orders"])
+    assert draw(found, ["orders"]).rows == ()

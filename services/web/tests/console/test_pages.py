@@ -1,5 +1,6 @@
 """What the pages of the console say, on a real broker."""
 
+import gzip
 import itertools
 import re
 import socket
@@ -19,7 +20,7 @@ from django.http import HttpRequest
 from page_visitor import Visitor
 from servicekit.envelope import format_time
 from tinykraft_cluster.settings import topic_settings
-from tinykraft_cluster.values import Broker, Cluster, Group, Partition, Position
+from tinykraft_cluster.values import Broker, Cluster, Group, Partition, Position, Quorum, Voter
 
 RECORDS = "/console/topics/read_view-jobs/0"
 See = Callable[..., None]
@@ -239,7 +240,73 @@ def test_an_empty_outbox_is_good(log: Any, guest: Visitor, services: BoardServic
     assert "지금은 이 서비스가 응답하지 않습니다" in page.text and "모두 보냈습니다" not in page.text
 
 
+def test_every_part_of_the_map_follows_the_look_and_the_language(seen: See, guest: Visitor) -> None:
+    """Parts of it are remembered."""
+    before = guest.get("/console").text
+    assert "브로커 1/1" in before and "꺼짐" not in before
+    keys = ("article-topic", 0), ("other", 0)
+    seen(
+        brokers={one: Broker(one, "localhost", one, fenced=False, answers=one == 1) for one in (1, 2)},
+        partitions={key: Partition(*key, 1, 1, (1, 2), (1,), (), 0, 1234) for key in keys},
+        groups={"slow": Group("slow", "Empty", 1, (), (Position("slow", *keys[0], 1230, 1234),))},
+    )
+    after = guest.get("/console").text
+    for text in ("브로커 1/2", "2 ✕ 꺼짐", "리더 1,234 꺼짐 1,234 1,230 −4", "other"):
+        assert text in after
+    guest.client.cookies["language"] = "en"
+    english = guest.get("/console").text
+    assert "Brokers 1/2" in english and "꺼짐" not in english
+
+
+def test_a_thousand_partitions_and_a_hundred_groups(seen: See, guest: Visitor) -> None:
+    partitions = {("large", index): Partition("large", index, None, 1, (1,), (), (), 0, index) for index in range(1000)}
+    groups = {name: Group(name, "Empty", 1) for name in (f"group-{number:02}" for number in range(99))}
+    groups["all"] = Group("all", "Empty", 1, (), tuple(Position("all", *key, 0, key[1]) for key in partitions))
+    seen(partitions=partitions, groups=groups)
+    for path in ("", "?topic=large", "/topics", "/topics/large", "/groups", "/groups/all"):
+        page = guest.get(f"/console{path}")
+        assert page.status == 200 and page.html.count('scope="row"') <= 100, path
+        assert len(gzip.compress(page.html.encode())) <= 10_000, path
+    assert "large·999" in page.text and "large·899" not in page.text
+    assert guest.get("/console/groups?group=GROUP-1").html.count('scope="row"') == 10
+
+
+@pytest.mark.parametrize("path", ["?topic=", "/topics?topic=", "/groups?group="])
+def test_a_filter_that_finds_nothing_says_so_and_keeps_the_moment(path: str, log: Any, guest: Visitor) -> None:
+    page = guest.get(f"/console{path}%22%3E%3Cem%3E&at=-1000")
+    assert "일치하는 이름이 없습니다" in page.text and 'name="at"' in page.html and "<em>" not in page.html
+    assert "일치하는 이름이 없습니다" not in guest.get(f"/console{path}").text
+
+
+def test_a_group_may_have_any_name(seen: See, guest: Visitor) -> None:
+    name, path = "team/a?b#c", "/console/groups/team%2Fa%3Fb%23c"
+    seen(groups={name: Group(name, "Empty", 1, (), (Position(name, "article-topic", 0, 0, 0),))})
+    for page in ("", "/groups", "/topics/article-topic"):
+        assert set(re.findall('href="(/console/groups/[^"]+)', guest.get(f"/console{page}").html)) == {path}
+    assert name in guest.get(path).text
+
+
+@pytest.mark.parametrize("path", ["/topics", "/topics/article-topic", "/groups?at=-1000"])
+def test_an_old_picture_says_its_time(path: str, seen: See, guest: Visitor) -> None:
+    assert " 기준" not in guest.get(f"/console{path}").text
+    seen(brokers={})
+    assert " 기준" in guest.get(f"/console{path}").text
+
+
+def test_a_voter_that_the_new_leader_has_not_heard_of(seen: See, guest: Visitor) -> None:
+    seen(quorum=Quorum(1, 2, (Voter(1, 50, 0), Voter(2, -1, 51))))
+    assert "2 팔로워 – –" in guest.get("/console/quorum").text
+
+
 # Dead letters.
+
+
+def test_letters_without_a_leader_are_not_said_to_be_none(seen: See, guest: Visitor) -> None:
+    key = "article-topic.read-view.dlt", 0
+    seen(partitions={key: Partition(*key, 1, 1, (1,), (1,), (), 0, 0)})
+    assert "데드 레터가 없습니다" in guest.get("/console/dead-letters").text
+    seen(partitions={key: Partition(*key, None, 1, (1,), ())})
+    assert "데드 레터가 없습니다" not in guest.get("/console/dead-letters").text
 
 
 @pytest.fixture

@@ -15,7 +15,7 @@ from tinykraft_cluster.changes import (
     PartitionDeleted,
     changes,
 )
-from tinykraft_cluster.values import Cluster, Quorum
+from tinykraft_cluster.values import Broker, Cluster, Quorum
 
 from board_web.console.looks import LAG_SECONDS, LAGS_MAX, Happening, Look
 
@@ -67,7 +67,7 @@ def next_look(last: Look | None, now_ms: int, cluster: Cluster | None, *, hangs:
     else:
         # The groups of a coordinator that is lost stay as they were until another one has loaded them.
         groups = cluster.groups if cluster.groups_complete else {**before.groups, **cluster.groups}
-        found, seen_ms = replace(cluster, groups=groups), now_ms
+        found, seen_ms = replace(cluster, brokers=_brokers(before, cluster), groups=groups), now_ms
     happened = [one for one in last.happenings if now_ms - one.at_ms <= HAPPENINGS_MS] if last is not None else []
     quorum = found.quorum
     # What has changed while nobody looked did not happen now.
@@ -79,6 +79,15 @@ def next_look(last: Look | None, now_ms: int, cluster: Cluster | None, *, hangs:
             _add(happened, happening)
     lags = _lags(last, now_ms, found if cluster is None else cluster)
     return Look(now_ms, found, seen_ms, tuple(happened[-HAPPENINGS_MAX:]), lags, quorum)
+
+
+def _brokers(before: Cluster, after: Cluster) -> dict[int, Broker]:
+    """One that has hung answers again before the controller takes it back. It was never down, so until then it still hangs."""
+    hung = {node_id for node_id, one in before.brokers.items() if one.hangs}
+    return {
+        node_id: replace(one, hangs=True) if node_id in hung and one.answers and one.fenced else one
+        for node_id, one in after.brokers.items()
+    }
 
 
 def condensed(now_ms: int, found: Iterable[Change]) -> list[Happening]:
@@ -113,11 +122,15 @@ def _kind(change: Change) -> object:
 
 def _add(happened: list[Happening], new: Happening) -> None:
     """Replicas that follow others into the ISR, or out of it, are counted there."""
-    for place, one in enumerate(happened):
-        is_alike = isinstance(new.change, IsrChanged) and _kind(one.change) == _kind(new.change)
-        if is_alike and new.at_ms - one.at_ms <= TOGETHER_MS:
+    for place, one in reversed(list(enumerate(happened))):
+        if not isinstance(new.change, IsrChanged) or new.at_ms - one.at_ms > TOGETHER_MS:
+            break
+        if _kind(one.change) == _kind(new.change):
             happened[place] = replace(one, count=one.count + new.count)
             return
+        if isinstance(one.change, IsrChanged) and (one.change.left, one.change.joined) == (new.change.joined, new.change.left):
+            # It has gone the other way since, so this is a second time.
+            break
     happened.append(new)
 
 

@@ -10,6 +10,9 @@ from tinykraft_cluster.values import Group, total_lag
 from board_web.console import letters, looks, telling
 from board_web.console.access import readable
 
+# Of a group with more partitions those with the most lag are shown.
+ROWS_MAX = 100
+
 
 @dataclass(frozen=True)
 class Summary:
@@ -31,10 +34,12 @@ class Summary:
 
 @readable
 def show_all(request: HttpRequest) -> HttpResponse:
-    look = looks.shown(request)
+    """`?group=` shows those whose names contain it."""
+    look, wanted = looks.shown(request), request.GET.get("group", "").strip()
     counts = letters.counts(look.cluster)
-    groups = [Summary(group, counts.get(name, 0)) for name, group in look.cluster.groups.items()]
-    return render(request, "console/groups.html", {"look": look, "groups": groups})
+    groups = [Summary(one, counts.get(name, 0)) for name, one in look.cluster.groups.items() if wanted.lower() in name.lower()]
+    context = {"look": look, "groups": groups, "wanted": wanted, "is_missing": bool(wanted) and not groups}
+    return render(request, "console/groups.html", context)
 
 
 @readable
@@ -46,9 +51,12 @@ def show(request: HttpRequest, group: str) -> HttpResponse:
         raise Unavailable(f"the coordinator of {group} does not answer")
     if found is None:
         raise Http404
+    shown = sorted(found.positions, key=lambda one: -(one.lag or 0))[:ROWS_MAX]
     context = {
         "look": look,
         "group": found,
+        "positions": sorted(shown, key=lambda one: (one.topic, one.partition)),
+        "left_out": len(found.positions) - len(shown),
         "letters": letters.counts(look.cluster).get(group, 0),
         # A group that is not stable hands its partitions out again; one without members reads nothing.
         "is_rebalancing": found.state.endswith("Rebalance"),

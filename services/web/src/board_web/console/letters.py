@@ -111,7 +111,10 @@ def newest(cluster: Cluster) -> tuple[list[Letter], bool]:
         for record in excerpt.records
         if isinstance(record, Record) and record.offset not in pile.done
     ]
-    return sorted(found, key=lambda one: one.at_ms, reverse=True), None not in answers
+    # Where the look has no offsets, nobody was asked.
+    ends = [one.log_end for one in cluster.partitions.values() if one.topic.endswith(SUFFIX)]
+    is_complete = bool(cluster.alive) and None not in ends and None not in answers
+    return sorted(found, key=lambda one: one.at_ms, reverse=True), is_complete
 
 
 def _read(pile: _Pile) -> Callable[[Connection], Awaitable[Excerpt]]:

@@ -118,4 +118,4 @@ def _moment(text: str, now_ms: int) -> int | None:
     digits = text.removeprefix("-")
     if not (digits.isascii() and digits.isdigit() and len(digits) < 15):
         raise BadRequest(f"at: {text!r} is no time in milliseconds, as in ?at=1798000000000 or ?at=-10000")
-    return int(text) if text == digits else now_ms - int(digits)
+    return int(text) if text == digits else max(0, now_ms - int(digits))

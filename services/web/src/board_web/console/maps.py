@@ -1,10 +1,10 @@
 """The cluster as a table, partition by broker: what `{% cluster_map %}` draws, as values.
 
-Named topics have a row for each partition. Without names these are the board's own topics, and the others are folded into
-one line.
+Named topics have a row for each partition, as long as there is room. Without names these are the board's own topics. The others
+are folded into one line.
 """
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
@@ -92,7 +92,7 @@ def draw(cluster: Cluster, names: Collection[str] = ()) -> Map:
     for partition in cluster.partitions.values():
         if not names or partition.topic in names:
             topics[partition.topic].append(partition)
-    shown = sorted(topics) if names else _shown(cluster, topics)
+    shown = _fitting(topics, topics, FOUND_PARTITIONS_MAX) if names else _shown(cluster, topics)
     places = {node_id: place for place, node_id in enumerate(sorted(cluster.brokers))}
     groups = readers(cluster, shown)
     positions = {(one.group, one.topic, one.partition): one for name in groups for one in cluster.groups[name].positions}
@@ -108,23 +108,24 @@ def draw(cluster: Cluster, names: Collection[str] = ()) -> Map:
     )
 
 
-def matching(cluster: Cluster, text: str) -> tuple[str, ...]:
-    """Topics whose names contain a text, as many as a page can bear; one that does not exist when there are none."""
-    found, room = [], FOUND_PARTITIONS_MAX
-    for topic, count in sorted(Counter(topic for topic, _ in cluster.partitions if text.lower() in topic.lower()).items()):
-        if count <= room:
-            found.append(topic)
-            room -= count
-    return tuple(found) or (text,)
+def matching(cluster: Cluster, text: str) -> frozenset[str]:
+    """Topics whose names contain a text; one that does not exist when there are none."""
+    return frozenset(topic for topic, _ in cluster.partitions if text.lower() in topic.lower()) or frozenset({text})
 
 
 def _shown(cluster: Cluster, topics: Mapping[str, list[Partition]]) -> list[str]:
     """The board's own topics; on another cluster those that somebody reads, or else all, as long as there is room."""
     positions = [one for group in cluster.groups.values() for one in group.positions]
     read = {one.topic for one in positions if one.committed is not None}
-    shown, room = [], PARTITIONS_MAX
-    for topic in sorted({*TOPICS} & topics.keys() or read & topics.keys() or topics):
-        if not topic.startswith(INTERNAL) and len(topics[topic]) <= room:
+    names = {*TOPICS} & topics.keys() or read & topics.keys() or topics
+    return _fitting((name for name in names if not name.startswith(INTERNAL)), topics, PARTITIONS_MAX)
+
+
+def _fitting(names: Iterable[str], topics: Mapping[str, list[Partition]], room: int) -> list[str]:
+    """Those of these topics that fit into so many rows, in order."""
+    shown = []
+    for topic in sorted(names):
+        if len(topics[topic]) <= room:
             shown.append(topic)
             room -= len(topics[topic])
     return shown

@@ -49,12 +49,17 @@ def topics_of(cluster: Cluster) -> list[Topic]:
 
 @readable
 def show_all(request: HttpRequest) -> HttpResponse:
-    return render(request, "console/topics.html", {"topics": topics_of(looks.shown(request).cluster)})
+    """`?topic=` shows those whose names contain it."""
+    look, wanted = looks.shown(request), request.GET.get("topic", "").strip()
+    topics = [one for one in topics_of(look.cluster) if wanted.lower() in one.name.lower()]
+    context = {"look": look, "topics": topics, "wanted": wanted, "is_missing": bool(wanted) and not topics}
+    return render(request, "console/topics.html", context)
 
 
 @readable
 def show(request: HttpRequest, topic: str) -> HttpResponse:
-    cluster = looks.shown(request).cluster
+    look = looks.shown(request)
+    cluster = look.cluster
     found = next((one for one in topics_of(cluster) if one.name == topic), None)
     if found is None:
         raise Http404
@@ -62,6 +67,7 @@ def show(request: HttpRequest, topic: str) -> HttpResponse:
     is_large = len(found.partitions) > ROWS_MAX
     shown = sorted(found.partitions, key=lambda one: (is_large and one.in_sync, one.index))[:ROWS_MAX]
     context = {
+        "look": look,
         "topic": found,
         "rows": [(one, sizes.get(one.index)) for one in shown],
         "left_out": len(found.partitions) - len(shown),

@@ -10,7 +10,8 @@ urlpatterns = [
     path("console/topics/<str:topic>", topic_pages.show),
     path("console/topics/<str:topic>/<int:partition>", record_pages.show),
     path("console/groups", group_pages.show_all),
-    path("console/groups/<str:group>", group_pages.show),
+    # The name of a group may contain any character.
+    path("console/groups/<path:group>", group_pages.show),
     path("console/quorum", group_pages.show_quorum),
     path("console/journey/<id:article_id>", journey_pages.show),
     path("console/outbox", letter_pages.show_outbox),

@@ -12,10 +12,12 @@ from board_web.console.access import readable
 def show_map(request: HttpRequest) -> HttpResponse:
     """`?topic=` shows the topics whose names contain it."""
     look, wanted = looks.shown(request), request.GET.get("topic", "").strip()
+    topics = maps.matching(look.cluster, wanted) if wanted else ()
     context = {
         "look": look,
         "wanted": wanted,
-        "topics": maps.matching(look.cluster, wanted) if wanted else (),
+        "topics": topics,
+        "is_missing": bool(wanted) and not any(topic in topics for topic, _ in look.cluster.partitions),
         "summary": telling.summary(look.cluster),
         "trouble": telling.trouble(look),
         # Called only when something new has happened.

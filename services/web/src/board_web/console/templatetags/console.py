@@ -1,4 +1,4 @@
-"""What pages show of the cluster: `cluster_map`, the table of partitions and brokers, `time_steps`, `time_shown` and `lag_line`.
+"""What pages show of the cluster: `cluster_map`, the table of partitions and brokers, `lag_line`, and the time of a look.
 
 The rows of the map are written here: their numbers change with every look, and as a template they cost a third of the page.
 """
@@ -15,7 +15,7 @@ from django.utils.translation import get_language, gettext_lazy
 
 from board_web.console import maps
 from board_web.console.looks import LAG_SECONDS, Look
-from board_web.console.telling import clock
+from board_web.console.telling import clock, trouble
 from board_web.live.parts import noted
 from board_web.pages.templatetags.board import number
 
@@ -77,6 +77,12 @@ def time_steps(context: template.Context, look: Look) -> dict[str, Any]:
 def time_shown(context: template.Context, look: Look) -> dict[str, Any]:
     """Whether the page shows the present, for one without a past."""
     return {"request": context["request"], "look": look, "seen": clock(look.seen_ms)}
+
+
+@register.inclusion_tag("console/_old.html")
+def time_if_old(look: Look) -> dict[str, Any]:
+    """A warning when this is not the present, for a page that does not follow the cluster."""
+    return {"look": look, "seen": clock(look.seen_ms), "trouble": "" if look.cluster.alive else trouble(look)}
 
 
 @register.simple_tag

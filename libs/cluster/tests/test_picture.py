@@ -1,0 +1,18 @@
+"""Answers that contradict each other."""
+
+from tinykraft_cluster.picture import OFFSETS_TOPIC, Report, with_groups, with_offsets
+from tinykraft_cluster.questions import NO_NAMES, Coordinated, Overview
+from tinykraft_cluster.values import Partition
+
+
+def test_a_broker_that_has_hung_does_not_overwrite_its_successor() -> None:
+    key = OFFSETS_TOPIC, 0
+    seen = Overview("id", {}, {key: Partition(*key, 1, 2, (1, 2), (1,))})
+    reports = [
+        Report(node_id, {key: 0}, {key: end}, NO_NAMES, (Coordinated("readers", "Stable", (), {key: end}),))
+        for node_id, end in ((1, 90), (2, 40))
+    ]
+    partitions = with_offsets(seen, *reports)
+    assert partitions[key].log_end == 90
+    group = with_groups(partitions, {}, *reports)["readers"]
+    assert (group.coordinator, group.positions[0].committed) == (1, 90)
