@@ -74,7 +74,7 @@ def test_the_start_of_a_log_is_asked_for_when_it_is_due(
             deleted.result(TIMEOUT_SECONDS)
         await looked_until(watch, lambda found: found.partitions[topic, 0].log_start == 1)
 
-    monkeypatch.setattr(look, "STARTS_SECONDS", 0.1)
+    monkeypatch.setattr(look, "SELDOM_SECONDS", 0.1)
     watching(kafka_broker.bootstrap_servers, scenario, TIMEOUT_SECONDS)
 
 

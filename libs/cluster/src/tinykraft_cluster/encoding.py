@@ -31,21 +31,24 @@ def plain(value: object) -> Json:
 
 def cluster_of(found: Json) -> Cluster:
     try:
-        cluster_id, quorum, groups_complete, brokers, partitions, groups = _frozen(found)
+        cluster_id, quorum, groups_complete, brokers, partitions, groups = found
         return Cluster(
             cluster_id,
             {one[0]: Broker(*one) for one in brokers},
             None if quorum is None else Quorum(quorum[0], quorum[1], tuple(Voter(*one) for one in quorum[2])),
-            {(one[0], one[1]): _partition(*one) for one in partitions},
+            {
+                (topic, index): _partition(topic, index, leader, epoch, tuple(replicas), tuple(isr), tuple(elr), *rest)
+                for topic, index, leader, epoch, replicas, isr, elr, *rest in partitions
+            },
             {one[0]: _group(*one) for one in groups},
             groups_complete,
         )
-    except (TypeError, ValueError, IndexError) as error:
+    except (TypeError, ValueError, LookupError) as error:
         raise ValueError(f"this is no cluster: {error}") from error
 
 
 def _group(group_id: str, state: str, coordinator: int, members: Json, positions: Json) -> Group:
-    found = tuple(_member(*one) for one in members), tuple(_position(*one) for one in positions)
+    found = tuple(_member(*one) for one in _frozen(members)), tuple(_position(*one) for one in positions)
     return Group(group_id, state, coordinator, *found)
 
 

@@ -28,7 +28,7 @@ from tinykraft_cluster.memory import Memory
 from tinykraft_cluster.picture import OFFSETS_TOPIC, Report
 from tinykraft_cluster.questions import EARLIEST, LATEST, NO_NAMES, Coordinated, Names, Overview
 from tinykraft_cluster.record_times import Place, record_times
-from tinykraft_cluster.values import Broker, Cluster, Quorum, TopicPartition
+from tinykraft_cluster.values import METADATA_LAG_MAX, Broker, Cluster, Quorum, TopicPartition
 
 __all__ = ["ANSWER_SECONDS", "OFFSETS_TOPIC", "NoAnswer", "Watch", "address_of", "look"]
 
@@ -37,8 +37,8 @@ ANSWER_SECONDS = 1.0
 # How long a look waits for a broker that has answered before, and how long for the one that describes the cluster.
 PATIENCE_SECONDS, GUIDE_SECONDS = 0.15, 0.25
 RECENT_SECONDS = 3.0
-# The start of a log moves only when records are deleted, and asking for it costs a broker as much as asking for the end.
-STARTS_SECONDS = 3.0
+# The starts of logs and a healthy quorum seldom change. They are asked for this often, and whenever the metadata is new.
+SELDOM_SECONDS = 3.0
 NO_AGES: dict[Place, float] = {}
 
 
@@ -81,9 +81,9 @@ class Watch:
         self._written: dict[Place, int | None] = {}
         self._memory = Memory()
         self._looked_at = -math.inf
-        # When all brokers were last asked for the starts of their logs, and what the cluster was like then.
-        self._starts_at = -math.inf
-        self._starts_of: Overview | None = None
+        # When everything was last asked for, and the metadata of that time.
+        self._asked_all_at = -math.inf
+        self._asked_all_of: Overview | None = None
         self._patience: float | None = None
 
     async def __aenter__(self) -> Self:
@@ -175,16 +175,18 @@ class Watch:
     async def _ask_each(self, seen: Overview) -> list[Report]:
         """The newest reports, in order, without those of brokers that do not answer. The quorum is asked for meanwhile."""
         self._forget_others(seen)
-        asked = self._quorum.ask(partial(self._about_quorum().ask, questions.quorum))
+        asks_all = seen is not self._asked_all_of or time.monotonic() - self._asked_all_at >= SELDOM_SECONDS
+        if asks_all:
+            self._asked_all_at, self._asked_all_of = time.monotonic(), seen
+        asked = []
+        if asks_all or not self._is_healthy():
+            asked = self._quorum.ask(partial(self._about_quorum().ask, questions.quorum))
         if self._patience is not None:
             # It comes with the others, or for the next look: nobody answers while there is no controller.
             asked = []
-        with_starts = seen is not self._starts_of or time.monotonic() - self._starts_at >= STARTS_SECONDS
-        if with_starts:
-            self._starts_at, self._starts_of = time.monotonic(), seen
         for node_id, broker in seen.brokers.items():
             newest = self._reports[node_id]
-            question = _report(node_id, self._memory.of(picture.led_by, node_id, seen), newest.answer, with_starts=with_starts)
+            question = _report(node_id, self._memory.of(picture.led_by, node_id, seen), newest.answer, with_starts=asks_all)
             task = newest.ask(partial(self._to(broker).ask, question))
             # One that is known to hang is asked again, but only a first look waits for it.
             if not newest.hangs or self._patience is None:
@@ -192,6 +194,12 @@ class Watch:
         await self._wait(asked)
         answers = [self._reports[node_id].answer for node_id in sorted(seen.brokers)]
         return [report for report in answers if report is not None]
+
+    def _is_healthy(self) -> bool:
+        """Whether every broker answered the last time, and no voter was behind."""
+        quorum = self._quorum.answer
+        all_answered = all(one.answer is not None for one in self._reports.values())
+        return all_answered and quorum is not None and all(voter.lag <= METADATA_LAG_MAX for voter in quorum.voters)
 
     def _about_quorum(self) -> Conversation:
         """With the guide."""

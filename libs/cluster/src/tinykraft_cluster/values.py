@@ -9,6 +9,8 @@ from dataclasses import dataclass, field
 TopicPartition = tuple[str, int]
 # States of a group.
 WITHOUT_MEMBERS = ("Empty", "Dead")
+# A controller that follows has all of the metadata but for what is on its way.
+METADATA_LAG_MAX = 10
 
 
 @dataclass(frozen=True)

@@ -15,7 +15,7 @@ from tinykraft_cluster.changes import (
     PartitionDeleted,
     changes,
 )
-from tinykraft_cluster.values import Broker, Cluster, Quorum
+from tinykraft_cluster.values import METADATA_LAG_MAX, Broker, Cluster, Quorum
 
 from board_web.console.looks import LAG_SECONDS, LAGS_MAX, Happening, Look
 
@@ -27,8 +27,6 @@ TOGETHER_MS = 5000
 GAP_MS = 15_000
 # What happened is shown as long as looks are kept.
 HAPPENINGS_MS = LAGS_MAX * LAG_SECONDS * 1000
-# A controller has all of the metadata but for what is on its way.
-METADATA_LAG_MAX = 10
 
 
 def following(quorum: Quorum, cluster: Cluster) -> tuple[int, ...]:

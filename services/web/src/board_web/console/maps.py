@@ -122,7 +122,7 @@ def _shown(cluster: Cluster, topics: Mapping[str, list[Partition]]) -> list[str]
 
 
 def _fitting(names: Iterable[str], topics: Mapping[str, list[Partition]], room: int) -> list[str]:
-    """Those of these topics that fit into so many rows, in order."""
+    """Those of these topics that fit into this many rows, in order."""
     shown = []
     for topic in sorted(names):
         if len(topics[topic]) <= room:

@@ -18,6 +18,7 @@ def show_map(request: HttpRequest) -> HttpResponse:
         "wanted": wanted,
         "topics": topics,
         "is_missing": bool(wanted) and not any(topic in topics for topic, _ in look.cluster.partitions),
+        "past_ms": look.at_ms if "at" in request.GET else None,
         "summary": telling.summary(look.cluster),
         "trouble": telling.trouble(look),
         # Called only when something new has happened.

@@ -78,7 +78,9 @@ async def _stream(viewers: AbstractAsyncContextManager[Viewer], receive: Receive
             await send({"type": "http.response.start", "status": HTTPStatus.OK, "headers": HEADERS})
             while True:
                 try:
-                    message = await asyncio.wait_for(viewer.next(), SILENCE_SECONDS)
+                    # `wait_for` would start a task for each message to each viewer.
+                    async with asyncio.timeout(SILENCE_SECONDS):
+                        message = await viewer.next()
                 except TimeoutError:
                     message = b":\n\n"
                 if message is None:

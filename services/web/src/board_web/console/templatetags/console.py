@@ -115,18 +115,24 @@ def _row(row: maps.Row, language: str) -> str:
     name = f'{topic.removesuffix(SUFFIX)}<span class="long">{SUFFIX}</span>' if topic.endswith(SUFFIX) else topic
     cells = (
         f'<th scope="row"><a href="/console/topics/{topic}/{row.index}">{name}·{row.index}</a></th>',
-        *map(_tile, row.tiles),
+        *(_tile(tile, _words(language)) for tile in row.tiles),
         f'<td class="end">{"–" if row.end is None else number(row.end)}</td>',
         *map(_reader, row.readers),
     )
     return "\n".join((f'<tr data-key="{topic}·{row.index}">', *cells, "</tr>"))
 
 
-def _tile(tile: maps.Tile | None) -> str:
+@lru_cache(REMEMBERED)
+def _words(language: str) -> dict[str, str]:
+    """STATES in the active language, which is this one."""
+    return {state: escape(str(word)) for state, word in STATES.items()}
+
+
+def _tile(tile: maps.Tile | None, words: dict[str, str]) -> str:
     if tile is None:
         return "<td></td>"
     end = "" if tile.end is None else f" <span>{number(tile.end)}</span>"
-    return f'<td><span class="tile b{tile.place} {tile.state}"><b>{STATES[tile.state]}</b>{end}</span></td>'
+    return f'<td><span class="tile b{tile.place} {tile.state}"><b>{words[tile.state]}</b>{end}</span></td>'
 
 
 def _reader(reader: maps.Reader | None) -> str:
