@@ -185,17 +185,28 @@ def start_seconds(board: EmbeddedBoard, *without: str) -> float:
     return took
 
 
-def rows(rounds: list[Figures]) -> list[tuple[str, ...]]:
+def rows(rounds: list[Figures], bounds: dict[str, float]) -> list[tuple[str, ...]]:
     """Medians of the rounds, those with a bound first."""
-    names = dict.fromkeys([*BOUNDS, *(name for figures in rounds for name in figures)])
+    names = dict.fromkeys([*bounds, *(name for figures in rounds for name in figures)])
     made = []
     for name in names:
         values = [figures[name] for figures in rounds if name in figures]
-        value, bound = statistics.median(values), BOUNDS.get(name)
+        value, bound = statistics.median(values), bounds.get(name)
         spread = f"{min(values):.2f} to {max(values):.2f}" if len(values) > 1 else "-"
         verdict = ("", "") if bound is None else (f"must be <= {bound:g}", "holds" if value <= bound else "MISSED")
         made.append((name, f"{value:.2f}", spread, *verdict))
     return made
+
+
+def report(title: str, explanation: str, made: list[tuple[str, ...]], *, write: bool) -> None:
+    """Print the rows, and write them as a section of docs/benchmarks.md."""
+    console, table = Console(highlight=False), Table(*HEADER, box=None)
+    for row in made:
+        table.add_row(*row)
+    console.width = max(console.width, 130)
+    console.print(table)
+    if write:
+        document.write_section(title, explanation, document.circumstances() + ".", document.table(HEADER, made, numbers=1))
 
 
 def main(argv: list[str]) -> int:
@@ -213,12 +224,5 @@ def main(argv: list[str]) -> int:
             found = [*costs(board, options.rounds), round_trips(board), sent_again(board), likes_seen(board), memory(board)]
         console.print("starting it again, with and without web")
         found += starts(board, options.starts)
-    made = rows(found)
-    table = Table(*HEADER, box=None)
-    for row in made:
-        table.add_row(*row)
-    console.width = max(console.width, 130)
-    console.print(table)
-    if not options.no_write:
-        document.write_section(TITLE, EXPLANATION, document.circumstances() + ".", document.table(HEADER, made, numbers=1))
+    report(TITLE, EXPLANATION, rows(found, BOUNDS), write=not options.no_write)
     return 0

@@ -13,6 +13,7 @@ ROOT = Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(ROOT / "tests"), str(ROOT / "bench")]
 
 import confluent_kafka  # noqa: E402
+import console as console_bench  # noqa: E402
 import document  # noqa: E402
 import pages  # noqa: E402
 import table  # noqa: E402
@@ -27,7 +28,7 @@ TITLES = {1: "One broker", 3: "Three brokers, replication factor 3, acks=all, mi
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="./board bench",
-        description="Compare the broker with Apache Kafka 4.3.1. `./board bench pages` measures the pages instead.",
+        description="Compare the broker with Apache Kafka 4.3.1. See also `./board bench pages` and `./board bench console`.",
     )
     parser.add_argument("--brokers", type=int, choices=(1, 3), default=1, help="one broker a side, or three (default 1)")
     parser.add_argument(
@@ -99,6 +100,8 @@ def circumstances(options: argparse.Namespace) -> str:
 def main() -> int:
     if sys.argv[1:2] == ["pages"]:
         return pages.main(sys.argv[2:])
+    if sys.argv[1:2] == ["console"]:
+        return console_bench.main(sys.argv[2:])
     options = arguments()
     console = Console(highlight=False)
     if not options.ours_only:
