@@ -26,10 +26,11 @@ MOVES = ("move-to-kafka", "move-back")
 EXACT = {
     "one-comment": {"article-topic": 0, "comment-topic": 1},
     "popular-stops": {"taken": 5, "refused": 0, "read_later": 5},
-    "one-address": {"addresses_learned": 3},
+    "one-address": {"addresses_learned": 3, "leader": 3},
     "one-group-stops": {"posts": 5, "shown": 5},
     "four-consumers": {"consumers": 4, "records": 30, "read_twice": 0, "unread": 0},
     "three-copies": {"copies": 3, "brokers": "1, 2, 3"},
+    "no-majority": {"minimum_2": "OK", "minimum_3": "NOT_ENOUGH_REPLICAS"},
 }
 # What is measured with one replica.
 SINGLE = {"three-copies": 0, "leader-dies": 0, "acks": 0}

@@ -1,11 +1,14 @@
 """Whom the drills break, and which answer follows from what they see; each answer is reached once."""
 
 import pytest
-from demo.drills import brokers
+from demo.drills import brokers, playground
+from demo.errors import DemoError
 
 from .fakes import ALL, FakeDrill, FakePosting, look
 
 WITHOUT_1 = (2, 3)
+# Broker 2 leads, its log end is read, and then it has a record more.
+TAKES_OVER = (look(2, WITHOUT_1), look(2, WITHOUT_1), look(2, WITHOUT_1, committed=41))
 
 
 @pytest.mark.parametrize(
@@ -17,7 +20,7 @@ WITHOUT_1 = (2, 3)
     ],
 )
 def test_leader_dies(posting: FakePosting, answer: int) -> None:
-    drill = FakeDrill(look(1), look(None, WITHOUT_1), look(2, WITHOUT_1), posting=posting)
+    drill = FakeDrill(look(1), look(None, WITHOUT_1), *TAKES_OVER, posting=posting)
     outcome = brokers.leader_dies(drill)
     assert (outcome.answer, outcome.holds) == (answer, answer != brokers.LOSES)
     assert drill.done == ["kill 1", "start"]
@@ -28,6 +31,19 @@ def test_posting_that_hardly_stops_is_not_enough_without_another_leader() -> Non
     outcome = brokers.leader_dies(drill)
     assert (outcome.answer, outcome.holds) == (brokers.HARDLY_STOPS, False)
     assert drill.told[-1] == "article-topic-0: no other broker leads it after 15 s"
+
+
+def test_a_new_leader_that_takes_no_record_is_not_enough() -> None:
+    for script in (brokers.leader_dies, brokers.busy_and_broken):
+        assert not script(FakeDrill(look(1), look(2, WITHOUT_1))).holds
+
+
+def test_no_leader_is_killed_before_there_is_something_to_lose() -> None:
+    drill = FakeDrill(look(1), *TAKES_OVER)
+    drill.fake_posting.flows = False
+    with pytest.raises(DemoError, match="before anything was broken"):
+        brokers.leader_dies(drill)
+    assert drill.done == []
 
 
 @pytest.mark.parametrize(
@@ -55,23 +71,53 @@ def test_follower_falls_behind(posting: FakePosting, isr: tuple[int, ...], answe
         (FakePosting(waiting=5, newest_shown=float("inf")), None),
     ],
 )
-def test_no_majority(posting: FakePosting, answer: int | None) -> None:
-    drill = FakeDrill(look(1), posting=posting)
+def test_no_majority(posting: FakePosting, answer: int | None, monkeypatch: pytest.MonkeyPatch) -> None:
+    drill = with_playgrounds(monkeypatch, posting, {"usual"})
     outcome = brokers.no_majority(drill)
     assert (outcome.answer, outcome.holds) == (answer, answer == brokers.EVENTS_WAIT)
     assert outcome.facts["waited"] == 5
-    assert drill.done == ["suspend 1, 2", "resume"]
+    assert drill.done == ["kill 2", "start", "suspend 1, 2", "resume"]
+
+
+@pytest.mark.parametrize("taking", [set(), {"usual", "strict"}])
+def test_events_that_wait_do_not_show_what_the_minimum_does(taking: set[str], monkeypatch: pytest.MonkeyPatch) -> None:
+    outcome = brokers.no_majority(with_playgrounds(monkeypatch, FakePosting(waiting=5), taking))
+    assert (outcome.answer, outcome.holds) == (brokers.EVENTS_WAIT, False)
+
+
+def with_playgrounds(monkeypatch: pytest.MonkeyPatch, posting: FakePosting, taking: set[str]) -> FakeDrill:
+    """`taking`: the topics that take a record while broker 2 is away."""
+    monkeypatch.setattr(playground, "ensure", lambda servers, replicas: "usual")
+    monkeypatch.setattr(playground, "ensure_strict", lambda servers: "strict")
+    monkeypatch.setattr(brokers, "has_enough_replicas", lambda servers, topic: topic in taking)
+    return FakeDrill(look(1, topics=["strict"]), look(1, (1, 3)), look(1), posting=posting)
 
 
 @pytest.mark.parametrize(
     ("seen", "answer"),
-    [(look(1, controller=None), brokers.CLUSTER_STOPS), (look(1, controller=(2, 8)), brokers.OTHERS_ELECT)],
+    [(look(1, controller=None), brokers.CLUSTER_STOPS), (look(1, (1, 2), controller=(2, 8)), brokers.OTHERS_ELECT)],
 )
 def test_controller_dies(seen: object, answer: int) -> None:
     drill = FakeDrill(look(1), seen)  # type: ignore[arg-type]
     outcome = brokers.controller_dies(drill)
     assert (outcome.answer, outcome.holds) == (answer, answer == brokers.OTHERS_ELECT)
     assert drill.done == ["kill 3", "start"]
+
+
+def test_a_new_controller_that_changes_nothing_is_not_enough() -> None:
+    outcome = brokers.controller_dies(FakeDrill(look(1), look(1, controller=(2, 8))))
+    assert (outcome.answer, outcome.holds) == (brokers.OTHERS_ELECT, False)
+
+
+def test_the_coordinator_of_a_board_without_posts_dies(monkeypatch: pytest.MonkeyPatch) -> None:
+    drill = FakeDrill(look(1, committed=0))
+
+    def post() -> FakePosting:
+        monkeypatch.setattr(drill.view, "looks", [look(1), look(1, coordinator=3)])
+        return drill.fake_posting
+
+    monkeypatch.setattr(drill, "posting", post)
+    assert brokers.coordinator_dies(drill).holds
 
 
 def test_controller_dies_and_the_others_restart() -> None:
@@ -121,6 +167,6 @@ def test_the_answer_to_how_many_is_a_number(rate: float, answer: int) -> None:
 
 @pytest.mark.parametrize(("refused", "lost", "holds"), [(0, 0, True), (1, 0, False), (0, 1, False)])
 def test_busy_and_broken_holds_when_nothing_is_refused_or_lost(refused: int, lost: int, holds: bool) -> None:
-    drill = FakeDrill(look(1), look(2, WITHOUT_1), posting=FakePosting(refused=refused, lost=lost))
+    drill = FakeDrill(look(1), *TAKES_OVER, posting=FakePosting(refused=refused, lost=lost))
     assert brokers.busy_and_broken(drill).holds == holds
     assert drill.done == ["kill 1", "start"]

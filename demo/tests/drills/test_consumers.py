@@ -1,11 +1,14 @@
 """Which answer follows from where a consumer continues; each is reached once."""
 
 import json
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
 from demo.drills import consumers, members
 from demo.drills.process_log import ProcessLog
+
+from .fakes import FakeDrill, look, record
 
 FAST = [0.1, 0.2, 0.1, 0.3, 0.1]
 
@@ -21,14 +24,49 @@ def test_posts_while_popular_is_stopped(refused: int, read: int, answer: int) ->
     ("began", "answer"),
     [
         (0, consumers.BEGINNING),
+        (39, None),
         (40, consumers.WHERE_IT_WAS),
         # It had read another record, and was killed before the commit.
         (41, consumers.WHERE_IT_WAS),
         (43, consumers.END),
     ],
 )
-def test_where_a_killed_consumer_continues(began: int, answer: int) -> None:
+def test_where_a_killed_consumer_continues(began: int, answer: int | None) -> None:
     assert consumers.after_kill(committed=40, missed=42, began=began) == answer
+
+
+@pytest.fixture
+def drill(monkeypatch: pytest.MonkeyPatch) -> FakeDrill:
+    """Without people and processes."""
+    drill = FakeDrill(look(1))
+    for name in ("people", "tail_from", "held", "log_of"):
+        monkeypatch.setattr(drill, name, lambda *_: nullcontext())
+    return drill
+
+
+@pytest.mark.parametrize(("began", "newcomer", "holds"), [(40, 40, True), (40, 0, False), (40, 41, False), (0, 40, False)])
+def test_the_group_itself_must_have_kept_the_offset_of_every_partition(
+    drill: FakeDrill, began: int, newcomer: int, holds: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """popular has read offset 39 of two partitions, and missed 40. In the first of them all is well."""
+    first, second = places = [("article-topic", 0), ("article-topic", 1)]
+    offsets = iter([39, 40])
+    monkeypatch.setattr(drill.view, "ends", lambda topic: dict.fromkeys(places, 41))
+    monkeypatch.setattr(drill.view, "committed", lambda group, place: 40)
+    monkeypatch.setattr(consumers, "_post_into", lambda *_: dict.fromkeys(places, record("a", next(offsets))))
+    monkeypatch.setattr(consumers, "_wait_until_read", lambda drill, records: len(records))
+    monkeypatch.setattr(consumers, "_where_a_newcomer_begins", lambda *_: {first: 40, second: newcomer})
+    monkeypatch.setattr(consumers, "_wait_for_offsets", lambda *_: {first: 40, second: began})
+    assert consumers.popular_is_killed(drill).holds == holds
+
+
+@pytest.mark.parametrize(("lag", "holds"), [(5, True), (0, False)])
+def test_what_one_group_has_read_must_wait_for_the_other(
+    drill: FakeDrill, lag: int, holds: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(drill.view, "known_lag", lambda group: lag)
+    monkeypatch.setattr(consumers, "_seconds_until_shown", lambda people: FAST)
+    assert consumers.one_group_stops(drill).holds == holds
 
 
 @pytest.mark.parametrize(

@@ -47,6 +47,8 @@ def test_brokers_move_in_the_order_of_the_check_and_come_back(drill: FakeDrill, 
     outcome = migration.move_to_kafka(drill)
     assert (outcome.answer, outcome.holds) == (migration.SAME_FILES, True)
     assert seen == [(3, (3,)), (1, (1, 3)), (2, (1, 2, 3))]
+    with pytest.raises(DemoError, match="moved already"):
+        migration.move_to_kafka(drill)
     seen.clear()
     assert migration.move_back(drill).holds
     assert seen == [(3, (1, 2)), (1, (2,)), (2, ())]

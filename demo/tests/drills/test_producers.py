@@ -51,6 +51,7 @@ def test_what_a_write_waited_for_comes_before_its_answer(seconds: float, answer:
     told = [one for one in drill.told if "acks=all" in one or "ISR" in one]
     waited = ["broker 2 left the ISR (partitions: 2)"] if answer == producers.WITHOUT_FOLLOWERS else []
     assert told == [*waited, f"acks=all: answered after {seconds:.2f} s"]
+    assert not producers.acks(FakeDrill(look(1, topics=topics))).holds, "the follower has never left the ISR"
 
 
 @pytest.mark.parametrize(

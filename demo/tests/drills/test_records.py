@@ -96,6 +96,9 @@ def test_the_order_in_which_likes_were_read_is_a_fact(monkeypatch: pytest.Monkey
         monkeypatch.setattr(drill, name, lambda *_, value=value: value)
     monkeypatch.setattr(records, "_in_different_partitions", lambda tail, post: ("x", "y"))
     assert records.likes_in_turn(drill).facts == {"order": "B1 B2 B3 B4 B5 A1 A2 A3 A4 A5"}
+    found.sort(key=lambda one: (one.value, one.key))
+    by_chance = records.likes_in_turn(drill)
+    assert (by_chance.answer, by_chance.holds) == (records.ALL_IN_ORDER, True)
 
 
 CREATED, CHANGED, DELETED = (record("a", offset, value=value) for offset, value in ((5, b"new"), (6, b"other"), (7, b"gone")))

@@ -2,19 +2,23 @@
 
 import time
 
+from lessons.facts import FACTS
 from tinykraft_cluster.values import Cluster
 
 from demo.drills import playground, texts
-from demo.drills.direct import PARTITION, DirectWriting
+from demo.drills.direct import PARTITION, DirectWriting, has_enough_replicas
 from demo.drills.drill import SHORT_SECONDS, TOPIC, Drill, Outcome
 from demo.drills.posting import Posting
 from demo.drills.view import has_left
+from demo.errors import DemoError
 
 GROUP = "read-view"
 # A killed leader stays away until another one has taken over, or this long.
 AWAY_SECONDS = 15.0
 # A session expires nine seconds after the last heartbeat, which may be two seconds old. Posts that wait for it have been stopped.
 STOPPED_SECONDS = 7.0
+# A partition that the controller has left without a leader gets none by waiting; this is long enough to see writes stop.
+LEADERLESS_SECONDS = STOPPED_SECONDS + 2
 # When a broker hangs, its session expires first, and a busy controller may need some time.
 SESSION_SECONDS = 40.0
 # From then on people notice that a post is not shown.
@@ -38,14 +42,39 @@ def leader_dies(drill: Drill) -> Outcome:
 
 
 def _kill_leader(drill: Drill, topic: str, writing: Posting | DirectWriting) -> Outcome:
-    victim = drill.leader(topic)
-    with drill.killed(victim):
-        has_successor = drill.view.becomes(lambda look: _is_led_by_others(look, victim, topic), AWAY_SECONDS) is not None
-        if not has_successor:
-            drill.tell(texts.NO_SUCCESSOR, partition=f"{topic}-{PARTITION}", seconds=AWAY_SECONDS)
+    has_successor = _is_taken_over(drill, topic, writing)
     facts = drill.settle(writing)
     answer = after_death(lost=facts["lost"] != 0, silence_seconds=writing.silence_seconds)
     return Outcome(answer, has_successor and answer != LOSES, facts)
+
+
+def _is_taken_over(drill: Drill, topic: str, writing: Posting | DirectWriting) -> bool:
+    """Kill the leader of a partition; whether another broker leads it and takes records while the first is away."""
+    # Without something acknowledged before the death, nothing could be lost by it.
+    if not writing.wait_for_next(SESSION_SECONDS):
+        raise DemoError(f"nothing arrived within {SESSION_SECONDS:.0f} s, before anything was broken; see ./board status")
+    victim, place = drill.leader(topic), (topic, PARTITION)
+    with drill.killed(victim):
+        began = time.monotonic()
+
+        def is_decided(look: Cluster) -> bool:
+            is_leaderless = place in look.partitions and look.partitions[place].leader is None
+            return _is_led_by_others(look, victim, topic) or (is_leaderless and time.monotonic() - began > LEADERLESS_SECONDS)
+
+        look = drill.view.becomes(is_decided, AWAY_SECONDS)
+        if look is None or not _is_led_by_others(look, victim, topic):
+            seconds = AWAY_SECONDS if look is None else LEADERLESS_SECONDS
+            drill.tell(texts.NO_SUCCESSOR, partition=f"{topic}-{PARTITION}", seconds=seconds)
+            return False
+        end = drill.view.ends(topic)[place]
+
+        def has_grown(look: Cluster) -> bool:
+            return place in look.partitions and (look.partitions[place].log_end or 0) > end
+
+        grows = drill.view.becomes(has_grown, SESSION_SECONDS) is not None
+        if grows:
+            drill.tell(texts.SUCCESSOR_WRITES, partition=f"{topic}-{PARTITION}")
+        return grows
 
 
 def after_death(*, lost: bool, silence_seconds: float) -> int:
@@ -86,6 +115,9 @@ POSTS_REFUSED, EVENTS_WAIT, POSTS_LOST = range(3)
 
 
 def no_majority(drill: Drill) -> Outcome:
+    minimum_decides, by_minimum = _try_minimum(drill)
+    drill.in_sync()
+    drill.tell(texts.TWO_HANG)
     first, second, *_ = drill.layout.broker_ids
     with drill.posting() as posting:
         with drill.suspended(first, second):
@@ -96,7 +128,27 @@ def no_majority(drill: Drill) -> Outcome:
             drill.tell(texts.EVENTS_WAIT, count=waited)
         facts = drill.settle(posting)
     answer = without_majority(refused=posting.refused, lost=facts["lost"] != 0, shown=shown, waited=waited)
-    return Outcome(answer, answer == EVENTS_WAIT, facts | {"waited": waited})
+    return Outcome(answer, answer == EVENTS_WAIT and minimum_decides, facts | {"waited": waited} | by_minimum)
+
+
+def _try_minimum(drill: Drill) -> tuple[bool, dict[str, str]]:
+    """Whether an ISR of two is enough for min.insync.replicas=2, and not for 3; and the answers to both writes.
+
+    Two brokers that hang cannot show this. Without a majority of the controllers no ISR shrinks, and acks=all waits whatever
+    the minimum is.
+    """
+    servers = drill.layout.bootstrap_servers
+    topics = {2: playground.ensure(servers, drill.replicas), 3: playground.ensure_strict(servers)}
+    away = drill.follower(topics[3])
+    drill.tell(texts.ONE_IS_AWAY)
+    with drill.killed(away):
+        look = drill.view.watch(lambda look: has_left(look, away), SESSION_SECONDS, f"broker {away} has left the ISR")
+        others = ",".join(f"{one.host}:{one.port}" for one in look.brokers.values() if one.node_id != away)
+        taken = {minimum: has_enough_replicas(others, topic) for minimum, topic in topics.items()}
+        facts = {f"minimum_{minimum}": "OK" if is_taken else "NOT_ENOUGH_REPLICAS" for minimum, is_taken in taken.items()}
+        for name, value in facts.items():
+            drill.tell(FACTS[name], value=value)
+    return taken[2] and not taken[3], facts
 
 
 def without_majority(*, refused: int, lost: bool, shown: bool, waited: int) -> int | None:
@@ -121,12 +173,14 @@ def controller_dies(drill: Drill) -> Outcome:
     with drill.posting() as posting:
         with drill.killed(before.leader):
             look = drill.view.becomes(is_elected, SHORT_SECONDS)
+            # To change the state of the cluster, the two that are left must agree on a record.
+            agree = look is not None and drill.view.becomes(lambda now: has_left(now, before.leader), SESSION_SECONDS) is not None
         facts = drill.settle(posting)
     answer = after_controller(elected=look is not None, restarted=[drill.pid_of(name) for name in others] != pids)
     after = look.quorum if look is not None else None
     if after is not None:
         facts |= {"before": before.leader, "after": after.leader, "epoch_before": before.epoch, "epoch_after": after.epoch}
-    return Outcome(answer, answer == OTHERS_ELECT, facts)
+    return Outcome(answer, answer == OTHERS_ELECT and agree, facts)
 
 
 def after_controller(*, elected: bool, restarted: bool) -> int:
@@ -139,13 +193,13 @@ FROM_THE_BEGINNING, TAKEN_OVER, GROUP_STOPS = range(3)
 
 
 def coordinator_dies(drill: Drill) -> Outcome:
-    known = drill.view.watch(lambda look: _offsets(look) > 0, SHORT_SECONDS, f"the offsets of {GROUP} can be read")
-    victim, before = known.groups[GROUP].coordinator, _offsets(known)
-
     def is_taken_over(look: Cluster) -> bool:
         return GROUP in look.groups and look.groups[GROUP].coordinator != victim
 
     with drill.posting() as posting:
+        # On a new board the group has no offsets before these posts.
+        known = drill.view.watch(lambda look: _offsets(look) > 0, SHORT_SECONDS, f"the offsets of {GROUP} can be read")
+        victim, before = known.groups[GROUP].coordinator, _offsets(known)
         with drill.killed(victim):
             look = drill.view.becomes(is_taken_over, SHORT_SECONDS)
             flows = look is not None and posting.wait_for_next(SHORT_SECONDS)
@@ -194,15 +248,14 @@ BELOW_10, FROM_10_TO_50, ABOVE_50 = range(3)
 def busy_and_broken(drill: Drill) -> Outcome:
     with drill.posting(BUSY_WRITERS, interval_seconds=0.0) as posting:
         began = time.monotonic()
-        victim = drill.leader()
-        with drill.killed(victim):
-            drill.view.becomes(lambda look: _is_led_by_others(look, victim, TOPIC), SHORT_SECONDS)
+        has_successor = _is_taken_over(drill, TOPIC, posting)
         drill.view.becomes(lambda look: time.monotonic() - began > BUSY_SECONDS, BUSY_SECONDS)
         posting.stop()
         rate = posting.taken / (time.monotonic() - began)
         drill.tell(texts.RATE, rate=rate)
         facts = drill.settle(posting)
-    return Outcome(speed(rate), not posting.refused and not facts["lost"], facts | {"posts_per_second": round(rate, 1)})
+    holds = has_successor and not posting.refused and not facts["lost"]
+    return Outcome(speed(rate), holds, facts | {"posts_per_second": round(rate, 1)})
 
 
 def speed(rate: float) -> int:

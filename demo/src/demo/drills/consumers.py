@@ -5,6 +5,8 @@ import statistics
 import time
 from collections.abc import Collection, Mapping, Sequence
 
+from confluent_kafka import OFFSET_STORED
+
 from demo.api import NoAnswer, Refused
 from demo.drills import texts
 from demo.drills.drill import BACK_SECONDS, SHORT_SECONDS, TOPIC, Drill, Outcome
@@ -16,7 +18,7 @@ from demo.errors import DemoError
 GROUP, OTHER_GROUP = "popular", "read-view"
 WORKER = f"{GROUP} worker"
 POSTS = 5
-# How many posts are written until one is in the wanted partition.
+# How many posts are written for each partition, until each has one.
 TRIES_MAX = 50
 POLL_SECONDS = 0.1
 # A group is slower when a typical post takes this much longer than the slowest one before.
@@ -84,35 +86,63 @@ BEGINNING, WHERE_IT_WAS, END = range(3)
 
 
 def popular_is_killed(drill: Drill) -> Outcome:
-    """Posts that are written meanwhile are between where the group was and the end."""
-    people = drill.people()
-    with drill.tail(TOPIC) as tail:
-        first = _post_into(people, tail)
-        _wait_until_read(drill, [first])
+    """Each partition gets a post that popular reads, and one while it is dead: its position is neither beginning nor end.
+
+    popular continues from a copy of the position in its own store, so another consumer shows that the group has kept it.
+    """
+    people, ends = drill.people(), drill.view.ends(TOPIC)
+    places = sorted(ends)
+    with drill.tail_from(ends) as tail:
+        read = _post_into(people, tail, places)
+        if _wait_until_read(drill, list(read.values())) < len(read):
+            raise DemoError(f"{GROUP} did not read new posts, before anything was killed; see ./board groups")
         with drill.held(WORKER, signal.SIGKILL):
             log = drill.log_of(WORKER)
-            committed = drill.view.committed(GROUP, first.place)
-            missed = _post_into(people, tail, first.partition)
-            drill.tell(texts.GROUP_STANDS, group=GROUP, partition=first.partition, committed=committed, end=missed.offset + 1)
-    began = _wait_for_offsets(log, {first.place})[first.place]
-    drill.tell(texts.GROUP_CONTINUES, group=GROUP, partition=first.partition, offset=began)
-    answer = after_kill(committed=committed, missed=missed.offset, began=began)
-    return Outcome(answer, answer == WHERE_IT_WAS, {"committed": committed, "end": missed.offset + 1, "continued_at": began})
+            missed = _post_into(people, tail, places)
+            committed, ends = {place: drill.view.committed(GROUP, place) for place in places}, drill.view.ends(TOPIC)
+            for place in places:
+                drill.tell(texts.GROUP_STANDS, group=GROUP, partition=place[1], committed=committed[place], end=ends[place])
+            newcomer = _where_a_newcomer_begins(drill, places)
+    began = _wait_for_offsets(log, places)
+    for place in places:
+        drill.tell(texts.GROUP_CONTINUES, group=GROUP, partition=place[1], offset=began[place])
+    answers = {after_kill(committed=committed[one], missed=missed[one].offset, began=began[one]) for one in places}
+    answer = answers.pop() if len(answers) == 1 else None
+    is_kept = all(read[one].offset < newcomer.get(one, -1) <= missed[one].offset for one in places)
+    offsets = {"committed": committed, "end": ends, "continued_at": began, "newcomer_at": newcomer}
+    facts = {name: "/".join(str(found.get(one, "–")) for one in places) for name, found in offsets.items()}
+    return Outcome(answer, answer == WHERE_IT_WAS and is_kept, facts)
 
 
-def _post_into(people: People, tail: Tail, partition: int | None = None) -> Record:
-    """The record of a new post: the first one that is in the wanted partition."""
-    for _ in range(TRIES_MAX):
+def _post_into(people: People, tail: Tail, places: Collection[Place]) -> dict[Place, Record]:
+    """The record of the first new post in each of the partitions."""
+    first: dict[Place, Record] = {}
+    for _ in range(TRIES_MAX * len(places)):
         found = tail.of({people.post()}, 1)
-        if found and partition in (None, found[0].partition):
-            return found[0]
-    raise DemoError(f"of {TRIES_MAX} posts none reached the wanted partition of {TOPIC}; look at the log of the article worker")
+        if not found:
+            break
+        first.setdefault(found[0].place, found[0])
+        if len(first) == len(places):
+            return first
+    raise DemoError(f"posts did not reach every partition of {TOPIC}; look at the log of the article worker")
 
 
-def after_kill(*, committed: int, missed: int, began: int) -> int:
-    """`missed`: the offset of a record that was written while nobody read. A position may be ahead of its commit."""
-    if began < committed:
+def _where_a_newcomer_begins(drill: Drill, places: Collection[Place]) -> dict[Place, int]:
+    """The first offset that a consumer reads which has nothing but the name of the group."""
+    with Tail(drill.layout.bootstrap_servers, dict.fromkeys(places, OFFSET_STORED), GROUP) as tail:
+        tail.read_to_the_end(SHORT_SECONDS)
+    first = {one.place: one.offset for one in reversed(tail.records)}
+    for (_, partition), offset in sorted(first.items()):
+        drill.tell(texts.NEWCOMER_BEGINS, partition=partition, offset=offset)
+    return first
+
+
+def after_kill(*, committed: int, missed: int, began: int) -> int | None:
+    """`missed`: the offset of the first record that was written while nobody read. A position may be ahead of its commit."""
+    if began == 0:
         return BEGINNING
+    if began < committed:
+        return None
     return WHERE_IT_WAS if began <= missed else END
 
 
@@ -134,7 +164,9 @@ def one_group_stops(drill: Drill) -> Outcome:
     shown = [one for one in meanwhile if one is not None]
     if shown:
         drill.tell(texts.SHOWN_MEANWHILE, group=OTHER_GROUP, count=len(shown), seconds=statistics.median(shown))
-    return Outcome(answer, answer == CONTINUES, {"posts": POSTS, "shown": len(shown), "lag": lags[GROUP]})
+    # What one group has read must still be there for the other.
+    holds = answer == CONTINUES and lags[GROUP] >= POSTS
+    return Outcome(answer, holds, {"posts": POSTS, "shown": len(shown), "lag": lags[GROUP]})
 
 
 def _seconds_until_shown(people: People) -> list[float | None]:

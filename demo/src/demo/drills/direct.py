@@ -14,6 +14,7 @@ INTERVAL_SECONDS = 0.05
 TIMEOUT_SECONDS = 20.0
 END_SECONDS = 90.0
 PARTITION = 0
+ATTEMPT_MS = 3000
 
 
 class Writer:
@@ -48,6 +49,26 @@ class Writer:
         return sorted(self._producer.list_topics(timeout=TIMEOUT_SECONDS).brokers)
 
 
+def has_enough_replicas(bootstrap_servers: str, topic: str) -> bool:
+    """Write with acks=all: True when it is acknowledged, False when the leader answers NOT_ENOUGH_REPLICAS.
+
+    Other answers, such as those of a broker that leads no longer, say nothing about it. DemoError when there are only those.
+    """
+    # A producer that retries hides the answer behind a time-out.
+    settings = {"acks": "all", "retries": 0, "request.timeout.ms": ATTEMPT_MS, "log_level": 0}
+    producer = Producer({"bootstrap.servers": bootstrap_servers, **settings})
+    answers: list[KafkaError | None] = []
+    deadline = time.monotonic() + TIMEOUT_SECONDS
+    while time.monotonic() < deadline:
+        producer.produce(topic, b"acks=all", partition=PARTITION, on_delivery=lambda error, _: answers.append(error))
+        producer.flush(TIMEOUT_SECONDS)
+        for error in answers:
+            if error is None or error.code() == KafkaError.NOT_ENOUGH_REPLICAS:
+                return error is None
+        time.sleep(INTERVAL_SECONDS)
+    raise DemoError(f"{topic} neither took nor refused a record within {TIMEOUT_SECONDS:.0f} s; see ./board status")
+
+
 class DirectWriting:
     """Numbered records in one partition while a drill runs: a context manager with the figures of `Posting`."""
 
@@ -60,7 +81,7 @@ class DirectWriting:
         self.silence_seconds = 0.0
         self._bootstrap_servers, self._topic, self._start = bootstrap_servers, topic, start
         self._accepted: set[bytes] = set()
-        self._stop = threading.Event()
+        self._stop, self._acknowledged = threading.Event(), threading.Event()
         self._thread = threading.Thread(target=self._write, daemon=True)
 
     def __enter__(self) -> "DirectWriting":
@@ -70,6 +91,11 @@ class DirectWriting:
     def __exit__(self, *_: object) -> None:
         self._stop.set()
         self._thread.join()
+
+    def wait_for_next(self, timeout_seconds: float) -> bool:
+        """Whether another record is acknowledged in time."""
+        self._acknowledged.clear()
+        return self._acknowledged.wait(timeout_seconds)
 
     def lost(self, timeout_seconds: float) -> int:
         """Stop writing, and read the partition; returns how many acknowledged records are not in it."""
@@ -91,4 +117,5 @@ class DirectWriting:
             else:
                 self.taken += 1
                 self._accepted.add(value)
+                self._acknowledged.set()
                 self.silence_seconds = max(self.silence_seconds, seconds)

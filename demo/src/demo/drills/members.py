@@ -19,6 +19,8 @@ GROUP = "four-consumers"
 RECORDS = 30
 POLL_SECONDS = 0.1
 SESSION_TIMEOUT_MS = 6000
+# Members learn of a rebalance by their next heartbeat.
+HEARTBEAT_INTERVAL_MS = 200
 HELPS, IDLES, REFUSED = range(3)
 
 
@@ -37,6 +39,7 @@ class Member:
             "enable.auto.commit": False,
             "auto.offset.reset": "earliest",
             "session.timeout.ms": SESSION_TIMEOUT_MS,
+            "heartbeat.interval.ms": HEARTBEAT_INTERVAL_MS,
             "log_level": 0,
         }
         self._consumer = Consumer(settings)
@@ -81,7 +84,7 @@ def four_consumers(drill: Drill) -> Outcome:
     answer = use_of_last(shares, refused=members[-1].is_refused)
     twice, unread = compare(written, read)
     facts = {"consumers": len(shares), "records": len(written), "read_twice": twice, "unread": unread}
-    return Outcome(answer, answer == IDLES and not twice and not unread, facts)
+    return Outcome(answer, answer == IDLES and sum(shares) == PARTITIONS and not twice and not unread, facts)
 
 
 def compare(written: Collection[bytes], read: Sequence[Sequence[bytes]]) -> tuple[int, int]:

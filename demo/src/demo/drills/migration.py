@@ -59,9 +59,11 @@ def _move_all(drill: Drill, move_next: Callable[[Sequence[int]], None], *options
             began = time.monotonic()
             move_next(left)
             took.append(time.monotonic() - began)
+        if not took:
+            raise DemoError("every broker has been moved already, so there is nothing to measure")
         copied = not all(_is_same(path, file) for path, file in segments.items())
         facts = drill.settle(posting)
-    stopped = bool(posting.refused) or posting.silence_seconds > min(took, default=MOVE_SECONDS)
+    stopped = bool(posting.refused) or posting.silence_seconds > min(took)
     answer = after_move(stopped=stopped, copied=copied)
     return Outcome(answer, answer == SAME_FILES and not facts["lost"], facts)
 

@@ -1,4 +1,4 @@
-"""Topics for what would hurt the board: `playground`, and `playground-single` whose partitions have one replica each.
+"""Topics for what would hurt the board: `playground`, `playground-single` with one replica, `playground-strict` that needs three.
 
 They are created by the first drill that needs them, and keep their records for a day.
 """
@@ -7,13 +7,14 @@ import time
 
 from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient, NewTopic
-from lessons.drill import SINGLE
+from lessons.drill import SINGLE, STRICT
 
 from demo.errors import DemoError
+from demo.layout import BROKERS
 from demo.prepare import PARTITIONS
 
 NAME = "playground"
-TOPICS = (NAME, SINGLE)
+TOPICS = (NAME, SINGLE, STRICT)
 RETENTION_MS = 24 * 3600 * 1000
 TIMEOUT_SECONDS = 20.0
 POLL_SECONDS = 0.1
@@ -22,8 +23,17 @@ POLL_SECONDS = 0.1
 def ensure(bootstrap_servers: str, replicas: int) -> str:
     """The name of the topic with one replica, or with as many as the board's topics. DemoError."""
     name, factor = (SINGLE, 1) if replicas == 1 else (NAME, -1)
+    return _create(bootstrap_servers, name, PARTITIONS, factor, {})
+
+
+def ensure_strict(bootstrap_servers: str) -> str:
+    """The name of the topic that is below its min.insync.replicas as soon as one broker is away. DemoError."""
+    return _create(bootstrap_servers, STRICT, 1, BROKERS, {"min.insync.replicas": str(BROKERS)})
+
+
+def _create(bootstrap_servers: str, name: str, partitions: int, factor: int, settings: dict[str, str]) -> str:
     admin = AdminClient({"bootstrap.servers": bootstrap_servers, "log_level": 0})
-    topic = NewTopic(name, num_partitions=PARTITIONS, replication_factor=factor, config={"retention.ms": str(RETENTION_MS)})
+    topic = NewTopic(name, partitions, replication_factor=factor, config={"retention.ms": str(RETENTION_MS), **settings})
     try:
         try:
             admin.create_topics([topic], request_timeout=TIMEOUT_SECONDS)[name].result()

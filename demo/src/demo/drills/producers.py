@@ -12,15 +12,13 @@ from tinykraft_cluster.values import Cluster, Partition
 
 from demo.drills import playground, texts
 from demo.drills.direct import Writer
-from demo.drills.drill import SHORT_SECONDS, Drill, Outcome
+from demo.drills.drill import POLL_SECONDS, SHORT_SECONDS, Drill, Outcome
 from demo.drills.view import has_left
 from demo.errors import DemoError
 from demo.layout import HOST
 
 # A follower that hangs leaves the ISR when its session expires, after about nine seconds.
 SESSION_SECONDS = 40.0
-# A look shows this a little later than the write that waited for it.
-SEEN_SECONDS = 5.0
 AT_ONCE_SECONDS = 3.0
 # Only drills write to the playground.
 END_BYTES = 64 << 10
@@ -31,7 +29,7 @@ CANNOT_WRITE, NEEDS_ALL_ADDRESSES, CAN_WRITE = range(3)
 def one_address(drill: Drill) -> Outcome:
     first, *_, last = drill.layout.broker_ids
     topic = playground.ensure(drill.layout.bootstrap_servers, drill.replicas)
-    partition = _led_by_another(drill, topic, first, last)
+    partition = _led_by(drill, topic, last)
     address = f"{HOST}:{drill.layout.broker_port(first)}"
     drill.tell(texts.ONE_ADDRESS, address=address, partition=f"{topic}-{partition.index}", leader=partition.leader)
     writer = Writer(address, topic, partition.index)
@@ -52,19 +50,18 @@ def reach(with_one: float | None, with_all: float | None) -> int:
     return CANNOT_WRITE if with_all is None else NEEDS_ALL_ADDRESSES
 
 
-def _led_by_another(drill: Drill, topic: str, first: int, wanted: int) -> Partition:
-    """A partition that `wanted` leads, or at least another broker than `first`."""
+def _led_by(drill: Drill, topic: str, wanted: int) -> Partition:
+    """A partition that `wanted` leads, as the question says, while other brokers lead others."""
 
-    def led_by_others(look: Cluster) -> list[Partition]:
-        return [one for one in look.partitions.values() if one.topic == topic and one.leader not in (None, first)]
+    def by_leader(look: Cluster) -> dict[int, Partition]:
+        return {one.leader: one for one in look.partitions.values() if one.topic == topic and one.leader is not None}
 
     admin = AdminClient({"bootstrap.servers": drill.layout.bootstrap_servers, "log_level": 0})
     partitions = [TopicPartition(*place) for place in drill.view.ends(topic)]
     # Leaders that have moved return to the first replica.
     admin.elect_leaders(ElectionType.PREFERRED, partitions).result(SHORT_SECONDS)
-    what = f"another broker than {first} leads a partition of {topic}"
-    look = drill.view.watch(lambda look: bool(led_by_others(look)), SHORT_SECONDS, what)
-    return min(led_by_others(look), key=lambda one: one.leader != wanted)
+    what = f"broker {wanted} and another one lead partitions of {topic}"
+    return by_leader(drill.view.watch(lambda look: by_leader(look).keys() > {wanted}, SHORT_SECONDS, what))[wanted]
 
 
 ON_ONE, ON_TWO, ON_THREE = range(3)
@@ -82,6 +79,7 @@ def three_copies(drill: Drill) -> Outcome:
     deadline = time.monotonic() + AT_ONCE_SECONDS
     while len(having) < len(directories) and time.monotonic() < deadline:
         having = {one: path for one, directory in directories.items() if (path := _file_with(text.encode(), directory))}
+        time.sleep(POLL_SECONDS)
     for broker, path in having.items():
         drill.tell(texts.COPY_FOUND, broker=broker, path=path.relative_to(drill.layout.data))
     answer = copies(len(having))
@@ -116,6 +114,7 @@ def acks(drill: Drill) -> Outcome:
         writer.write(b"connected")
     hanging = drill.follower(topic)
     took: dict[str, float | None] = {}
+    left = False
     drill.view.tell_changes()
     # The pool waits for its writers at its end, and they for the broker.
     with ThreadPoolExecutor(len(writers)) as pool, drill.suspended(hanging):
@@ -129,11 +128,12 @@ def acks(drill: Drill) -> Outcome:
                 drill.tell(texts.NOT_WAITED)
             else:
                 if seconds > AT_ONCE_SECONDS:  # what it waited for comes first
-                    drill.view.becomes(lambda look: has_left(look, hanging), SEEN_SECONDS)
+                    left = drill.view.becomes(lambda look: has_left(look, hanging), SHORT_SECONDS) is not None
                 drill.tell(texts.ACKNOWLEDGED, acks=name, seconds=seconds)
     facts = {f"acks_{name}_seconds": round(seconds, 3) for name, seconds in took.items() if seconds is not None}
     answer = answered_at_once(took)
-    return Outcome(answer, answer == WITHOUT_FOLLOWERS, facts)
+    # A write that is never answered, or while the follower is still in the ISR, has waited for something else.
+    return Outcome(answer, answer == WITHOUT_FOLLOWERS and left, facts)
 
 
 def answered_at_once(took: Mapping[str, float | None]) -> int | None:

@@ -162,7 +162,8 @@ def likes_in_turn(drill: Drill) -> Outcome:
         read = [(one.key, int(one.event["data"]["like_count"])) for one in again.of(posts, len(written))]
     names = dict(zip(posts, "AB", strict=True))
     answer = order_of(written, read)
-    return Outcome(answer, answer == IN_ORDER_PER_POST, {"order": " ".join(f"{names[key]}{number}" for key, number in read)})
+    # What is not guaranteed may still happen: only disorder within a partition contradicts the sentence.
+    return Outcome(answer, answer != NO_ORDER, {"order": " ".join(f"{names[key]}{number}" for key, number in read)})
 
 
 def _in_different_partitions(tail: Tail, post: Callable[[], str]) -> tuple[str, str]:

@@ -1,4 +1,4 @@
-"""The records of some topics from chosen offsets on, read by an ordinary consumer without a group's offsets."""
+"""The records of some topics from chosen offsets on, read by an ordinary consumer that joins no group and commits nothing."""
 
 import json
 import time
@@ -41,12 +41,13 @@ class Record:
 class Tail:
     """A context manager. All records that were read are kept, in the order in which they arrived. KafkaException."""
 
-    def __init__(self, bootstrap_servers: str, starts: Mapping[Place, int]) -> None:
+    def __init__(self, bootstrap_servers: str, starts: Mapping[Place, int], group: str = "board-drill") -> None:
+        """A start of OFFSET_STORED is the offset that `group` has committed."""
         self.records: list[Record] = []
         settings = {
             "bootstrap.servers": bootstrap_servers,
             # Required by the client. Nothing is committed, so no group appears.
-            "group.id": "board-drill",
+            "group.id": group,
             "enable.auto.commit": False,
             "enable.partition.eof": True,
             "auto.offset.reset": "error",

@@ -40,6 +40,9 @@ NO_SUCCESSOR = Text(
     "{partition}: {seconds:.0f}초가 지나도 리더를 이어받는 브로커가 없습니다",
     "{partition}: no other broker leads it after {seconds:.0f} s",
 )
+SUCCESSOR_WRITES = Text("{partition}: 새 리더가 레코드를 받고 있습니다", "{partition}: the new leader takes records")
+ONE_IS_AWAY = Text("먼저 한 대만 끄고 acks=all로 써 봅니다", "first, writes with acks=all while only one broker is down")
+TWO_HANG = Text("이제 두 대를 멈추고 글을 씁니다", "now, posts while two brokers hang")
 COORDINATOR_CHANGED = Text(
     "{group} 그룹의 코디네이터: {before} → {after}", "coordinator of the group {group}: {before} → {after}"
 )
@@ -52,7 +55,7 @@ POST_IN_THE_LOG = Text(
 GROUP_HAS_READ = Text("{group} 그룹이 이벤트를 읽었습니다: {milliseconds}ms", "the group {group} has read it: {milliseconds} ms")
 COMMENT_TAKEN = Text("댓글 하나를 썼습니다", "a comment is written")
 RECORD = Text("{record}: {type}", "{record}: {type}")
-POSTS_IN_PARTITION = Text("파티션 {partition}: 새 글 {count}개", "partition {partition}: {count} new posts")
+POSTS_IN_PARTITION = Text("파티션 {partition}: 새 글 {count}개", "partition {partition}, new posts: {count}")
 LIKES_TAKEN = Text("글 A와 B에 번갈아 좋아요를 {count}번 눌렀습니다", "A and B were liked in turn, {count} times together")
 DELETE_POSTS = Text("훈련에서 쓴 글을 삭제합니다", "deleting the posts of the drill")
 STILL_THERE = Text("{record}: 삭제한 뒤에도 그대로 있습니다", "{record} is unchanged after the deletion")
@@ -68,6 +71,10 @@ GROUP_STANDS = Text(
 GROUP_CONTINUES = Text(
     "파티션 {partition}: {group} 그룹이 이어서 읽는 오프셋 {offset}",
     "partition {partition}: the group {group} continues at {offset}",
+)
+NEWCOMER_BEGINS = Text(
+    "파티션 {partition}: 그룹 이름만 아는 새 컨슈머가 처음 읽은 오프셋 {offset}",
+    "partition {partition}: a new consumer that knows only the group's name begins at {offset}",
 )
 SHOWN_MEANWHILE = Text(
     "{group}: 그동안 쓴 글 {count}개가 보통 {seconds:.2f}초 만에 나왔습니다",

@@ -6,6 +6,8 @@ from lessons.text import Text
 
 # The topic with one replica, for drills that also run on it (`Drill.single`).
 SINGLE = "playground-single"
+# The topic whose min.insync.replicas is all of its three replicas.
+STRICT = "playground-strict"
 
 
 @dataclass(frozen=True)

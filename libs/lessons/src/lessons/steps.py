@@ -14,8 +14,7 @@ _SENTENCES = {
     ),
     "six-posts": Text(
         "토픽은 여러 파티션(Partition)으로 나뉘어 분산 저장되고, 프로듀서는 파티션 단위로 데이터를 생산한다.",
-        "A topic is divided into partitions that are distributed over the brokers, and producers write each record to one of "
-        "them.",
+        "A topic is stored in several partitions, and producers write each record to one of them.",
     ),
     "likes-in-turn": Text(
         "순서는 파티션 안에서만 보장되고, 파티션 간에는 보장되지 않는다.",

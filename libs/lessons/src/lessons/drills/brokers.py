@@ -136,10 +136,10 @@ DRILLS = (
             "with a higher epoch. This is Raft; KRaft is Kafka's version of it.",
         ),
         otherwise=Text(
-            "새 컨트롤러가 제때 뽑히지 않았습니다. 투표에는 과반수가 필요합니다. 셋 가운데 둘이 살아 있어야 하고, 하나뿐인 "
-            "컨트롤러는 이어받을 쪽이 없습니다.",
-            "No other controller was elected in time. A vote needs a majority: two of three must be alive, and nobody can take "
-            "over from a single controller.",
+            "새 컨트롤러가 제때 뽑히지 않았거나, 죽은 브로커를 ISR에서 빼지 못했습니다. 둘 다 과반수가 필요한 일이어서, 셋 "
+            "가운데 둘이 살아 있어야 합니다.",
+            "No other controller was elected in time, or it did not remove the dead broker from the ISR. Both need a majority: "
+            "two of three must be alive.",
         ),
         code="broker/src/tinykraft/raft/core.py:RaftCore.observe_vote",
         kafka=(QUORUM, f"id=$({QUORUM} | sed -n 's/^LeaderId: *//p'); {{kill}}", QUORUM),

@@ -63,16 +63,18 @@ DRILLS = (
         button=Text("popular 죽이기", "Kill popular"),
         seconds=20,
         why=Text(
-            "어디까지 읽었는지는 컨슈머의 메모리가 아니라 그룹이 파티션마다 커밋한 오프셋에 남아 있습니다. popular는 같은 "
-            "위치를 자기가 센 점수와 함께 한 트랜잭션으로 저장합니다. 그래서 언제 죽어도 두 번 세거나 빠뜨리지 않습니다.",
-            "The position is not in the consumer's memory: the group has committed an offset for each partition. popular also "
-            "saves it with its counts in one transaction. So nothing is counted twice or skipped, whenever it dies.",
+            "그룹이 파티션마다 커밋한 오프셋은 컨슈머가 죽어도 브로커에 남아서, 그룹 이름만 아는 새 컨슈머도 거기서부터 "
+            "읽었습니다. 다만 처리하고 커밋하기 전에 죽으면 그 레코드는 다시 읽힙니다. 그래서 popular는 위치를 점수와 함께 한 "
+            "트랜잭션으로도 저장해 두고, 그 위치에서 이어 읽습니다.",
+            "The brokers keep the offset that the group has committed for each partition, so a new consumer that knew only the "
+            "group's name began there. A record that was processed but not yet committed would be read again. That is why "
+            "popular also saves its position with its counts in one transaction, and continues from this copy.",
         ),
         otherwise=Text(
-            "popular가 읽던 곳에서 이어 읽지 못했습니다. 커밋한 오프셋이 없거나 그 레코드가 이미 지워졌으면, 어디서부터 "
-            "읽을지는 auto.offset.reset 설정이 정합니다.",
-            "popular did not continue where it was. Without a committed offset, or when its record has been deleted, the "
-            "setting auto.offset.reset decides where to start.",
+            "popular나 새 컨슈머가 읽던 곳에서 이어 읽지 못했습니다. 누가 그룹의 오프셋을 옮겼을 수 있습니다. popular는 자기 "
+            "저장소가 비워지면 맨 처음부터 다시 읽습니다.",
+            "popular or the new consumer did not continue where the group was. Somebody may have moved the group's offsets. "
+            "When its store has been emptied, popular reads from the beginning.",
         ),
         code="libs/servicekit/src/servicekit/consuming/runner.py:GroupConsumer._assigned",
         kafka=(
@@ -131,12 +133,12 @@ DRILLS = (
         ),
         answers=(
             Text("일을 나누어 맡아 더 빨라진다", "It takes a share, and the group gets faster"),
-            Text("맡을 파티션이 없어 쉰다", "It gets no partition and idles"),
+            Text("넷 가운데 하나는 맡을 파티션이 없어 쉰다", "One of the four has no partition and idles"),
             Text("그룹에 들어오지 못한다", "It is refused"),
         ),
         claim=1,
         button=Text("컨슈머 넷 켜기", "Start four consumers"),
-        seconds=20,
+        seconds=5,
         why=Text(
             "한 그룹 안에서는 파티션 하나를 컨슈머 하나만 읽습니다. 남는 컨슈머는 쉬다가, 다른 컨슈머가 죽으면 그 파티션을 "
             "커밋된 오프셋부터 이어 읽습니다. 그래서 읽고도 커밋하지 못한 레코드는 한 번 더 읽힐 수 있습니다.",

@@ -35,8 +35,10 @@ DRILLS = (
             "topic. Neither service calls the other, so one continues while the other is down.",
         ),
         otherwise=Text(
-            "popular가 제시간에 이벤트를 읽지 못했습니다. 컨슈머가 꺼져 있거나 밀린 이벤트를 읽는 중일 때 그렇습니다.",
-            "popular did not read the event in time. Its consumer is down, or has many older events to read first.",
+            "popular가 토픽이 아닌 길로 글을 알았습니다. 다른 서비스의 호출을 받거나 그 데이터베이스를 열면 두 서비스가 서로에게 "
+            "묶입니다.",
+            "popular had another way to the post than the topic. A service that is called by another, or opens its database, is "
+            "tied to it.",
         ),
         code="services/popular/src/popular/projection.py:handlers",
         kafka=(CREATE, f"echo 'first post' | {PRODUCE}", f"{CONSUME} --group my-popular --from-beginning --max-messages 1"),
@@ -105,8 +107,8 @@ DRILLS = (
         name="likes-in-turn",
         title=Text("번갈아 누른 좋아요", "Likes in turn"),
         question=Text(
-            "글 두 개에 번갈아 좋아요를 누른 뒤 토픽을 처음부터 읽으면, 어떤 순서로 나올까요?",
-            "You like two posts in turn, then read the topic from its beginning. In which order do the likes come?",
+            "글 두 개에 번갈아 좋아요를 누른 뒤 토픽에서 한꺼번에 읽으면, 어떤 순서로 나올까요?",
+            "You like two posts in turn, then read them all from the topic. In which order do the likes come?",
         ),
         answers=(
             Text("전부 누른 순서대로", "All in the order in which they were made"),
@@ -118,15 +120,16 @@ DRILLS = (
         seconds=10,
         why=Text(
             "레코드는 자기 파티션 안에서만 순서가 있습니다. 한 글의 이벤트는 키가 같아서 한 파티션에 도착한 순서대로 쓰입니다. "
-            "파티션끼리는 어느 쪽을 먼저 읽을지 정해져 있지 않습니다.",
+            "파티션끼리는 어느 쪽을 먼저 읽을지 정해져 있지 않아서, 전체 순서가 맞더라도 우연입니다.",
             "Records have an order only within their partition. All events of a post have the same key, so they are in one "
-            "partition, in the order in which they arrived. Which partition is read first is not defined.",
+            "partition, in the order in which they arrived. Which partition is read first is not defined, so any order "
+            "overall is chance.",
         ),
         otherwise=Text(
-            "이번에는 다른 순서로 읽혔습니다. 전체가 누른 순서대로 나왔다면 우연이거나 파티션이 하나뿐이기 때문이고, Kafka가 "
-            "보장하는 것은 아닙니다.",
-            "This time the order was different. If everything came in the order in which it was made, that was chance, or the "
-            "topic has one partition: Kafka does not guarantee it.",
+            "한 글의 좋아요끼리도 순서가 바뀌었습니다. 그사이 파티션 수가 바뀌었거나, 프로듀서가 다른 순서로 보냈을 때 "
+            "그렇습니다.",
+            "Even the likes of one post were out of order. That happens when the number of partitions has changed meanwhile, or "
+            "when the producer has sent them in another order.",
         ),
         code="libs/servicekit/src/servicekit/outbox/relay.py:Relay.drain_once",
         kafka=(

@@ -1,6 +1,6 @@
 """What a write waits for: acks, the ISR and its minimum."""
 
-from lessons.drill import Drill
+from lessons.drill import STRICT, Drill
 from lessons.text import Text
 
 # One partition that broker 1 leads, so that broker 3 is a follower.
@@ -41,9 +41,10 @@ DRILLS = (
             "hangs leaves it only when its session ends, after about nine seconds.",
         ),
         otherwise=Text(
-            "멈춘 팔로워가 처음부터 ISR에 없었다면 acks=all도 바로 끝납니다. acks=1도 기다렸다면 리더가 느렸던 것입니다.",
-            "If the follower was not in the ISR to begin with, acks=all completes immediately as well. If acks=1 had to wait, "
-            "the leader itself was slow.",
+            "멈춘 팔로워가 처음부터 ISR에 없었다면 acks=all도 바로 끝나고, 끝내 ISR에서 빠지지 않으면 응답을 받지 못합니다. "
+            "acks=1도 기다렸다면 리더가 느렸던 것입니다.",
+            "If the follower was not in the ISR to begin with, acks=all completes immediately as well; if it never leaves, "
+            "acks=all gets no answer. If acks=1 had to wait, the leader itself was slow.",
         ),
         code="broker/src/tinykraft/replication/manager.py:ReplicaManager.when_committed",
         kafka=(CREATE + MINIMUM, "id=3; (sleep 10; {hang}; sleep 15; {resume}) &", COMPARE),
@@ -71,28 +72,33 @@ DRILLS = (
         button=Text("브로커 둘 멈추기", "Stop two brokers"),
         seconds=30,
         why=Text(
-            "남은 복제본 하나로는 min.insync.replicas=2를 채울 수 없어 acks=all 쓰기가 끝나지 않습니다. 글은 이미 "
-            "데이터베이스에 있고, 이벤트는 아웃박스에서 기다리다가 브로커가 돌아오자 차례대로 나갔습니다. Kafka는 데이터를 "
-            "잃느니 멈춥니다.",
-            "One replica is less than min.insync.replicas=2, so no write with acks=all is done. The posts are in the database "
-            "already, and their events waited in the outbox until the brokers were back. Kafka stops rather than lose data.",
+            "먼저 한 대를 끄자 ISR에 둘이 남았고, acks=all 쓰기는 min.insync.replicas가 2인 토픽에서는 성공, 3인 토픽에서는 "
+            "거절되었습니다. 두 대가 멈추면 컨트롤러도 과반수를 잃어 ISR을 줄이지 못하므로, 쓰기는 거절되는 대신 기다립니다. "
+            "글은 이미 데이터베이스에 있었고, 이벤트는 아웃박스에서 기다리다가 브로커가 돌아오자 나갔습니다.",
+            "First, with one broker down and two in the ISR, a write with acks=all succeeded where min.insync.replicas is 2, and "
+            "was refused where it is 3. When two hang, the controllers have no majority to shrink an ISR, so writes wait instead "
+            "of being refused. The posts were in the database, and their events waited in the outbox until the brokers were "
+            "back.",
         ),
         otherwise=Text(
-            "글이 거절되었거나, 이벤트가 기다리지 않고 나갔거나, 브로커가 돌아온 뒤에도 나가지 못했습니다. "
-            "min.insync.replicas가 1이면 나머지가 모두 ISR에서 빠진 뒤 리더 혼자서도 쓰기를 받지만, 그 하나를 잃으면 데이터도 "
-            "잃습니다.",
-            "Posts were refused, or their events did not wait, or did not leave when the brokers were back. With "
-            "min.insync.replicas=1 the leader takes writes alone once the others have left the ISR, and losing it loses data.",
+            "쓰기의 성공 여부가 min.insync.replicas와 맞지 않았거나, 글이 거절되었거나, 이벤트가 기다렸다가 나가지 않았습니다. "
+            "누가 토픽의 min.insync.replicas를 바꿨을 수도 있습니다.",
+            "Writes did not succeed and fail as min.insync.replicas says, or posts were refused, or their events did not wait "
+            "and then leave. Somebody may have changed min.insync.replicas of a topic.",
         ),
         code="broker/src/tinykraft/replication/partition.py:Partition.append",
         kafka=(
             CREATE + MINIMUM,
-            "id=2; {hang}; id=3; {hang}",
+            CREATE.replace("my-acks", "my-strict") + MINIMUM.replace("=2", "=3"),
+            "id=3; {hang}; sleep 20",
+            f"{SEND}all",
+            f"{SEND}all enable.idempotence=false retries=0".replace("my-acks", "my-strict"),
+            "id=2; {hang}",
             f"timeout 30 {SEND}all",
             "id=2; {resume}; id=3; {resume}",
             f"{SEND}all",
         ),
-        topics=("article-topic",),
+        topics=("article-topic", STRICT),
     ),
     Drill(
         name="follower-falls-behind",
@@ -145,16 +151,18 @@ DRILLS = (
         button=Text("글을 쏟아붓고 리더 끄기", "Post a lot and kill a leader"),
         seconds=40,
         why=Text(
-            "거절된 글도, 사라진 글도 없었습니다. 글은 데이터베이스에, 이벤트는 복제본 둘 이상에 남은 뒤에야 끝난 것으로 치기 "
-            "때문입니다. 1초에 몇 개인지는 이 컴퓨터가 정하고, 파티션과 브로커와 컴퓨터를 늘리면 커집니다.",
-            "No post was refused, and none was lost: a post counts only when it is in the database, and its event when two "
-            "replicas or more have it. The number depends on this machine, and grows with partitions, brokers and machines.",
+            "리더가 죽어도 다른 브로커가 쓰기를 이어받았고(가용성), 거절되거나 사라진 글이 없었습니다(내구성). 1초에 몇 개인지는 "
+            "브로커만이 아니라 Django와 데이터베이스까지 합친 이 게시판의 속도입니다. 확장성은 컴퓨터 한 대로는 볼 수 없어 "
+            "측정하지 않았습니다.",
+            "Another broker took the writes of the dead leader (available), and no post was refused or lost (durable). The "
+            "number is the speed of the whole board with Django and its database, not of the brokers alone. Scalability was not "
+            "measured: one machine cannot show it.",
         ),
         otherwise=Text(
-            "거절되거나 찾을 수 없는 글이 있었습니다. 컴퓨터가 너무 바빠 제시간에 답하지 못했을 수도 있습니다. ./board "
-            "verify가 모든 글을 하나씩 확인합니다.",
-            "Some posts were refused or could not be found. The machine may have been too busy to answer in time. ./board "
-            "verify checks every post.",
+            "리더를 이어받은 브로커가 없었거나, 거절되거나 찾을 수 없는 글이 있었습니다. 컴퓨터가 너무 바빠 제시간에 답하지 "
+            "못했을 수도 있습니다. ./board verify가 모든 글을 하나씩 확인합니다.",
+            "No broker took over, or some posts were refused or could not be found. The machine may have been too busy to answer "
+            "in time. ./board verify checks every post.",
         ),
         code="libs/servicekit/src/servicekit/outbox/publishing.py:publish",
         kafka=(
