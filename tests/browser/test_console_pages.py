@@ -1,5 +1,4 @@
-"""The pages of the console on a real board: a record and its post, a dead letter that is handled again, and the numbers, compared
-with those of Kafka's own tools."""
+"""The pages of the console on a real board: a record and its post, and a dead letter that is handled again."""
 
 import re
 from collections.abc import Iterator
@@ -9,8 +8,6 @@ from axe_playwright_python.sync_playwright import Axe
 from browser.conftest import NewVisitor
 from browser.test_quality import RULES, transfers
 from browser.visitor import Theme, Visitor
-from peers.apache_kafka import tool
-from peers.fixtures import jars  # noqa: F401 - the fixture kafka_jars
 from playwright.sync_api import Locator, expect
 from redis import Redis
 from running_board import EmbeddedBoard
@@ -152,39 +149,3 @@ def handle_again(letter: Locator, answer: Locator) -> None:
 
 def likes(reader: Visitor, title: str) -> str:
     return reader.open("/b/free").locator(".posts li", has_text=title).locator("[data-count=like_count]").inner_text()
-
-
-# The numbers.
-
-
-def rows(table: Locator) -> list[list[str]]:
-    """The texts of a table's cells, by rows."""
-    return [row.locator("th, td").all_inner_texts() for row in table.locator("tbody tr").all()]
-
-
-@pytest.mark.usefixtures("kafka_jars")
-def test_groups_and_topics_are_as_kafkas_own_tools_show_them(visitor: NewVisitor, board: EmbeddedBoard) -> None:
-    one, server = visitor(script=False), ("--bootstrap-server", board.bootstrap_servers)
-
-    def described(name: str, *arguments: str) -> list[list[str]]:
-        done = tool(name, *server, "--describe", *arguments)
-        assert done.returncode == 0, done.stderr
-        return [line.split() for line in done.stdout.splitlines() if "-topic" in line]
-
-    def group_is_the_same() -> bool:
-        shown = rows(one.open("/console/groups/popular").locator("table"))
-        theirs = described("consumer-groups", "--group", "popular")
-        # GROUP TOPIC PARTITION CURRENT-OFFSET LOG-END-OFFSET LAG CONSUMER-ID HOST CLIENT-ID
-        found = [[f"{line[1]}·{line[2]}", *line[3:6], *line[6:8]] for line in theirs]
-        return sorted([cells[0], *(cell.replace(",", "") for cell in cells[1:4]), *cells[5:7]] for cells in shown) == sorted(
-            found
-        )
-
-    # Somebody may just have read a post.
-    wait_until(group_is_the_same, "the same positions")
-    shown = rows(one.open("/console/topics/article-topic").locator("table"))
-    theirs = [line for line in described("topics", "--topic", "article-topic") if "Partition:" in line]
-    values = [dict(zip(line[::2], line[1::2], strict=False)) for line in theirs]
-    found = [[value["Partition:"], value["Leader:"], value["Replicas:"]] for value in values]
-    assert [cells[:3] for cells in shown] == found
-    assert [sorted(cells[3].split(",")) for cells in shown] == [sorted(value["Isr:"].split(",")) for value in values]

@@ -1,0 +1,50 @@
+"""The rows of the console's pages are those that Kafka's own tools print, on our brokers and on Apache Kafka."""
+
+import re
+
+import pytest
+import requests
+from django.utils.html import strip_tags
+from peers.apache_kafka import tool
+from running_board import ANSWER_TIMEOUT_SECONDS, RunningBoard
+from waiting import wait_until
+
+pytestmark = [pytest.mark.usefixtures("kafka_jars"), pytest.mark.timeout(600)]  # the first test also starts the board
+
+
+def rows(board: RunningBoard, path: str) -> list[list[str]]:
+    """The cells of a page's table, with the tools' dash for a missing value. None before the console has seen its subject."""
+    page = requests.get(board.urls["web"] + path, timeout=ANSWER_TIMEOUT_SECONDS).text
+    found = re.findall(r"<tr.*?</tr>", page.partition("<tbody")[2].replace("–", "-"))
+    return [[strip_tags(cell) for cell in re.findall(r"<t[hd].*?</t[hd]>", row)] for row in found]
+
+
+def described(board: RunningBoard, name: str, *arguments: str) -> list[list[str]]:
+    done = tool(name, "--bootstrap-server", board.bootstrap_servers, "--describe", *arguments)
+    assert done.returncode == 0, done.stderr
+    return [line.split() for line in done.stdout.splitlines() if "-topic" in line]
+
+
+def test_a_group_is_as_consumer_groups_describes_it(board: RunningBoard) -> None:
+    board.comment(board.post()["id"])
+
+    def is_the_same() -> bool:
+        # GROUP TOPIC PARTITION CURRENT-OFFSET LOG-END-OFFSET LAG CONSUMER-ID HOST CLIENT-ID
+        theirs = [[f"{line[1]}·{line[2]}", *line[3:8]] for line in described(board, "consumer-groups", "--group", "popular")]
+        shown = [[cell.replace(",", "") for cell in cells[:4] + cells[5:]] for cells in rows(board, "/console/groups/popular")]
+        print(f"the page: {shown}\nthe tool: {theirs}")
+        return sorted(shown) == sorted(theirs) and any(line[1].isdigit() for line in theirs)
+
+    wait_until(is_the_same, "the same positions")
+
+
+def test_a_topic_is_as_topics_describes_it(board: RunningBoard) -> None:
+    def is_the_same() -> bool:
+        lines = [line for line in described(board, "topics", "--topic", "article-topic") if "Partition:" in line]
+        values = [dict(zip(line[::2], line[1::2], strict=False)) for line in lines]
+        theirs = [[one["Partition:"], one["Leader:"], one["Replicas:"], sorted(one["Isr:"].split(","))] for one in values]
+        shown = [[*cells[:3], sorted(cells[3].split(","))] for cells in rows(board, "/console/topics/article-topic")]
+        print(f"the page: {shown}\nthe tool: {theirs}")
+        return shown == theirs != []
+
+    wait_until(is_the_same, "the same leaders and replicas")
