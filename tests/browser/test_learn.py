@@ -41,6 +41,10 @@ def test_predict_press_see_why(board: EmbeddedBoard, visitor: NewVisitor, script
     press.click()
 
     expect(one.page.locator("#run [role=status]")).to_contain_text("예상과 같았습니다", timeout=RUN_MS)
+    # What the lesson is about is on the screen together with its result.
+    for column in ("끝 오프셋", "popular", "read-view"):
+        expect(one.page.get_by_role("columnheader", name=column)).to_be_in_viewport()
+    expect(one.page.locator("#run [role=status]")).to_be_in_viewport()
     expect(one.page.get_by_text("이벤트는 article-topic으로 나갑니다")).to_be_visible()
     one.page.get_by_text("Kafka 도구로 해 보기").click()
     expect(one.page.get_by_text("kafka-console-consumer.sh")).to_be_visible()

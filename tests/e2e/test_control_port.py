@@ -77,7 +77,8 @@ def test_a_drill_from_the_page_measures_and_ends(board: EmbeddedBoard) -> None:
     run = ask(board, "GET")[1]["run"]
     assert (run["id"], run["state"]) == (begun["id"], "finished"), run
     assert run["outcome"]["holds"], run
-    assert run["steps"]
+    assert any(step["en"].startswith("look at the map") for step in run["steps"]), run
+    assert run["outcome"]["facts"]["deleted_posts"] == 1, run
 
 
 def test_a_killed_drill_leaves_a_whole_board(board: EmbeddedBoard) -> None:

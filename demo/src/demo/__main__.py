@@ -108,7 +108,7 @@ def build_parser() -> argparse.ArgumentParser:
     for name, help_text in (
         ("test", "Run the tests; ./board test --help shows the suites."),
         ("simulate", "Run simulated clusters under faults, seed after seed; ./board simulate --help shows the options."),
-        ("bench", "Compare the broker with Apache Kafka, or measure the pages: ./board bench pages; --help shows the options."),
+        ("bench", "Compare the broker with Apache Kafka, or measure `pages` or `console`; --help shows the options."),
         ("check", "Lint, types, layers."),
         ("pictures", "Take a picture of every page of the running board."),
         ("page", "Build the page that has three brokers in it: no server, no installation; --open shows it."),

@@ -104,8 +104,9 @@ class FakeDrill(Drill):
     def settle(self, writing: Any) -> Facts:
         return {"lost": writing.lost(0)}
 
-    def delete_posts(self) -> None:
+    def delete_posts(self) -> int:
         self.done.append("delete the posts")
+        return 0
 
     def pid_of(self, name: str) -> int:
         return self.pids[name]

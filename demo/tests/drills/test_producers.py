@@ -47,10 +47,10 @@ def test_what_a_write_waited_for_comes_before_its_answer(seconds: float, answer:
     topics = ("playground", OFFSETS_TOPIC)
     drill = FakeDrill(look(1, topics=topics), look(1, topics=topics), look(1, (1, 3), topics=topics))
     assert producers.acks(drill).answer == answer
-    assert {"acks=0: does not wait for an answer", "acks=1: answered after 0.00 s"} < set(drill.told)
+    assert {"acks=0: does not wait for an answer", "acks=1: answered after 0.000 s"} < set(drill.told)
     told = [one for one in drill.told if "acks=all" in one or "ISR" in one]
-    waited = ["broker 2 left the ISR (partitions: 2)"] if answer == producers.WITHOUT_FOLLOWERS else []
-    assert told == [*waited, f"acks=all: answered after {seconds:.2f} s"]
+    waited = ["broker 2 left the ISR (watched partitions: 2)"] if answer == producers.WITHOUT_FOLLOWERS else []
+    assert told == [*waited, f"acks=all: answered after {seconds:.3f} s"]
     assert not producers.acks(FakeDrill(look(1, topics=topics))).holds, "the follower has never left the ISR"
 
 

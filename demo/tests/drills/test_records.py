@@ -95,7 +95,10 @@ def test_the_order_in_which_likes_were_read_is_a_fact(monkeypatch: pytest.Monkey
     for name, value in {"people": people, "tail": tail, "tail_from": tail}.items():
         monkeypatch.setattr(drill, name, lambda *_, value=value: value)
     monkeypatch.setattr(records, "_in_different_partitions", lambda tail, post: ("x", "y"))
-    assert records.likes_in_turn(drill).facts == {"order": "B1 B2 B3 B4 B5 A1 A2 A3 A4 A5"}
+    assert records.likes_in_turn(drill).facts == {
+        "order_written": "A1 B1 A2 B2 A3 B3 A4 B4 A5 B5",
+        "order": "B1 B2 B3 B4 B5 A1 A2 A3 A4 A5",
+    }
     found.sort(key=lambda one: (one.value, one.key))
     by_chance = records.likes_in_turn(drill)
     assert (by_chance.answer, by_chance.holds) == (records.ALL_IN_ORDER, True)

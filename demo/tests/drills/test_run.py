@@ -30,10 +30,10 @@ def test_everything_is_waited_for_before_and_after() -> None:
     assert run.measure("acks", drill) == Outcome(1, True)
     assert drill.done == ["delete the posts"]
     assert drill.told == [
-        "broker 3 is back in the ISR (partitions: 2)",
+        "broker 3 is back in the ISR (watched partitions: 2)",
         run.texts.RATE.of("en", rate=1.0),
-        "broker 3 left the ISR (partitions: 2)",
-        "broker 3 is back in the ISR (partitions: 2)",
+        "broker 3 left the ISR (watched partitions: 2)",
+        "broker 3 is back in the ISR (watched partitions: 2)",
         run.texts.BACK.en,
     ]
 

@@ -61,12 +61,12 @@ def test_differences_alone_are_said(cluster: ClusterView, monkeypatch: pytest.Mo
     assert said == [
         "broker 1 does not answer",
         "leader 1 → 2: article-topic-0, article-topic-1",
-        "broker 1 left the ISR (partitions: 2)",
+        "broker 1 left the ISR (watched partitions: 2)",
     ]
     said.clear()
     cluster.tell_changes()
     assert said[0] == "broker 1 answers again"
-    assert said[-1] == "broker 1 is back in the ISR (partitions: 2)"
+    assert said[-1] == "broker 1 is back in the ISR (watched partitions: 2)"
 
 
 def test_the_leaders_of_the_many_partitions_with_offsets_are_not_said(
@@ -76,7 +76,7 @@ def test_the_leaders_of_the_many_partitions_with_offsets_are_not_said(
     show(cluster, monkeypatch, before, after)
     cluster.tell_changes()
     cluster.tell_changes()
-    assert said == ["broker 1 left the ISR (partitions: 50)"]
+    assert said == ["broker 1 left the ISR (watched partitions: 50)"]
 
 
 def test_silence_is_said_once_and_then_what_is_different(

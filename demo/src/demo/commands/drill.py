@@ -47,7 +47,9 @@ def run(arguments: argparse.Namespace) -> int:
         own = turn.inherited(layout, arguments.lock)
     try:
         _ask(terminal, frame, language)
-        outcome = drills.measure(frame.name, Drill(layout, terminal, language, own, arguments.replicas))
+        from_page = arguments.lock is not None
+        drill = Drill(layout, terminal, language, own, arguments.replicas, topic=frame.topics[0], is_watched=from_page)
+        outcome = drills.measure(frame.name, drill)
         own.report.finish(asdict(outcome))
     except BaseException as error:
         own.report.fail(str(error) or "the drill was interrupted")

@@ -31,6 +31,7 @@ from demo.terminal import Terminal
 TOPIC = "article-topic"
 SHORT_SECONDS, BACK_SECONDS = 20.0, 90.0
 POLL_SECONDS = 0.05
+LINGER_SECONDS = 4.0
 Facts = dict[str, int | float | str]
 
 
@@ -49,11 +50,23 @@ class Outcome:
 class Drill:
     """One run of a drill."""
 
-    def __init__(self, layout: Layout, terminal: Terminal, language: str, turn: Turn, replicas: int = BROKERS) -> None:
+    def __init__(
+        self,
+        layout: Layout,
+        terminal: Terminal,
+        language: str,
+        turn: Turn,
+        replicas: int = BROKERS,
+        *,
+        topic: str = TOPIC,
+        is_watched: bool = False,
+    ) -> None:
+        """`topic`: the one whose leaders are reported. `is_watched`: it was started on a page, next to the map."""
         self.layout = layout
         # Of the topic that is broken: 1 or 3.
         self.replicas = replicas
-        self.view = ClusterView(layout.bootstrap_servers, self.tell, SINGLE if replicas == 1 else TOPIC)
+        self.view = ClusterView(layout.bootstrap_servers, self.tell, SINGLE if replicas == 1 else topic)
+        self._is_watched = is_watched
         self._terminal, self._language = terminal, language
         self._journal, self._report = turn.journal, turn.report
         self._people: People | None = None
@@ -63,17 +76,24 @@ class Drill:
         self._terminal.say(f"{time.monotonic() - self._began:6.1f} s  {text.of(self._language, **values)}")
         self._report.step(text, **values)
 
+    def linger(self) -> None:
+        """Leave the cluster as it is for a moment: a failover is over before a person has found it on the map."""
+        if self._is_watched:
+            self.tell(texts.LOOK, seconds=LINGER_SECONDS)
+            self.view.becomes(lambda look: False, LINGER_SECONDS)
+
     # People and records.
 
     def people(self, count: int = 1) -> People:
         self._people = People(self.layout, count)
         return self._people
 
-    def delete_posts(self) -> None:
-        """What this drill and earlier ones have written on their board."""
-        if self._people is not None and self._people.have_posts():
-            self.tell(texts.DELETE_POSTS)
-            self._people.delete_posts()
+    def delete_posts(self) -> int:
+        """What this drill and earlier ones have written on their board; how many were deleted."""
+        if self._people is None or not self._people.have_posts():
+            return 0
+        self.tell(texts.DELETE_POSTS)
+        return self._people.delete_posts()
 
     def posting(self, writers: int = 1, interval_seconds: float = INTERVAL_SECONDS) -> Posting:
         """People who post all the time."""
@@ -135,6 +155,7 @@ class Drill:
             self.end(name, number)
             self._wait_for(name, lambda process: process.pid is None, "ended")
             yield
+            self.linger()
         finally:
             self._journal.release(name)
             self.tell(texts.START, name=name)

@@ -11,7 +11,7 @@ from confluent_kafka.admin import AdminClient
 from tinykraft_cluster.values import Cluster
 
 from demo.drills import playground, texts
-from demo.drills.drill import SHORT_SECONDS, Drill, Outcome
+from demo.drills.drill import SHORT_SECONDS, Drill, Facts, Outcome
 from demo.errors import DemoError
 from demo.prepare import PARTITIONS
 
@@ -80,10 +80,17 @@ def four_consumers(drill: Drill) -> Outcome:
         shares = _wait_for_shares(drill, members)
         written = _write(servers, topic)
         read = _wait_until_read(members, written)
-    drill.tell(texts.RECORDS_READ, written=len(written), read=" + ".join(str(len(one)) for one in read))
+    each = " + ".join(str(len(one)) for one in read)
+    drill.tell(texts.RECORDS_READ, written=len(written), read=each)
     answer = use_of_last(shares, refused=members[-1].is_refused)
     twice, unread = compare(written, read)
-    facts = {"consumers": len(shares), "records": len(written), "read_twice": twice, "unread": unread}
+    facts: Facts = {
+        "consumers": len(shares),
+        "records": len(written),
+        "read_by_each": each,
+        "read_twice": twice,
+        "unread": unread,
+    }
     return Outcome(answer, answer == IDLES and sum(shares) == PARTITIONS and not twice and not unread, facts)
 
 

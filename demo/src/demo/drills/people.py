@@ -44,15 +44,17 @@ class People:
         """Whether there is something to delete."""
         return any(one["writer_id"] in self._tokens for one in self.board.pages("article", "articles", board_id=self.board_id))
 
-    def delete_posts(self) -> None:
-        """All that the drills have ever written, or as many as there is time for."""
-        deadline = time.monotonic() + DELETE_SECONDS
+    def delete_posts(self) -> int:
+        """All that the drills have ever written, or as many as there is time for; how many."""
+        deadline, deleted = time.monotonic() + DELETE_SECONDS, 0
         for article in self.board.pages("article", "articles", board_id=self.board_id):
             if time.monotonic() > deadline:
-                return
+                break
             if article["writer_id"] in self._tokens:
                 with suppress(Refused):  # somebody else has just deleted it
                     self.board.delete_article(article["id"], article["writer_id"])
+                    deleted += 1
+        return deleted
 
     def seconds_until_shown(self, article_id: str, timeout_seconds: float) -> float | None:
         """How long it takes until read-view lists the article; None when it does not in time.

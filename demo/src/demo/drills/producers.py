@@ -118,6 +118,7 @@ def acks(drill: Drill) -> Outcome:
     drill.view.tell_changes()
     # The pool waits for its writers at its end, and they for the broker.
     with ThreadPoolExecutor(len(writers)) as pool, drill.suspended(hanging):
+        drill.tell(texts.THREE_WRITES, partition=f"{topic}-0")
         running = {pool.submit(writer.write, name.encode(), SESSION_SECONDS): name for name, writer in writers.items()}
         for done in as_completed(running):
             name = running[done]

@@ -91,6 +91,8 @@ def one_comment(drill: Drill) -> Outcome:
     with drill.tail(TOPIC, COMMENT_TOPIC) as tail:
         article_id = people.post()
         tail.of({article_id}, 1)
+        drill.tell(texts.POST_TO_COMMENT_ON)
+        drill.linger()
         people.board.create_comment(article_id, TITLE, people.ids[0])
         drill.tell(texts.COMMENT_TAKEN)
         tail.of({article_id}, 2)
@@ -98,6 +100,7 @@ def one_comment(drill: Drill) -> Outcome:
     found = tail.of({article_id})[1:]
     for record in found:
         drill.tell(texts.RECORD, record=record, type=record.event["type"])
+    drill.linger()
     answer = grown({one.topic for one in found})
     counts = Counter(one.topic for one in found)
     return Outcome(answer, answer == COMMENT_TOPIC_GROWS, {topic: counts[topic] for topic in (TOPIC, COMMENT_TOPIC)})
@@ -128,6 +131,7 @@ def six_posts(drill: Drill) -> Outcome:
     counts = Counter(one.partition for one in records)
     for partition, count in sorted(counts.items()):
         drill.tell(texts.POSTS_IN_PARTITION, partition=partition, count=count)
+    drill.linger()
     answer = placement(posts, records)
     return Outcome(answer, answer == SPREAD, {"posts": len(posts), "records": len(records), "partitions": len(counts)})
 
@@ -162,8 +166,10 @@ def likes_in_turn(drill: Drill) -> Outcome:
         read = [(one.key, int(one.event["data"]["like_count"])) for one in again.of(posts, len(written))]
     names = dict(zip(posts, "AB", strict=True))
     answer = order_of(written, read)
+    orders = {"order_written": written, "order": read}
+    facts = {name: " ".join(f"{names[key]}{number}" for key, number in likes) for name, likes in orders.items()}
     # What is not guaranteed may still happen: only disorder within a partition contradicts the sentence.
-    return Outcome(answer, answer != NO_ORDER, {"order": " ".join(f"{names[key]}{number}" for key, number in read)})
+    return Outcome(answer, answer != NO_ORDER, facts)
 
 
 def _in_different_partitions(tail: Tail, post: Callable[[], str]) -> tuple[str, str]:
@@ -207,7 +213,9 @@ def deleted_post(drill: Drill) -> Outcome:
     answer = after_deletion(created, changed, now)
     if answer == RECORD_STAYS:
         drill.tell(texts.STILL_THERE, record=created)
-    return Outcome(answer, answer == RECORD_STAYS, {"created_at": created.offset, "deleted_at": deleted.offset})
+    return Outcome(
+        answer, answer == RECORD_STAYS, {"created_at": created.offset, "changed_at": changed.offset, "deleted_at": deleted.offset}
+    )
 
 
 def after_deletion(created: Record, changed: Record, now: Sequence[Record]) -> int:

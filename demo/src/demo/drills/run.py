@@ -2,6 +2,7 @@
 
 import contextlib
 from collections.abc import Callable
+from dataclasses import replace
 
 from confluent_kafka import KafkaException
 
@@ -46,7 +47,9 @@ def measure(name: str, drill: Drill) -> Outcome:
         raise DemoError(f"it could not be measured: {error}") from error
     drill.in_sync()
     with contextlib.suppress(Refused, NoAnswer):  # the next drill that posts deletes what is left
-        drill.delete_posts()
+        if deleted := drill.delete_posts():
+            # Their events move the map as well, which would seem to contradict the other facts.
+            outcome = replace(outcome, facts={**outcome.facts, "deleted_posts": deleted})
     drill.view.watch_lag(BACK_SECONDS)
     drill.tell(texts.BACK)
     return outcome

@@ -9,10 +9,15 @@ BROKER_STOPPED = Text("브로커 {broker}: 응답하지 않습니다", "broker {
 BROKER_STARTED = Text("브로커 {broker}: 다시 응답합니다", "broker {broker} answers again")
 CONTROLLER_CHANGED = Text("컨트롤러 {before} → {after}, 에포크 {epoch}", "controller {before} → {after}, epoch {epoch}")
 LEADER_CHANGED = Text("리더 {before} → {after}: {partitions}", "leader {before} → {after}: {partitions}")
-LEFT_ISR = Text("브로커 {broker}: ISR에서 빠졌습니다 (파티션 {count}개)", "broker {broker} left the ISR (partitions: {count})")
-JOINED_ISR = Text(
-    "브로커 {broker}: ISR로 돌아왔습니다 (파티션 {count}개)", "broker {broker} is back in the ISR (partitions: {count})"
+LEFT_ISR = Text(
+    "브로커 {broker}: ISR에서 빠졌습니다 (지켜보는 파티션 중 {count}개)",
+    "broker {broker} left the ISR (watched partitions: {count})",
 )
+JOINED_ISR = Text(
+    "브로커 {broker}: ISR로 돌아왔습니다 (지켜보는 파티션 중 {count}개)",
+    "broker {broker} is back in the ISR (watched partitions: {count})",
+)
+LOOK = Text("표를 보세요. {seconds:.0f}초 동안 이대로 둡니다", "look at the map: the drill waits for {seconds:.0f} s")
 LAG = Text("그룹들이 아직 읽지 않은 레코드: {lag}개", "records that the groups have not read yet: {lag}")
 BACK = Text("모든 복제본이 ISR에 있고, 그룹들도 다 따라왔습니다", "every replica is in the ISR, and the groups have caught up")
 
@@ -52,7 +57,10 @@ POST_TAKEN = Text("글을 받았습니다: {milliseconds}ms", "the post was acce
 POST_IN_THE_LOG = Text(
     "이벤트가 토픽으로 나갔습니다, {record}: {milliseconds}ms", "its event is sent, {record}: {milliseconds} ms"
 )
-GROUP_HAS_READ = Text("{group} 그룹이 이벤트를 읽었습니다: {milliseconds}ms", "the group {group} has read it: {milliseconds} ms")
+GROUP_HAS_READ = Text(
+    "{group} 그룹이 읽고 커밋했습니다: {milliseconds}ms", "the group {group} has committed it: {milliseconds} ms"
+)
+POST_TO_COMMENT_ON = Text("먼저 댓글을 달 글을 하나 썼습니다", "first, a post to comment on is written")
 COMMENT_TAKEN = Text("댓글 하나를 썼습니다", "a comment is written")
 RECORD = Text("{record}: {type}", "{record}: {type}")
 POSTS_IN_PARTITION = Text("파티션 {partition}: 새 글 {count}개", "partition {partition}, new posts: {count}")
@@ -92,6 +100,9 @@ ADDRESSES_LEARNED = Text("그 브로커가 알려 준 브로커: {brokers}", "th
 WRITTEN = Text("브로커 {leader}: 레코드를 받았습니다, {milliseconds}ms", "written to broker {leader}: {milliseconds} ms")
 RECORD_WRITTEN = Text('{topic} 토픽에 쓴 레코드: "{value}"', 'written to {topic}: "{value}"')
 COPY_FOUND = Text("브로커 {broker}: 파일에 레코드가 있습니다, {path}", "broker {broker} has it in {path}")
+THREE_WRITES = Text(
+    "{partition}: 세 가지 acks로 동시에 쓰고 기다립니다", "{partition}: waiting for three writes, one for each acks"
+)
 NOT_WAITED = Text("acks=0: 응답을 기다리지 않음", "acks=0: does not wait for an answer")
-ACKNOWLEDGED = Text("acks={acks}: {seconds:.2f}초 만에 응답", "acks={acks}: answered after {seconds:.2f} s")
+ACKNOWLEDGED = Text("acks={acks}: {seconds:.3f}초 만에 응답", "acks={acks}: answered after {seconds:.3f} s")
 NOT_ACKNOWLEDGED = Text("acks={acks}: {seconds:.0f}초가 지나도 응답이 없습니다", "acks={acks}: no answer after {seconds:.0f} s")

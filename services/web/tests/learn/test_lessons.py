@@ -48,7 +48,7 @@ def test_the_first_person_predicts_signs_up_presses_and_understands(guest: Any, 
     assert "url=/learn/12?seen=" in running.html and "data-follow" in running.html
     control.end(1, holds=True, taken=128, refused=0, silence_seconds=0.3)
     seen = guest.get("/learn/12")
-    assert "예상과 같았습니다" in seen.text and "받은 것 128개" in seen.text and "도착까지 가장 오래 걸린 시간 0.3초" in seen.text
+    assert "예상과 같았습니다" in seen.text and "저장 128개" in seen.text and "최대 전달 지연 0.3초" in seen.text
     assert LEADER_DIES.why.ko in seen.text and "changes_without" in seen.text and "data-follow" not in seen.html
     assert "예상과 같음" in guest.get("/learn").text and "1/16" in guest.get("/learn").text
 
@@ -77,7 +77,7 @@ def test_a_run_with_one_replica_has_no_grade_and_an_explanation_of_its_own(join:
         assert control.orders[-1]["replicas"] == 1
         control.end(1, holds=False, taken=3, silence_seconds=15.2)
         page = staff.get("/learn/12")
-        assert "복제본이 하나인 토픽에서 · 받은 것 3개 · 도착까지 가장 오래 걸린 시간 15.2초" in page.text
+        assert "복제본이 하나인 토픽에서 · 저장 3개 · 최대 전달 지연 15.2초" in page.text
         assert "예상과" not in page.text
         assert "이번에는 문장대로 되지 않았습니다" in page.text and "복제본이 하나일 때는?" in page.text
         assert LEADER_DIES.single is not None and LEADER_DIES.single.ko in page.text

@@ -81,8 +81,8 @@ DRILLS = (
         name="leader-dies",
         title=Text("리더가 죽으면", "The leader dies"),
         question=Text(
-            "사람들이 글을 쓰는 동안 리더 브로커를 갑자기 끕니다(kill -9). 글쓰기는 어떻게 될까요?",
-            "While people post, the broker that leads a partition is killed (kill -9). What happens to posting?",
+            "사람들이 글을 쓰는 동안 리더 브로커를 갑자기 끕니다(kill -9). 이 클러스터에서 새 글의 전달은 어떻게 될까요?",
+            "While people post, a leader is killed (kill -9). What happens to the delivery of new posts on this cluster?",
         ),
         answers=(
             Text("9초쯤 멈춘다", "It stops for about nine seconds"),
@@ -94,8 +94,8 @@ DRILLS = (
         seconds=20,
         why=Text(
             "컨트롤러가 ISR에 있던 팔로워 하나를 새 리더로 뽑았습니다. 이 프로젝트에서는 곧바로, Apache Kafka에서는 죽은 "
-            "브로커의 세션이 끝난 뒤(기본 9초)에 뽑습니다. acks=all은 ISR 전체가 가진 뒤에야 응답하므로, 새 리더에게는 응답받은 "
-            "레코드가 모두 있었습니다.",
+            "브로커의 세션이 끝난 뒤(기본 9초)에 뽑습니다. acks=all은 ISR 전체에 복제된 뒤에야 응답하므로, 새 리더에게는 "
+            "응답받은 레코드가 모두 있었습니다.",
             "The controller made a follower from the ISR the new leader. This project's brokers do so at once, Apache Kafka when "
             "the session of the dead broker ends, usually after nine seconds. acks=all answers only when the whole ISR has a "
             "record, so the new leader had everything that was acknowledged.",
@@ -131,9 +131,9 @@ DRILLS = (
         seconds=20,
         why=Text(
             "컨트롤러 셋은 메타데이터 로그를 똑같이 가지고 있습니다. 하나가 죽자 남은 둘이 투표했고, 과반수를 얻은 쪽이 더 큰 "
-            "에포크로 이어받았습니다. 이렇게 합의하는 방법이 Raft이고, KRaft는 Kafka에 맞춘 Raft입니다.",
+            "에포크(임기 번호)로 이어받았습니다. 이렇게 합의하는 방법이 Raft이고, KRaft는 Kafka에 맞춘 Raft입니다.",
             "All three controllers have the same log of metadata. When one died, the other two voted, and the winner continued "
-            "with a higher epoch. This is Raft; KRaft is Kafka's version of it.",
+            "with a higher epoch, the number of its term. This is Raft; KRaft is Kafka's version of it.",
         ),
         otherwise=Text(
             "새 컨트롤러가 제때 뽑히지 않았거나, 죽은 브로커를 ISR에서 빼지 못했습니다. 둘 다 과반수가 필요한 일이어서, 셋 "

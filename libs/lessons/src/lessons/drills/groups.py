@@ -26,7 +26,7 @@ DRILLS = (
         seconds=20,
         why=Text(
             "프로듀서는 브로커에 쓰고, 컨슈머는 자기가 준비됐을 때 브로커에서 읽습니다. 레코드는 읽히기를 기다리며 토픽에 "
-            "남습니다. 그래서 popular는 돌아온 뒤 밀린 다섯 개를 차례로 읽었고, 글을 쓴 사람은 아무것도 느끼지 못했습니다.",
+            "남습니다. 그래서 popular는 돌아온 뒤 밀린 다섯 개를 차례로 읽었고, 글을 쓴 사람은 영향을 받지 않았습니다.",
             "Producers write to a broker, and consumers read from it when they are ready. Records wait in the topic. So "
             "popular read all five when it was back, and the writer noticed nothing.",
         ),
@@ -64,8 +64,8 @@ DRILLS = (
         seconds=20,
         why=Text(
             "그룹이 파티션마다 커밋한 오프셋은 컨슈머가 죽어도 브로커에 남아서, 그룹 이름만 아는 새 컨슈머도 거기서부터 "
-            "읽었습니다. 다만 처리하고 커밋하기 전에 죽으면 그 레코드는 다시 읽힙니다. 그래서 popular는 위치를 점수와 함께 한 "
-            "트랜잭션으로도 저장해 두고, 그 위치에서 이어 읽습니다.",
+            "읽었습니다. 다만 처리하고 커밋하기 전에 죽으면 그 레코드는 다시 읽힙니다. 그래서 popular는 읽은 위치를 인기 "
+            "점수와 같은 트랜잭션으로 자기 저장소에도 저장해 두고, 그 위치에서 이어 읽습니다.",
             "The brokers keep the offset that the group has committed for each partition, so a new consumer that knew only the "
             "group's name began there. A record that was processed but not yet committed would be read again. That is why "
             "popular also saves its position with its counts in one transaction, and continues from this copy.",
@@ -122,7 +122,7 @@ DRILLS = (
             f"{READ} my-popular",
             f"{GROUPS} --all-groups",
         ),
-        topics=("article-topic", "comment-topic"),
+        topics=("article-topic",),
     ),
     Drill(
         name="four-consumers",

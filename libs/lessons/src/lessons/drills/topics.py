@@ -47,11 +47,14 @@ DRILLS = (
     Drill(
         name="one-comment",
         title=Text("댓글이 가는 토픽", "The topic of a comment"),
-        question=Text("댓글을 하나 쓰면 어느 토픽에 레코드가 늘어날까요?", "You write a comment. Which topic gets a new record?"),
+        question=Text(
+            "이미 있는 글에 댓글을 하나 쓰면 어느 토픽에 레코드가 늘어날까요?",
+            "You comment on an existing post. Which topic gets a new record?",
+        ),
         answers=(Text("article-topic", "article-topic"), Text("comment-topic", "comment-topic"), Text("둘 다", "Both")),
         claim=1,
         button=Text("댓글 하나 쓰기", "Write a comment"),
-        seconds=5,
+        seconds=15,
         why=Text(
             "토픽은 같은 종류의 이벤트를 모으는 이름입니다. 댓글 이벤트는 comment-topic에 모이고, 댓글이 궁금한 서비스만 그 "
             "토픽을 읽습니다. 글은 바뀌지 않았으니 article-topic에는 쓸 것이 없습니다.",
@@ -85,7 +88,7 @@ DRILLS = (
         ),
         claim=2,
         button=Text("글 여섯 개 쓰기", "Write six posts"),
-        seconds=5,
+        seconds=10,
         why=Text(
             "프로듀서는 레코드의 키를 해시해서 파티션을 고릅니다. 글마다 키(글의 id)가 다르므로 여러 파티션에 나뉩니다. 파티션 "
             "수가 바뀌지 않는 한, 키가 같은 레코드는 같은 파티션으로 갑니다.",
@@ -152,7 +155,7 @@ DRILLS = (
             Text("뒤의 레코드들이 한 칸씩 당겨진다", "Later records move up by one"),
         ),
         claim=1,
-        button=Text("글을 쓰고 지우기", "Write a post and delete it"),
+        button=Text("글을 쓰고, 고치고, 지우기", "Write a post, edit it and delete it"),
         seconds=5,
         why=Text(
             "로그에는 맨 뒤에 덧붙이기만 합니다. 삭제도 새로 일어난 일이므로 다음 오프셋을 받습니다. 오래된 레코드가 보존 "

@@ -60,8 +60,10 @@ DRILLS = (
         name="no-majority",
         title=Text("셋 가운데 둘이 멈추면", "Two of three hang"),
         question=Text(
-            "브로커 세 대 가운데 두 대가 멈춥니다. 이때 쓴 글은 어떻게 될까요?",
-            "Two of the three brokers hang. What happens to posts that are written meanwhile?",
+            "게시판은 글을 데이터베이스에 저장한 다음, 그 이벤트를 acks=all로 보냅니다. 브로커 세 대 가운데 두 대가 멈춘 동안 "
+            "쓴 글은 어떻게 될까요?",
+            "The board saves a post in its database, and then sends its event with acks=all. What happens to posts that are "
+            "written while two of the three brokers hang?",
         ),
         answers=(
             Text("거절된다", "They are refused"),
@@ -69,12 +71,12 @@ DRILLS = (
             Text("저장된 듯하지만 사라진다", "They seem to be saved, but are lost"),
         ),
         claim=1,
-        button=Text("브로커 둘 멈추기", "Stop two brokers"),
+        button=Text("한 대를 꺼 본 뒤, 두 대 멈추기", "Kill one broker, then stop two"),
         seconds=30,
         why=Text(
             "먼저 한 대를 끄자 ISR에 둘이 남았고, acks=all 쓰기는 min.insync.replicas가 2인 토픽에서는 성공, 3인 토픽에서는 "
             "거절되었습니다. 두 대가 멈추면 컨트롤러도 과반수를 잃어 ISR을 줄이지 못하므로, 쓰기는 거절되는 대신 기다립니다. "
-            "글은 이미 데이터베이스에 있었고, 이벤트는 아웃박스에서 기다리다가 브로커가 돌아오자 나갔습니다.",
+            "글은 이미 데이터베이스에 있었고, 이벤트는 아웃박스 테이블에서 기다리다가 브로커가 돌아오자 나갔습니다.",
             "First, with one broker down and two in the ISR, a write with acks=all succeeded where min.insync.replicas is 2, and "
             "was refused where it is 3. When two hang, the controllers have no majority to shrink an ISR, so writes wait instead "
             "of being refused. The posts were in the database, and their events waited in the outbox until the brokers were "
@@ -151,10 +153,10 @@ DRILLS = (
         button=Text("글을 쏟아붓고 리더 끄기", "Post a lot and kill a leader"),
         seconds=40,
         why=Text(
-            "리더가 죽어도 다른 브로커가 쓰기를 이어받았고(가용성), 거절되거나 사라진 글이 없었습니다(내구성). 1초에 몇 개인지는 "
-            "브로커만이 아니라 Django와 데이터베이스까지 합친 이 게시판의 속도입니다. 확장성은 컴퓨터 한 대로는 볼 수 없어 "
-            "측정하지 않았습니다.",
-            "Another broker took the writes of the dead leader (available), and no post was refused or lost (durable). The "
+            "리더가 죽어도 다른 브로커가 이어받아 거절된 글이 없었고(가용성), 사라진 글도 없었습니다(내구성). 1초에 몇 "
+            "개인지는 브로커만이 아니라 Django와 데이터베이스까지 합친 이 게시판의 속도입니다. 확장성은 컴퓨터 한 대로는 "
+            "볼 수 없어 측정하지 않았습니다.",
+            "Another broker took over, so that no post was refused (available), and none was lost (durable). The "
             "number is the speed of the whole board with Django and its database, not of the brokers alone. Scalability was not "
             "measured: one machine cannot show it.",
         ),

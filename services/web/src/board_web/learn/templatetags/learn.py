@@ -24,10 +24,10 @@ def step(found: dict[str, Any]) -> str:
 
 
 @register.filter
-def facts(outcome: dict[str, Any]) -> str:
-    """Everything that was measured, in one line. A session may remember a fact that only an earlier release had."""
+def facts(outcome: dict[str, Any]) -> list[str]:
+    """Everything that was measured. A session may remember a fact that only an earlier release had."""
     known = {name: value for name, value in outcome["facts"].items() if name in FACTS}
-    return " · ".join(say(name, value, get_language() or "ko") for name, value in known.items())
+    return [say(name, value, get_language() or "ko") for name, value in known.items()]
 
 
 @register.filter
