@@ -38,6 +38,7 @@ class Node:
         self.storage.fsync_directory("/")
         self.config = config or Config(cleanup_policy="compact", segment_bytes=400)
         self.failures: list[LogDirFailure] = []
+        self.is_under_replicated = False
         self.open()
 
     def open(self) -> None:
@@ -45,7 +46,7 @@ class Node:
         self.logs.claim()
         self.logs.open()
         self.log = self.logs.get_or_create(*KEY, uuid.UUID(int=5), self.config)
-        self.cleaner = LogCleaner(self.logs, Slices(self.clock), {"left-out"})
+        self.cleaner = LogCleaner(self.logs, Slices(self.clock), {"left-out"}, lambda key: self.is_under_replicated)
 
     def write(self, changes: Sequence[Change], **settings: Any) -> None:
         now = self.clock.wall_ms()
@@ -122,6 +123,17 @@ def test_a_tombstone_stays_for_its_time_and_goes_then() -> None:
     node.write(changes(100, 3))
     node.clean()
     assert [record.value for record in records(node.log) if record.key == b"gone"] == []
+
+
+def test_a_tombstone_stays_until_every_replica_is_back() -> None:
+    node = Node(Config(cleanup_policy="compact", segment_bytes=400, min_cleanable_dirty_ratio=0.01))
+    node.write([(b"gone", b"v"), (b"gone", None)])
+    for is_under_replicated, expected in ((True, [None]), (True, [None]), (False, [])):
+        node.is_under_replicated = is_under_replicated
+        node.write(changes(50, 3))
+        node.clean()
+        assert [record.value for record in records(node.log) if record.key == b"gone"] == expected
+        node.clock.run_until(node.clock.now_ms + DAY_MS)
 
 
 @pytest.mark.parametrize("seed", range(60))

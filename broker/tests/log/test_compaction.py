@@ -73,8 +73,20 @@ def test_a_tombstone_gets_its_horizon_and_goes_when_that_is_over() -> None:
     assert [(record.offset, record.timestamp, record.value) for record in found([second])] == [(2, 6, None)]
     assert read_header(second).delete_horizon_ms == NOW_MS + RETENTION_MS
     kept = [bytes(first or b""), bytes(second)]
-    assert compacted(kept, now_ms=NOW_MS + RETENTION_MS - 1) == kept
-    assert compacted(kept, now_ms=NOW_MS + RETENTION_MS) == [first, None]
+    next_round = NewestOffsets(start_offset=3)
+    assert compacted(kept, next_round, NOW_MS + RETENTION_MS - 1) == kept
+    assert compacted(kept, next_round, NOW_MS + RETENTION_MS) == [first, None]
+
+
+def test_a_tombstone_with_the_horizon_of_another_replica_gets_a_new_one() -> None:
+    """A follower that was away has the value, and fetches the tombstone after its leader has compacted both."""
+    value, later = build_batch([(b"a", b"1")], 5), NOW_MS + RETENTION_MS
+    _, copied = compacted([value, build_batch([(b"a", None)], 6, base_offset=1)])
+    assert copied is not None
+    first, second = compacted([value, bytes(copied)], now_ms=later)
+    assert first is None and second is not None
+    assert [(record.offset, record.timestamp, record.value) for record in found([second])] == [(1, 6, None)]
+    assert read_header(second).delete_horizon_ms == later + RETENTION_MS
 
 
 def test_the_time_of_the_broker_stays_with_a_horizon() -> None:
@@ -145,7 +157,7 @@ def test_a_marker_goes_some_time_after_the_records_of_its_transaction() -> None:
     (marked,) = compacted([marker(ControlType.COMMIT, 1)], newest)
     assert marked is not None
     assert read_header(marked).delete_horizon_ms == NOW_MS + RETENTION_MS
-    later = NOW_MS + RETENTION_MS
+    newest, later = NewestOffsets(start_offset=3), NOW_MS + RETENTION_MS
     assert compacted([bytes(marked)], newest, later) == [None]
     (empty,) = compacted([bytes(marked)], newest, later, {5: NO_OFFSET})
     assert empty is not None

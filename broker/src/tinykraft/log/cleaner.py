@@ -22,12 +22,15 @@ RETRY_MS = 600_000
 
 
 class LogCleaner:
-    """See the module. `left_out`: topics that others keep short."""
+    """See the module. `left_out`: topics that others keep short. Under-replicated partitions keep their tombstones."""
 
-    def __init__(self, logs: LogManager, slices: Slices, left_out: Collection[str]) -> None:
+    def __init__(
+        self, logs: LogManager, slices: Slices, left_out: Collection[str], is_under_replicated: Callable[[Key], bool]
+    ) -> None:
         self._logs = logs
         self._slices = slices
         self._left_out = left_out
+        self._is_under_replicated = is_under_replicated
         self._is_cleaning = False
         self._rests_until_ms: WeakKeyDictionary[PartitionLog, int] = WeakKeyDictionary()
 
@@ -39,7 +42,9 @@ class LogCleaner:
         if found is None:
             return
         self._is_cleaning = True
-        cleaning = Cleaning(self._logs.files, *found, self._slices.clock.wall_ms())
+        key, part = found
+        now_ms = self._slices.clock.wall_ms()
+        cleaning = Cleaning(self._logs.files, self._logs.logs[key], part, now_ms, self._is_under_replicated(key))
 
         def ended() -> None:
             self._is_cleaning = False
@@ -47,7 +52,7 @@ class LogCleaner:
 
         self._slices.add(self._proceed(cleaning, ended))
 
-    def _dirtiest(self, high_watermark_of: Callable[[Key], int]) -> tuple[PartitionLog, DirtyPart] | None:
+    def _dirtiest(self, high_watermark_of: Callable[[Key], int]) -> tuple[Key, DirtyPart] | None:
         """The log with the largest dirty part in proportion, of those that have to be cleaned."""
         clock = self._slices.clock
         found = []
@@ -62,7 +67,7 @@ class LogCleaner:
                 self._failed(one, error)
                 continue
             if part is not None:
-                found.append((one, part))
+                found.append((key, part))
         return max(found, key=lambda one: one[1].ratio, default=None)
 
     def _proceed(self, cleaning: Cleaning, ended: Callable[[], None]) -> Iterator[None]:

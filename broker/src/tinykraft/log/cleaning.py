@@ -78,8 +78,9 @@ def dirty_part(log: PartitionLog, high_watermark: int, now_ms: int) -> DirtyPart
 class Cleaning:
     """See the module. Do the `steps` one by one, as long as the log `is_as_expected`; they raise OSError and KafkaError."""
 
-    def __init__(self, files: OpenFiles, log: PartitionLog, part: DirtyPart, now_ms: int) -> None:
+    def __init__(self, files: OpenFiles, log: PartitionLog, part: DirtyPart, now_ms: int, keeps_tombstones: bool) -> None:
         self.log = log
+        self._keeps_tombstones = keeps_tombstones
         self._files = files
         self._part = part
         self._now_ms = now_ms
@@ -122,7 +123,13 @@ class Cleaning:
             if newest.is_decided:
                 break
             yield from self._read(segment, newest.decide)
-        compaction = Compaction(newest, last_offsets, now_ms=self._now_ms, delete_retention_ms=config.delete_retention_ms)
+        compaction = Compaction(
+            newest,
+            last_offsets,
+            now_ms=self._now_ms,
+            delete_retention_ms=config.delete_retention_ms,
+            keeps_tombstones=self._keeps_tombstones,
+        )
         due = deque(segment for segment in self._segments if segment.base_offset < newest.end_offset)
         while due:
             yield from self._rewrite(due, compaction)

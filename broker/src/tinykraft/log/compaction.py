@@ -30,7 +30,7 @@ class NewestOffsets:
     """The newest offset of each key among the records from `start_offset` to `end_offset`, which grows with every batch."""
 
     def __init__(self, start_offset: int, keys_max: int = KEYS_MAX) -> None:
-        self.end_offset = start_offset
+        self.start_offset = self.end_offset = start_offset
         self.is_full = False
         self._keys_max = keys_max
         self._newest: dict[bytes, int] = {}
@@ -87,9 +87,19 @@ class Compaction:
     """What remains of the batches of a log, asked in their order.
 
     `last_offsets`: the last batch of each producer that is active, by id; `NO_OFFSET` when only its marker is known.
+    `keeps_tombstones`: a replica may not have fetched them yet, and would keep the deleted values for ever.
     """
 
-    def __init__(self, newest: NewestOffsets, last_offsets: Mapping[int, int], *, now_ms: int, delete_retention_ms: int) -> None:
+    def __init__(
+        self,
+        newest: NewestOffsets,
+        last_offsets: Mapping[int, int],
+        *,
+        now_ms: int,
+        delete_retention_ms: int,
+        keeps_tombstones: bool = False,
+    ) -> None:
+        self._keeps_tombstones = keeps_tombstones
         self._newest = newest
         self._last_offsets = last_offsets
         self._now_ms = now_ms
@@ -100,7 +110,9 @@ class Compaction:
     def compact(self, header: BatchHeader, batch: Buffer) -> Generator[None, None, Buffer | None]:
         """What remains of a batch; None when nothing does."""
         kept: list[Record] = []
-        expired = header.delete_horizon_ms is not None and header.delete_horizon_ms <= self._now_ms
+        # A horizon in the dirty part was copied from another replica. Here, readers can see the deleted values until this round.
+        horizon_ms = header.delete_horizon_ms if header.next_offset <= self._newest.start_offset else None
+        expired = horizon_ms is not None and horizon_ms <= self._now_ms and not self._keeps_tombstones
         has_tombstones = False
         if header.is_control:
             has_tombstones = self._may_go(header, batch)
@@ -116,7 +128,6 @@ class Compaction:
                     yield
         if not kept:
             return empty_batch(header) if self._is_last_of_producer(header) else None
-        horizon_ms = header.delete_horizon_ms
         if has_tombstones and horizon_ms is None and header.next_offset <= self._newest.end_offset:
             horizon_ms = self._new_horizon_ms
         elif len(kept) == header.records_count:

@@ -197,7 +197,7 @@ class Broker:
             in_doubt=self.doors.in_doubt,
         )
         self.acceptor = Acceptor(config, world.clock, world.network, self.services)
-        cleaner = LogCleaner(self.logs, self._slices, left_out={CLUSTER_METADATA, CONSUMER_OFFSETS})
+        cleaner = LogCleaner(self.logs, self._slices, {CLUSTER_METADATA, CONSUMER_OFFSETS}, replicas.is_under_replicated)
         self.upkeep = Upkeep(config, world.clock, self.logs, replicas, cleaner)
 
     def _own_epoch(self) -> int:

@@ -484,6 +484,11 @@ class ReplicaManager:
         partition = self.partitions.get(key)
         return partition.high_watermark if partition is not None else 0
 
+    def is_under_replicated(self, key: Key) -> bool:
+        """Whether a replica is outside the ISR; also when this node does not know."""
+        partition = self.partitions.get(key)
+        return partition is None or partition.image is None or len(partition.image.isr) < len(partition.image.replicas)
+
 
 def dynamic_broker_settings(image: MetadataImage, node_id: int) -> Mapping[str, str]:
     """Broker settings changed at run time: those of all brokers, and over them those of this one."""
