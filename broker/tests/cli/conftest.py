@@ -1,4 +1,4 @@
-"""One broker in a thread for all tests of the command line, and a way to run a command in this process."""
+"""One broker for all tests of the command line, and a way to run a command in this process."""
 
 import os
 import sys
@@ -9,7 +9,7 @@ from typing import NamedTuple
 import pytest
 from tinykraft.cli import main as cli
 from tinykraft.cli.cluster import Cluster
-from tinykraft.testing import BrokerThread
+from tinykraft.testing import BrokerProcess
 
 from .fake_broker import free_address
 
@@ -42,13 +42,15 @@ def controller_address() -> str:
 
 @pytest.fixture(scope="session")
 def bootstrap(controller_address: str) -> Iterator[str]:
+    """In a process of its own: it outlives these tests, and others make `os.fsync` fail in this process."""
     settings = {
+        "advertised.listeners": "PLAINTEXT://127.0.0.1:0",
         "listeners": f"PLAINTEXT://127.0.0.1:0,CONTROLLER://{controller_address}",
         "controller.quorum.voters": f"1@{controller_address}",
         "offsets.topic.num.partitions": "3",
         "group.min.session.timeout.ms": "100",
     }
-    with BrokerThread(settings) as broker:
+    with BrokerProcess(settings) as broker:
         yield broker.bootstrap_servers
 
 
