@@ -162,5 +162,8 @@ def test_a_marker_goes_some_time_after_the_records_of_its_transaction() -> None:
     (empty,) = compacted([bytes(marked)], newest, later, {5: NO_OFFSET})
     assert empty is not None
     assert (read_header(empty).records_count, read_header(empty).producer_id) == (0, 5)
+    # A follower that still has the record of the transaction copies the marker.
+    _, copied = compacted([transactional(b"1", 0), bytes(marked)], now_ms=later)
+    assert copied is not None and read_header(copied).delete_horizon_ms is None
     aborted = marker(ControlType.ABORT, 1)
     assert compacted([aborted], newest, later) == [aborted]

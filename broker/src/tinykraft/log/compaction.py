@@ -130,7 +130,7 @@ class Compaction:
             return empty_batch(header) if self._is_last_of_producer(header) else None
         if has_tombstones and horizon_ms is None and header.next_offset <= self._newest.end_offset:
             horizon_ms = self._new_horizon_ms
-        elif len(kept) == header.records_count:
+        elif len(kept) == header.records_count and horizon_ms == header.delete_horizon_ms:
             return batch
         return (yield from _rebuilt(header, kept, horizon_ms))
 
