@@ -58,10 +58,16 @@ def _led_by(drill: Drill, topic: str, wanted: int) -> Partition:
 
     admin = AdminClient({"bootstrap.servers": drill.layout.bootstrap_servers, "log_level": 0})
     partitions = [TopicPartition(*place) for place in drill.view.ends(topic)]
-    # Leaders that have moved return to the first replica.
-    admin.elect_leaders(ElectionType.PREFERRED, partitions).result(SHORT_SECONDS)
+
+    def is_spread(look: Cluster) -> bool:
+        if by_leader(look).keys() > {wanted}:
+            return True
+        # Leaders that have moved return to the first replica, once that is in the ISR.
+        admin.elect_leaders(ElectionType.PREFERRED, partitions).result(SHORT_SECONDS)
+        return False
+
     what = f"broker {wanted} and another one lead partitions of {topic}"
-    return by_leader(drill.view.watch(lambda look: by_leader(look).keys() > {wanted}, SHORT_SECONDS, what))[wanted]
+    return by_leader(drill.view.watch(is_spread, SHORT_SECONDS, what))[wanted]
 
 
 ON_ONE, ON_TWO, ON_THREE = range(3)
