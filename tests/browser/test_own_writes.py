@@ -20,6 +20,8 @@ def late(request: pytest.FixtureRequest, board: EmbeddedBoard) -> Iterator[Abstr
     names = ["read-view worker"] if request.param == "consumer paused" else ["read-view worker", "read-view"]
     yield board.stopped(*names)
     board.wait_ready()
+    # The pages skip a silent service for some seconds, which the next test must not see. Only read-view has a second page.
+    wait_until(lambda: 'rel="next"' in board.page("/b/free"), "lists from read-view")
 
 
 def test_a_new_post_is_in_the_list_and_on_its_way(visitor: NewVisitor, late: AbstractContextManager[None]) -> None:

@@ -13,6 +13,7 @@ from types import TracebackType
 from typing import Literal, Self
 
 from playwright.sync_api import Browser, ConsoleMessage, Locator, Page, ViewportSize, expect, sync_playwright
+from waiting import wait_until
 
 CHROMIUM_NAMES = ("chromium", "chromium-browser", "google-chrome")
 
@@ -114,9 +115,9 @@ class Visitor:
 
     def paths(self) -> dict[str, str]:
         """A page of each kind: its name and where links lead to it."""
-        self.open("/b/free")
         discussed = self.page.locator(".posts li", has=self.page.locator(".n:not(.none)"))
-        assert discussed.count(), "no post on the first page has comments; ./board seed writes some"
+        # When read-view answers late, the list comes from the article service and has no comment counts.
+        wait_until(lambda: self.open("/b/free") and discussed.count(), "a post with comments; ./board seed writes some")
         post = discussed.first.locator("a[href^='/a/']").first.get_attribute("href")
         person = discussed.first.locator("a[href^='/u/']").first.get_attribute("href")
         return {
