@@ -378,6 +378,11 @@ class SimulatedStorage:
         """Make the queue of this lane longer by `duration_ms`."""
         self._fsyncs_end_ms[lane] = max(self._fsyncs_end_ms[lane], self._clock.monotonic_ms()) + duration_ms
 
+    @property
+    def queued_fsyncs_ms(self) -> int:
+        """How long the fsyncs that are queued now will take."""
+        return max(0, max(self._fsyncs_end_ms.values()) - self._clock.monotonic_ms())
+
     # Endings.
 
     def die_after(self, operations: int, rng: RandomSource) -> None:

@@ -130,8 +130,8 @@ class Admin(CheckedClient):
         while not stopping():
             name = f"brief-{number % 2}"
             number += 1
-            count = self.rng.randint(1, 3)
-            topic_id = yield from self.create_topic(name, count, dict(settings))
+            topic_id = yield from self.create_topic(name, self.rng.randint(1, 3), dict(settings))
+            count = self.ledger.topics[topic_id].partitions
             on_topic(name, topic_id, count)
             for _ in range(self.rng.randint(0, 3)):
                 yield self.sleep(100, 1500)

@@ -41,6 +41,7 @@ class ClusterLedger(Ledger):
         self._high_watermarks: dict[tuple[UUID, int, int], int] = {}
         # The offsets of the records of idempotent producers, by partition.
         self._places: dict[Key, dict[bytes, int]] = {}
+        self._requested_partitions: dict[str, set[int]] = {}
         # Values that only the leader acknowledged.
         self.weak: dict[Key, set[bytes]] = {}
 
@@ -155,6 +156,12 @@ class ClusterLedger(Ledger):
         self.audit.look()
         if topic_id not in self.audit.view.topics:
             raise broken(f"topic {topic.name} ({topic_id}) was made, and is not in the committed metadata")
+        # A request for an earlier topic of this name, which had timed out, may have been carried out after that was deleted.
+        count = sum(key[0] == topic_id for key in self.audit.view.partitions)
+        requested = self._requested_partitions.setdefault(topic.name, set())
+        requested.add(topic.partitions)
+        if count in requested:
+            topic.partitions = count
 
     def topic_deleted(self, topic_id: UUID) -> None:
         super().topic_deleted(topic_id)

@@ -18,6 +18,8 @@ PORTS = (PORT, PORT + 1)
 # An application opens connections at this interval, and never closes one.
 LEAK_EVERY_MS = 2
 CUT_EVERY_MS = 1000
+# Of three cuts within this time, the last two may end both knocks at a node, which then is not reachable (docs/adr/0010).
+KNOCKS_MS = 400
 ERRORS = (
     socket.gaierror(socket.EAI_AGAIN, "Temporary failure in name resolution"),
     socket.gaierror(socket.EAI_NONAME, "Name or service not known"),
@@ -38,6 +40,8 @@ class NetworkFaults:
         self._simulation = simulation
         self._rng = rng
         self._leaks = 0
+        # When connections were cut the last two times.
+        self._cuts_ms = (-KNOCKS_MS, -KNOCKS_MS)
         # Clients that do not read, or did not for a while.
         self._stopped: set[str] = set()
         self._over = False
@@ -111,6 +115,10 @@ class NetworkFaults:
 
     def _cut(self, host: Host) -> None:
         """Close its connections with other nodes; its clients stay, and take the free places."""
+        now = self._simulation.clock.now_ms
+        if now - self._cuts_ms[0] < KNOCKS_MS:
+            return
+        self._cuts_ms = (self._cuts_ms[1], now)
         for other in self._simulation.hosts:
             if other != host.name and not self._over:
                 self._simulation.wires.cut_connections(other, host.name)

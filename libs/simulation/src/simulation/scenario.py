@@ -174,7 +174,9 @@ class Scenario:
             producer.stopping = True
         if self.compacted is not None:
             self.compacted.stopping = True
-        deadline_ms = simulation.clock.now_ms + self.house.served_within_ms
+        # Fsyncs that were queued on a slow disk stay slow, so that fault ends with the last of them.
+        mended_ms = simulation.clock.now_ms + max(host.storage.queued_fsyncs_ms for host in self.hosts)
+        deadline_ms = mended_ms + self.house.served_within_ms
         while (missing := self.waits_for()) is not None:
             if simulation.clock.now_ms >= deadline_ms:
                 raise InvariantBroken(f"{self.house.served_within_ms} ms after the last fault, {missing}")
