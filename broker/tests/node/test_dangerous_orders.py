@@ -190,3 +190,25 @@ def test_a_stop_without_a_quorum_leaves_a_clean_stop_as_clean(machines: Machines
 def checkpoints(machine: Machine) -> dict[str, bytes]:
     """What the last life has noted of each partition."""
     return {name: machine.storage.read(f"/data/{name}") for name in (RECOVERY_POINTS, HIGH_WATERMARKS)}
+
+
+@pytest.mark.parametrize("intact", IDS)
+def test_the_only_intact_replica_is_cut_off_while_the_others_restart(machines: Machines, intact: int) -> None:
+    """It must leave the ISR after one of the others: then it is an eligible leader replica, and the partition waits for it."""
+    first, second = restarted = [machines[one] for one in IDS if one != intact]
+    for one in restarted:
+        one.kill("torn")
+    cut_off(machines, intact, first.node_id, second.node_id)
+    # No controller is elected until both consider the third one dead.
+    cut_off(machines, first.node_id, second.node_id)
+    for one in restarted:
+        one.start()
+        one.broker.doors.suspect(intact)
+    machines.until(lambda: all(intact in one.broker.doors.recently_closed() for one in restarted))
+    machines.wires.mend(first.host, second.host)
+    machines.wires.mend(second.host, first.host)
+    machines.until(lambda: first.ready and second.ready and intact not in machines.partition().isr)
+    assert (machines.partition().leader, machines.partition().elr) == (-1, (intact,))
+    machines.wires.heal()
+    machines.wait_until_in_sync()
+    assert [end(machines, one) for one in IDS] == [1, 1, 1]

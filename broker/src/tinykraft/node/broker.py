@@ -32,7 +32,7 @@ from tinykraft.node.controller_channel import PEER_CONNECT_MS, ControllerChannel
 from tinykraft.node.disk_watch import DiskWatch
 from tinykraft.node.doors import Doors
 from tinykraft.node.identity import identify
-from tinykraft.node.lifecycle import Lifecycle
+from tinykraft.node.lifecycle import Lifecycle, Phase
 from tinykraft.node.metadata_log import METADATA_TOPIC_ID, MetadataLogConfig
 from tinykraft.node.offsets_log import NodeOffsetsLog
 from tinykraft.node.registration import ControllerRegistration, controller_registration_request, registration_request
@@ -303,7 +303,7 @@ class Broker:
         """Fence brokers that this node has just found dead, and probe those that send no heartbeat."""
         clock = self.world.clock
         since_ms = clock.monotonic_ms()
-        for node_id in self.doors.recently_closed():
+        for node_id in filter(self._may_fence_early, self.doors.recently_closed()):
             self.controller.fence(node_id, "it accepted no connections when this controller became active")
 
         def knock() -> None:
@@ -320,7 +320,16 @@ class Broker:
 
     def _door_closed(self, node_id: int) -> None:
         self.driver.door_closed(node_id)
-        self.controller.door_closed(node_id)
+        if self._may_fence_early(node_id):
+            self.controller.door_closed(node_id)
+
+    def _may_fence_early(self, node_id: int) -> bool:
+        """Until a restarted node has registered, ISRs count it as a complete replica, which it may not be.
+
+        A silent broker that left them before would not become an eligible leader replica, though it may be the only one that has
+        all records (docs/adr/0010).
+        """
+        return self.lifecycle.phase is not Phase.REGISTERING or self.doors.has_refused(node_id)
 
     def _log_directory_failed(self, failure: LogDirFailure) -> None:
         log.critical("%s", failure)
