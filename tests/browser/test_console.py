@@ -36,14 +36,17 @@ def test_a_leader_is_killed_and_its_cell_moves(visitor: NewVisitor, board: Embed
     page.locator("details.folded summary").click()
     page.locator("#topic").focus()
     before = leader(page)
+    # The log still shows what other tests have done to this broker.
+    earlier = page.locator(".happened li").evaluate_all("lines => lines.map(line => line.dataset.key)")
+    happened = page.locator(".happened li" + "".join(f':not([data-key="{key}"])' for key in earlier))
     board.kill(board.layout.broker_name(before))
     expect(tile(page, before)).not_to_have_class(re.compile("leader"))
     expect(page.locator('[data-key="article-topic·0"] .leader')).to_have_count(1)
-    happened = page.locator(".happened li")
     expect(happened.filter(has_text=f"브로커 {before} 꺼짐")).to_have_count(1)
     expect(happened.filter(has_text=re.compile(f"리더 {before} → ")).first).to_be_visible()
     expect(happened.filter(has_text=f"브로커 {before} 켜짐")).to_have_count(1)
-    assert leader(page) != before
+    # Every five minutes the controller elects the preferred leaders again.
+    assert leader(page) != before or happened.filter(has_text=re.compile(rf"리더 \d → {before}")).count()
     # What somebody has opened, and where they are, is as it was.
     expect(page.locator("details.folded")).to_have_attribute("open", "")
     expect(page.locator("#topic")).to_be_focused()
