@@ -179,13 +179,28 @@ def test_a_name_that_is_not_found_in_time_proves_nothing(world: World, late: boo
     assert (world.closed, world.doors.recently_closed()) == ([], [])
 
 
-@pytest.mark.parametrize("number", [socket.EAI_AGAIN, socket.EAI_NONAME, errno.EMFILE, errno.ENETUNREACH, errno.ECONNRESET])
+@pytest.mark.parametrize("number", [socket.EAI_AGAIN, socket.EAI_NONAME, errno.EMFILE, errno.ENETUNREACH])
 def test_other_errors_prove_nothing(world: World, number: int) -> None:
     for _ in range(3):
         world.doors.suspect(2)
         world.refuse(number)
         world.turn(60_000)
     assert (world.closed, world.doors.in_doubt(2)) == ([], False)
+
+
+@pytest.mark.parametrize("is_dead", [True, False], ids=["dead", "alive"])
+def test_after_a_reset_the_second_knock_decides(world: World, is_dead: bool) -> None:
+    """A killed process may close its listener after its connections, with the first knock in the backlog."""
+    world.doors.suspect(2)
+    world.refuse(errno.ECONNRESET)
+    assert (world.closed, world.doors.in_doubt(2)) == ([], True)
+    world.turn(SECOND_KNOCK_AFTER_MS)
+    if is_dead:
+        world.refuse()
+    else:
+        world.open()
+        world.turn(60_000)
+    assert (world.closed, world.doors.in_doubt(2)) == ([2] if is_dead else [], is_dead)
 
 
 def test_an_open_door(world: World) -> None:

@@ -32,7 +32,7 @@ RESOLVE_MS = 150
 STAYS_OPEN_MS = 20
 # A door found closed is believed to be so for a while, unless the node is heard.
 REMEMBERED_MS = 2_000
-# Errors that come from the other side, or from the way to it. All others are this node's own.
+# Errors that come from the other side, or from the way to it. All others but a reset are this node's own.
 REFUSALS = frozenset({errno.ECONNREFUSED, errno.EHOSTUNREACH})
 OnClosed = Callable[[int], None]
 
@@ -79,7 +79,11 @@ class _Knock(asyncio.BufferedProtocol):
         self._wait(STAYS_OPEN_MS, lambda: self._answer(Answer.SILENCE))
 
     def failed(self, error: OSError) -> None:
-        self._answer(Answer.REFUSED if error.errno in REFUSALS else Answer.NONE)
+        if error.errno == errno.ECONNRESET:
+            # The connection was in the backlog when an ending process closed its listener.
+            self._answer(Answer.ENDED)
+        else:
+            self._answer(Answer.REFUSED if error.errno in REFUSALS else Answer.NONE)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         if self._over:
