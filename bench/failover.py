@@ -134,21 +134,13 @@ def count_again(broker: Broker, topic: str, expected: dict[bytes, float]) -> Non
     """Read all acknowledged records. RuntimeError when one is missing."""
     consumer = Consumer({"bootstrap.servers": broker.bootstrap_servers, "group.id": "again", "enable.auto.commit": False})
     try:
-        _, end = consumer.get_watermark_offsets(TopicPartition(topic, 0), timeout=TIMEOUT_SECONDS)
         consumer.assign([TopicPartition(topic, 0, 0)])
-        found: set[bytes] = set()
-        position = 0
+        lost = set(expected)
         deadline = time.monotonic() + TIMEOUT_SECONDS
-        while position < end:
+        # Not up to the end offset: a former leader that was cut off may still answer with its own.
+        while lost and time.monotonic() < deadline:
             # When asked for more records than exist, consume() waits for its whole time-out.
-            messages = consumer.consume(1000, timeout=QUIET_SECONDS)
-            if time.monotonic() > deadline:
-                raise RuntimeError(f"{broker.name}: only {position} of {end} offsets could be read")
-            for message in messages:
-                if message.error() is None:
-                    found.add(message.value() or b"")
-                    position = (message.offset() or 0) + 1
-        lost = expected.keys() - found
+            lost -= {message.value() for message in consumer.consume(1000, timeout=QUIET_SECONDS) if message.error() is None}
         if lost:
             raise RuntimeError(f"{broker.name}: {len(lost)} of {len(expected)} acknowledged records are lost")
     finally:

@@ -7,6 +7,7 @@ from contextlib import ExitStack, closing
 
 from brokers import Broker, resident_mb
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from failover import state_of
 from measurements import CONSUMER, PARTITIONS, SINGLE_BYTES, SINGLE_RATE, TIMEOUT_SECONDS, create_topic, percentile, read_all
 from processes import together, wait_for_start
 from table import Figures
@@ -62,8 +63,11 @@ def _read(bootstrap_servers: str, topic: str) -> None:
 
 def stalled_readers(broker: Broker, topic: str) -> Figures:
     """Memory of the first partition's leader, while many clients request much data without reading it; then each reads on."""
-    host, _, port = broker.bootstrap_servers.partition(",")[0].rpartition(":")
-    before = resident_mb(broker.pids[:1])
+    leader, _ = state_of(broker, topic)
+    # Addresses and processes are in the order of the node ids, which begin at 1.
+    host, _, port = broker.bootstrap_servers.split(",")[leader - 1].rpartition(":")
+    pids = [broker.pids[leader - 1]]
+    before = resident_mb(pids)
     with ExitStack() as crowd:
         clients = [
             crowd.enter_context(socket.create_connection((host, int(port)), TIMEOUT_SECONDS)) for _ in range(STALLED_READERS)
@@ -71,7 +75,7 @@ def stalled_readers(broker: Broker, topic: str) -> Figures:
         for client in clients:
             client.sendall(_request(topic))
         time.sleep(STALL_SECONDS)
-        used = resident_mb(broker.pids[:1]) - before
+        used = resident_mb(pids) - before
         for client in clients:
             _read_response(client)
     return {f"memory for {STALLED_READERS} clients that do not read, MB": used}
