@@ -9,6 +9,7 @@ import errno
 from collections.abc import Iterator
 
 from tinykraft.clock.simulated import WALL_START_MS
+from tinykraft.clock.slices import finish
 from tinykraft_wire.record.batch import iter_batches
 
 from ..scenarios import Command, milliseconds
@@ -95,11 +96,11 @@ class LogStage:
         return f"read {offset}: " + (f"{found[0].base_offset}..{found[-1].last_offset}" if found else "nothing")
 
     def do_find(self, command: Command) -> str:
-        found = self.log.offset_for_timestamp(self._time(command), self.log.log_end_offset)
+        found = finish(self.log.offset_for_timestamp(self._time(command), self.log.log_end_offset))
         return f"find: {self._found(found)}"
 
     def do_newest(self, command: Command) -> str:
-        return f"newest: {self._found(self.log.max_timestamp_offset())}"
+        return f"newest: {self._found(finish(self.log.max_timestamp_offset(self.log.log_end_offset)))}"
 
     @staticmethod
     def _found(found: tuple[int, int, int] | None) -> str:

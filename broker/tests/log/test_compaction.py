@@ -1,24 +1,16 @@
 """What remains of each batch: pure functions, driven to their end at once."""
 
-from collections.abc import Generator, Iterable, Iterator, Mapping
-from typing import TypeVar
+from collections.abc import Iterable, Iterator, Mapping
 
-from tinykraft.log.compaction import RECORDS_PER_STEP, Compaction, NewestOffsets
+from tinykraft.clock.slices import finish
+from tinykraft.log.compaction import Compaction, NewestOffsets
+from tinykraft.log.decoding import RECORDS_PER_STEP
 from tinykraft.log.producer_state import NO_OFFSET
 from tinykraft_wire.record.batch import Buffer, TimestampType, check_crc, read_header
 from tinykraft_wire.record.builder import ControlType, build_batch, build_control_batch
 from tinykraft_wire.record.records import Record, iter_records
 
-T = TypeVar("T")
 NOW_MS, RETENTION_MS = 1_000_000, 5_000
-
-
-def finish(steps: Generator[None, None, T]) -> T:
-    while True:
-        try:
-            next(steps)
-        except StopIteration as end:
-            return end.value  # type: ignore[no-any-return]
 
 
 def newest_of(batches: Iterable[bytes], start_offset: int = 0, **settings: int) -> NewestOffsets:

@@ -11,6 +11,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from tinykraft.clock.simulated import WALL_START_MS
+from tinykraft.clock.slices import finish
 from tinykraft.log.partition_log import PartitionLog
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
@@ -156,12 +157,12 @@ class Model:
             assert next(headers(log, offset, 200)).last_offset >= offset
         for wanted in range(WALL_START_MS - 1, WALL_START_MS + 3010, 331):
             expected = next((one for one in there if one[1] >= wanted), None)
-            found = log.offset_for_timestamp(wanted, self.end)
+            found = finish(log.offset_for_timestamp(wanted, self.end))
             assert (found and (found.offset, found.timestamp, found.leader_epoch)) == (
                 expected and (expected[0], expected[1], expected[2])
             )
         newest = max((one[1] for one in there), default=-1)
-        latest = log.max_timestamp_offset()
+        latest = finish(log.max_timestamp_offset(log.log_end_offset))
         assert (latest.timestamp if latest else -1) == newest
         assert self.disk.failures == []
 

@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 from tinykraft.clock.simulated import WALL_START_MS
+from tinykraft.clock.slices import finish
 from tinykraft.log.file_names import LEADER_EPOCHS
 from tinykraft.log.partition_log import PartitionLog
 from tinykraft.log.reader import ENDS_MAX
@@ -73,7 +74,7 @@ def test_log_append_time_is_the_brokers() -> None:
     (header,) = headers(log)
     assert (header.timestamp_type, header.max_timestamp) == (TimestampType.LOG_APPEND_TIME, WALL_START_MS + 7)
     assert {record.timestamp for record in records(log)} == {WALL_START_MS + 7}
-    assert log.offset_for_timestamp(WALL_START_MS + 7, 3) == (WALL_START_MS + 7, 0, 0)
+    assert finish(log.offset_for_timestamp(WALL_START_MS + 7, 3)) == (WALL_START_MS + 7, 0, 0)
 
 
 def test_create_time_answers_no_time() -> None:
@@ -229,7 +230,7 @@ def test_the_first_record_that_is_not_older() -> None:
     every = records(log)
     for wanted in range(WALL_START_MS - 1, WALL_START_MS + 3000, 37):
         expected = next(((r.timestamp, r.offset) for r in every if r.timestamp >= wanted), None)
-        found = log.offset_for_timestamp(wanted, log.log_end_offset)
+        found = finish(log.offset_for_timestamp(wanted, log.log_end_offset))
         assert (found[:2] if found else None) == expected
 
 
@@ -238,7 +239,7 @@ def test_times_may_go_back() -> None:
     for timestamp in (500, 900, 100, 200, 950, 300):
         append(log, timestamp=timestamp)
     assert len(log.segments) > 2
-    found = {wanted: log.offset_for_timestamp(wanted, 6) for wanted in (100, 501, 901, 951)}
+    found = {wanted: finish(log.offset_for_timestamp(wanted, 6)) for wanted in (100, 501, 901, 951)}
     assert {wanted: one and one.offset for wanted, one in found.items()} == {100: 0, 501: 1, 901: 4, 951: None}
 
 
@@ -246,30 +247,30 @@ def test_a_record_that_nobody_sees_yet_has_no_time() -> None:
     log = Disk().open()
     append(log, 1, timestamp=100)
     append(log, 1, timestamp=200)
-    assert log.offset_for_timestamp(150, 2) is not None
-    assert log.offset_for_timestamp(150, 1) is None
+    assert finish(log.offset_for_timestamp(150, 2)) is not None
+    assert finish(log.offset_for_timestamp(150, 1)) is None
 
 
 def test_the_leader_epoch_of_a_found_record() -> None:
     log = Disk().open()
     append(log, epoch=2, timestamp=100)
     append(log, epoch=6, timestamp=200)
-    assert log.offset_for_timestamp(101, 2) == (200, 1, 6)
+    assert finish(log.offset_for_timestamp(101, 2)) == (200, 1, 6)
 
 
 def test_the_largest_timestamp() -> None:
     log = Disk().open(Config(segment_bytes=300))
-    assert log.max_timestamp_offset() is None
+    assert finish(log.max_timestamp_offset(log.log_end_offset)) is None
     for timestamp in (500, 900, 100, 900, 300):
         append(log, 2, timestamp=timestamp, step=0)
-    assert log.max_timestamp_offset() == (900, 2, 0)
+    assert finish(log.max_timestamp_offset(log.log_end_offset)) == (900, 2, 0)
 
 
 def test_records_without_a_time() -> None:
     log = Disk().open()
     append(log, timestamp=-1, step=0)
-    assert log.max_timestamp_offset() is None
-    assert log.offset_for_timestamp(0, 1) is None
+    assert finish(log.max_timestamp_offset(log.log_end_offset)) is None
+    assert finish(log.offset_for_timestamp(0, 1)) is None
 
 
 # Leader epochs.

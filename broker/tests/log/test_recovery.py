@@ -6,8 +6,10 @@ from collections.abc import Callable
 
 import pytest
 from tinykraft.clock.simulated import WALL_START_MS
+from tinykraft.clock.slices import finish
 from tinykraft.log.file_names import LEADER_EPOCHS
 from tinykraft.log.partition_log import PartitionLog
+from tinykraft.log.reader import search
 from tinykraft_wire.protocol.errors import KafkaError
 
 from .disk import DIRECTORY, Config, Disk, append, headers, index_entries, records
@@ -289,9 +291,9 @@ def test_indexes_are_rebuilt(damage: Callable[[Disk, str], None], suffix: str, c
     if not clean or damage is not drop_entry or suffix == ".index":
         assert index_entries(again) == indexes
     for segment in again.segments[:-1]:
-        assert segment.max_timestamp == segment.find_timestamp(segment.max_timestamp, 0)[0]  # type: ignore[index]
+        assert segment.max_timestamp == finish(search([segment], segment.max_timestamp, range(2**62)))[0]  # type: ignore[index]
     for record in records(again):
-        found = again.offset_for_timestamp(record.timestamp, again.log_end_offset)
+        found = finish(again.offset_for_timestamp(record.timestamp, again.log_end_offset))
         assert found is not None and found.timestamp == record.timestamp
 
 

@@ -8,7 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from tinykraft.clock.simulated import WALL_START_MS
+from tinykraft.clock.slices import finish
 from tinykraft.log.file_names import DELETED
+from tinykraft.log.reader import search
 from tinykraft.log.segment import Segment
 from tinykraft_wire.record.batch import BatchHeader, patch, read_header
 
@@ -133,12 +135,12 @@ def test_the_first_record_that_is_not_older() -> None:
     segment = make(Disk())
     add(segment, 0, 5, timestamp=1000, step=10)
     add(segment, 5, 5, timestamp=2000, step=10)
-    assert segment.find_timestamp(1015, 0) == (1020, 2, 3)
-    assert segment.find_timestamp(1020, 0) == (1020, 2, 3)
-    assert segment.find_timestamp(0, 0) == (1000, 0, 3)
-    assert segment.find_timestamp(0, 3) == (1030, 3, 3)
-    assert segment.find_timestamp(1041, 0) == (2000, 5, 3)
-    assert segment.find_timestamp(2041, 0) is None
+    assert finish(search([segment], 1015, range(2**62))) == (1020, 2, 3)
+    assert finish(search([segment], 1020, range(2**62))) == (1020, 2, 3)
+    assert finish(search([segment], 0, range(2**62))) == (1000, 0, 3)
+    assert finish(search([segment], 0, range(3, 2**62))) == (1030, 3, 3)
+    assert finish(search([segment], 1041, range(2**62))) == (2000, 5, 3)
+    assert finish(search([segment], 2041, range(2**62))) is None
 
 
 @given(st.lists(st.tuples(st.integers(1, 4), st.integers(0, 60)), min_size=1, max_size=30), st.integers(0, 70))
@@ -149,7 +151,7 @@ def test_finding_times_in_any_order(batches: list[tuple[int, int]], wanted: int)
         header = add(segment, len(model), count, timestamp=timestamp)
         model += [(timestamp + number, header.base_offset + number) for number in range(count)]
     expected = next(((timestamp, offset, 3) for timestamp, offset in model if timestamp >= wanted), None)
-    assert segment.find_timestamp(wanted, 0) == expected
+    assert finish(search([segment], wanted, range(2**62))) == expected
 
 
 @given(st.lists(st.tuples(st.integers(1, 4), st.integers(0, 300)), max_size=30))

@@ -37,7 +37,7 @@ def test_reads_are_refused_and_the_directory_has_not_failed(caplog: pytest.LogCa
     assert refusal(lambda: log.read(4, size, 10)) is ErrorCode.KAFKA_STORAGE_ERROR
     node.storage.fail_reads(SEGMENT, 0, size)
     assert refusal(lambda: log.offset_for_timestamp(0, 10)) is ErrorCode.KAFKA_STORAGE_ERROR
-    assert refusal(log.max_timestamp_offset) is ErrorCode.KAFKA_STORAGE_ERROR
+    assert refusal(lambda: log.max_timestamp_offset(10)) is ErrorCode.KAFKA_STORAGE_ERROR
     assert append(log, 1, epoch=5).first_offset == 10
     assert node.failures == []
     assert f"failed to read {SEGMENT}" in caplog.text

@@ -134,6 +134,7 @@ class Replica:
             quorum=None,  # type: ignore[arg-type]
             producer_ids=None,  # type: ignore[arg-type]
             fetch_sessions=FetchSessions(100, Randomness(self.node_id)),
+            decoders=None,  # type: ignore[arg-type]
             on_peer_lost=lambda node_id: None,
             in_doubt=lambda node_id: False,
         )

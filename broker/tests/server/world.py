@@ -4,13 +4,14 @@
 test also sees what the version of the request can say.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.simulated import SimulatedClock
+from tinykraft.clock.slices import finish
 from tinykraft.config import BrokerConfig
 from tinykraft.config.sources import SHIPPED
 from tinykraft.network.port import ProtocolFactory
@@ -148,6 +149,8 @@ class Node:
         asked = Asked(RequestContext(chosen, client_id, "127.0.0.1", listener, answer, is_peer=known.append), answers)
         data = b"".join(codec.encode(request, chosen))
         reply = api.handler(codec.decode(type(request), chosen, data), asked.context, self.services)
+        if isinstance(reply, Generator):
+            reply = finish(reply)
         if reply is NO_RESPONSE:
             asked.silent = True
         elif reply is not DEFERRED:

@@ -5,13 +5,26 @@ passes within a turn, so the number of steps is bounded as well.
 """
 
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
+from typing import TypeVar
 
 from tinykraft.clock.port import Clock
 
 # What one turn of the loop may spend on background work.
 BUDGET_MS = 10
 STEPS_PER_TURN = 20
+T = TypeVar("T")
+# Work that has a result.
+Steps = Generator[None, None, T]
+
+
+def finish(steps: Steps[T]) -> T:
+    """Do all steps at once."""
+    while True:
+        try:
+            next(steps)
+        except StopIteration as end:
+            return end.value  # type: ignore[no-any-return]
 
 
 class Slices:
@@ -44,3 +57,26 @@ class Slices:
             work = self._work.popleft()
             if next(work, work) is None:
                 self._work.append(work)
+
+
+class WorkPool:
+    """Work that holds much memory: at most `size` take turns, and the others wait in order, as in a thread pool."""
+
+    def __init__(self, slices: Slices, size: int) -> None:
+        self._slices = slices
+        self._idle = size
+        self._waiting: deque[Iterator[None]] = deque()
+
+    def add(self, work: Iterator[None]) -> None:
+        """As `Slices.add`. Callers bound the queue: a connection has one entry at a time."""
+        self._waiting.append(work)
+        if self._idle:
+            self._idle -= 1
+            self._slices.add(self._work())
+
+    def _work(self) -> Iterator[None]:
+        while self._waiting:
+            yield from self._waiting.popleft()
+            if self._waiting:
+                yield
+        self._idle += 1

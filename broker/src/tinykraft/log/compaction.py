@@ -7,21 +7,21 @@ Leaves out: which part is dirty, reading and writing files (`cleaning`). Source:
 Not done: removing the records of aborted transactions before newer ones replace them.
 """
 
-from collections.abc import Generator, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from hashlib import blake2b
 
 from tinykraft_wire.record.batch import BatchHeader, Buffer
 from tinykraft_wire.record.builder import ControlType, builder_like, control_type, empty_batch
 from tinykraft_wire.record.records import Record, iter_records
 
+from tinykraft.clock.slices import Steps
+from tinykraft.log.decoding import paced
 from tinykraft.log.producer_state import NO_OFFSET
 
 # The keys that one round can take in, about 150 bytes each. What is behind them waits for the next round.
 KEYS_MAX = 250_000
 # Longer keys are represented by a hash of this size.
 HASH_BYTES = 16
-# Records that take less than a millisecond.
-RECORDS_PER_STEP = 100
 # The latest time that a batch can name.
 LATEST_MS = 2**63 - 1
 
@@ -45,10 +45,10 @@ class NewestOffsets:
             self._end_transaction(header, batch)
         elif header.last_offset >= self.end_offset:
             found = self._undecided.setdefault(header.producer_id, {}) if header.is_transactional else self._newest
-            for number, record in enumerate(iter_records(batch, header), 1):
+            for record, ends_step in paced(iter_records(batch, header)):
                 if record.key is not None and record.offset >= self.end_offset:
                     found[_digest(record.key)] = record.offset
-                if number % RECORDS_PER_STEP == 0:
+                if ends_step:
                     if self._fill():
                         self.end_offset = max(self.end_offset, record.offset + 1)
                         return
@@ -107,7 +107,7 @@ class Compaction:
         # Producers with records since their last marker.
         self._in_transaction: set[int] = set()
 
-    def compact(self, header: BatchHeader, batch: Buffer) -> Generator[None, None, Buffer | None]:
+    def compact(self, header: BatchHeader, batch: Buffer) -> Steps[Buffer | None]:
         """What remains of a batch; None when nothing does."""
         kept: list[Record] = []
         # A horizon in the dirty part was copied from another replica. Here, readers can see the deleted values until this round.
@@ -120,11 +120,11 @@ class Compaction:
         else:
             if header.is_transactional:
                 self._in_transaction.add(header.producer_id)
-            for number, record in enumerate(iter_records(batch, header), 1):
+            for record, ends_step in paced(iter_records(batch, header)):
                 if self._stays(record, expired=expired):
                     kept.append(record)
                     has_tombstones |= record.value is None
-                if number % RECORDS_PER_STEP == 0:
+                if ends_step:
                     yield
         if not kept:
             return empty_batch(header) if self._is_last_of_producer(header) else None
@@ -156,11 +156,11 @@ class Compaction:
         return last == header.last_offset or (last == NO_OFFSET and header.is_control)
 
 
-def _rebuilt(header: BatchHeader, records: list[Record], delete_horizon_ms: int | None) -> Generator[None, None, bytes]:
+def _rebuilt(header: BatchHeader, records: list[Record], delete_horizon_ms: int | None) -> Steps[bytes]:
     builder = builder_like(header, delete_horizon_ms)
-    for number, record in enumerate(records, 1):
+    for record, ends_step in paced(records):
         builder.append(record.timestamp, record.key, record.value, record.headers, offset=record.offset)
-        if number % RECORDS_PER_STEP == 0:
+        if ends_step:
             yield
     return builder.build(last_offset=header.last_offset)
 

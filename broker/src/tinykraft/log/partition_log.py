@@ -31,7 +31,7 @@ from tinykraft.log.index import RELATIVE_OFFSET_MAX
 from tinykraft.log.leader_epochs import UNDEFINED_EPOCH
 from tinykraft.log.log_config import LogConfig, compacts
 from tinykraft.log.open_files import OpenFiles
-from tinykraft.log.reader import LogReader, TimestampOffset
+from tinykraft.log.reader import LogReader, Search
 from tinykraft.log.recovery import LogLoader, drop_snapshot, load_producers
 from tinykraft.log.retention import Retention
 from tinykraft.log.segment import Segment
@@ -88,7 +88,7 @@ class PartitionLog:
             index_interval_bytes=config.index_interval_bytes,
             recovery_point=recovery_point,
             clean=clean,
-            compacted=self._rules.keys_required,
+            compacted=self.rules.keys_required,
             now_ms=now_ms,
         ).load()
         self.segments, self.producers, self.epochs = loaded.segments, loaded.producers, loaded.epochs
@@ -107,7 +107,7 @@ class PartitionLog:
     def configure(self, config: LogConfig) -> None:
         """Obey other settings from now on."""
         self.config = config
-        self._rules = ValidationRules(
+        self.rules = ValidationRules(
             max_message_bytes=config.max_message_bytes,
             timestamp_type=TimestampType.LOG_APPEND_TIME
             if config.message_timestamp_type == LOG_APPEND_TIME
@@ -134,14 +134,14 @@ class PartitionLog:
         `now_ms` is wall time.
         """
         header, batch = only_batch(buffer)
-        if repaired := validate_client_batch(batch, header, self._rules, now_ms):
+        if repaired := validate_client_batch(batch, header, self.rules, now_ms):
             header, batch = repaired
         if header.producer_id >= 0:
             known = self.producers.check(header)
             if known is not None:
                 return AppendInfo(known.first_offset, known.last_offset, known.timestamp, duplicate=True)
         settled = header.placed(self.log_end_offset, leader_epoch)
-        if self._rules.timestamp_type is TimestampType.LOG_APPEND_TIME:
+        if self.rules.timestamp_type is TimestampType.LOG_APPEND_TIME:
             settled, buffers = stamp(batch, settled, timestamp_type=TimestampType.LOG_APPEND_TIME, max_timestamp=now_ms)
             self._write(settled, buffers, now_ms)
             return AppendInfo(settled.base_offset, settled.last_offset, now_ms)
@@ -435,17 +435,17 @@ class PartitionLog:
             found = self.slice(offset, max_bytes, upper_offset)
         return [found] if isinstance(found, bytes) else []
 
-    def offset_for_timestamp(self, timestamp: int, upper_offset: int) -> TimestampOffset | None:
+    def offset_for_timestamp(self, timestamp: int, upper_offset: int) -> Search:
         """The first record that is not older than `timestamp`; None when there is none below `upper_offset`."""
         try:
             return self._reader.offset_for_timestamp(timestamp, upper_offset)
         except OSError as error:
             raise self._unreadable(error) from error
 
-    def max_timestamp_offset(self) -> TimestampOffset | None:
-        """The first record with the largest timestamp."""
+    def max_timestamp_offset(self, upper_offset: int) -> Search:
+        """The first record with the largest timestamp; None when it is not below `upper_offset`."""
         try:
-            return self._reader.max_timestamp_offset()
+            return self._reader.max_timestamp_offset(upper_offset)
         except OSError as error:
             raise self._unreadable(error) from error
 

@@ -6,9 +6,15 @@ Source: ``LocalLog.read``, ``UnifiedLog.fetchOffsetByTimestamp``.
 """
 
 from bisect import bisect_right
+from collections.abc import Iterable
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
+from tinykraft_wire.record.batch import BatchHeader
+from tinykraft_wire.record.records import iter_records
+
+from tinykraft.clock.slices import Steps
+from tinykraft.log.decoding import paced
 from tinykraft.log.file_slice import Batches, FileSlice
 from tinykraft.log.segment import Segment
 
@@ -25,6 +31,10 @@ class TimestampOffset(NamedTuple):
     timestamp: int
     offset: int
     leader_epoch: int
+
+
+# A search by time whose batches are read, but not decoded yet. Later changes of the log do not affect it.
+Search = Steps[TimestampOffset | None]
 
 
 class LogReader:
@@ -103,20 +113,41 @@ class LogReader:
         if len(self._ends) > ENDS_MAX:
             del self._ends[next(iter(self._ends))]
 
-    def offset_for_timestamp(self, timestamp: int, upper_offset: int) -> TimestampOffset | None:
+    def offset_for_timestamp(self, timestamp: int, upper_offset: int) -> Search:
         """The first record that is not older than `timestamp`; None when there is none below `upper_offset`."""
-        for segment in self._log.segments:
-            if segment.largest_timestamp() < timestamp:
-                continue
-            found = segment.find_timestamp(timestamp, self._log.log_start_offset)
-            if found is not None:
-                return TimestampOffset(*found) if found[1] < upper_offset else None
-        return None
+        segments = (segment for segment in self._log.segments if segment.largest_timestamp() >= timestamp)
+        return search(segments, timestamp, range(self._log.log_start_offset, upper_offset))
 
-    def max_timestamp_offset(self) -> TimestampOffset | None:
-        """The first record with the largest timestamp."""
+    def max_timestamp_offset(self, upper_offset: int) -> Search:
+        """The first record with the largest timestamp; None when it is not below `upper_offset`."""
         best = max(self._log.segments, key=lambda segment: (segment.max_timestamp, -segment.base_offset))
-        if best.max_timestamp < 0:
-            return None
-        found = best.find_timestamp(best.max_timestamp, self._log.log_start_offset)
-        return TimestampOffset(*found) if found is not None else None
+        segments = [best] if best.max_timestamp >= 0 else []
+        return search(segments, best.max_timestamp, range(self._log.log_start_offset, upper_offset))
+
+
+def search(segments: Iterable[Segment], timestamp: int, offsets: range) -> Search:
+    """Read the batch with the first record among `offsets` that is not older than `timestamp`.
+
+    When the log starts inside that batch, its matching records may all be deleted, so the next candidate is read as well.
+    """
+    batches = []
+    for header, batch in (found for segment in segments for found in segment.batches_since(timestamp, offsets.start)):
+        batches.append((header, batch))
+        if header.base_offset >= offsets.start:
+            break
+    return _first_record(batches, timestamp, offsets)
+
+
+def _first_record(batches: list[tuple[BatchHeader, bytes]], timestamp: int, offsets: range) -> Search:
+    for header, batch in batches:
+        for record, ends_step in paced(iter_records(batch, header)):
+            if record.offset >= offsets.stop:
+                return None
+            if record.timestamp >= timestamp and record.offset >= offsets.start:
+                return TimestampOffset(record.timestamp, record.offset, header.partition_leader_epoch)
+            if ends_step:
+                yield
+        if header.base_offset in offsets:
+            # The client overstated the max timestamp (docs/adr/0001). A consumer that starts here misses nothing.
+            return TimestampOffset(header.max_timestamp, header.last_offset, header.partition_leader_epoch)
+    return None

@@ -20,7 +20,6 @@ from tinykraft_wire.record.batch import (
     crc_is_right,
     read_header,
 )
-from tinykraft_wire.record.records import iter_records
 
 from tinykraft.log.file_names import INDEX_SUFFIXES, LOG, OFFSET_INDEX, TIME_INDEX, TXN_INDEX, segment_path
 from tinykraft.log.index import RELATIVE_OFFSET_MAX, OffsetIndex, TimeIndex
@@ -221,16 +220,12 @@ class Segment:
             self.suspect = range(end, max(end, self.suspect.stop))
         return data
 
-    def find_timestamp(self, timestamp: int, start_offset: int) -> tuple[int, int, int] | None:
-        """(timestamp, offset, leader epoch) of the first record from `start_offset` on that is not older than `timestamp`."""
+    def batches_since(self, timestamp: int, start_offset: int) -> Iterator[tuple[BatchHeader, bytes]]:
+        """The batches from the one that holds `start_offset` on, if they have a record that is not older than `timestamp`."""
         first = max(self.time_index.lookup(timestamp), start_offset)
         for position, header in self._headers_from(first):
-            if header.max_timestamp < timestamp or header.last_offset < start_offset:
-                continue
-            for record in iter_records(self.log.pread(header.size, position), header):
-                if record.timestamp >= timestamp and record.offset >= start_offset:
-                    return record.timestamp, record.offset, header.partition_leader_epoch
-        return None
+            if header.max_timestamp >= timestamp and header.last_offset >= start_offset and header.records_count:
+                yield header, self.log.pread(header.size, position)
 
     def largest_timestamp(self) -> int:
         """Of all records; of the file when they have none."""

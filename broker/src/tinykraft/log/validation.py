@@ -5,6 +5,7 @@ Records are opened in four cases only: the topic is compacted (each needs a key)
 (a batch's oldest timestamp is not in its header), a timestamp is out of bounds and the answer names the records, or the header
 has no max timestamp. Retention, ListOffsets and the expiry of producers rely on that field, so it is repaired whenever the
 records are opened; otherwise it is trusted (docs/adr/0001). `iter_records` bounds the decompressed size.
+Opening takes long, so Produce does it in steps before the append (`check_ahead`).
 """
 
 from dataclasses import dataclass
@@ -31,6 +32,9 @@ from tinykraft_wire.record.batch import (
 )
 from tinykraft_wire.record.compression import ZSTD
 from tinykraft_wire.record.records import InvalidRecord, iter_records
+
+from tinykraft.clock.slices import Steps, finish
+from tinykraft.log.decoding import paced
 
 # Kafka's default of message.timestamp.before.max.ms: no bound.
 TIMESTAMP_BOUND_NONE = 2**63 - 1
@@ -62,6 +66,12 @@ class ValidationRules:
     timestamp_before_max_ms: int
     timestamp_after_max_ms: int
     keys_required: bool
+
+
+class CheckedBatch(bytes):
+    """The result of `check_ahead`. The append raises `refusal`, so that errors of the partition keep their precedence."""
+
+    refusal: KafkaError | None = None
 
 
 def only_batch(buffer: Buffer) -> tuple[BatchHeader, Buffer]:
@@ -130,6 +140,40 @@ def validate_client_batch(
 
     Returns the batch to append instead when its max timestamp had to be repaired. Source: ``LogValidator``.
     """
+    _validate_header(batch, header, rules)
+    if isinstance(batch, CheckedBatch):
+        if batch.refusal is not None:
+            raise batch.refusal
+        return None
+    if not _needs_records(header, rules, now_ms):
+        return None
+    return _repaired(batch, header, finish(_validate_records(batch, header, rules, now_ms)))
+
+
+def needs_check_ahead(buffer: Buffer, rules: ValidationRules, now_ms: int) -> bool:
+    """Whether appending this would open its records."""
+    try:
+        return _needs_records(only_batch(buffer)[0], rules, now_ms)
+    except KafkaError:
+        return False
+
+
+def check_ahead(buffer: Buffer, rules: ValidationRules, now_ms: int) -> Steps[CheckedBatch]:
+    """The batch to append instead of one that `needs_check_ahead`."""
+    header, batch = only_batch(buffer)
+    try:
+        _validate_header(batch, header, rules)
+        repaired = _repaired(batch, header, (yield from _validate_records(batch, header, rules, now_ms)))
+    except KafkaError as error:
+        refused = CheckedBatch(batch)
+        # Tracebacks would keep the decompressed records in memory.
+        error.__cause__ = error.__context__ = None
+        refused.refusal = error.with_traceback(None)
+        return refused
+    return CheckedBatch(repaired[1] if repaired else batch)
+
+
+def _validate_header(batch: Buffer, header: BatchHeader, rules: ValidationRules) -> None:
     if header.base_offset != 0:
         raise InvalidRecord(f"the base offset of a batch from a client must be 0, it is {header.base_offset}")
     validate_size_and_crc(batch, header, rules.max_message_bytes)
@@ -143,9 +187,9 @@ def validate_client_batch(
         raise InvalidRecord(f"unknown compression codec {header.codec}")
     if header.producer_id != NO_PRODUCER_ID and header.base_sequence < 0:
         raise InvalidRecord(f"the sequence number {header.base_sequence} of producer {header.producer_id} is negative")
-    if not _needs_records(header, rules, now_ms):
-        return None
-    max_timestamp = _validate_records(batch, header, rules, now_ms)
+
+
+def _repaired(batch: Buffer, header: BatchHeader, max_timestamp: int) -> tuple[BatchHeader, Buffer] | None:
     if max_timestamp == header.max_timestamp:
         return None
     repaired, parts = stamp(batch, header, timestamp_type=header.timestamp_type, max_timestamp=max_timestamp)
@@ -163,21 +207,27 @@ def _needs_records(header: BatchHeader, rules: ValidationRules, now_ms: int) -> 
     return rules.timestamp_before_max_ms != TIMESTAMP_BOUND_NONE or header.max_timestamp - now_ms > rules.timestamp_after_max_ms
 
 
-def _validate_records(batch: Buffer, header: BatchHeader, rules: ValidationRules, now_ms: int) -> int:
+def _validate_records(batch: Buffer, header: BatchHeader, rules: ValidationRules, now_ms: int) -> Steps[int]:
     """The largest timestamp of the records. A refusal is INVALID_TIMESTAMP when one timestamp was wrong, else INVALID_RECORD."""
     max_timestamp = NO_TIMESTAMP
     errors: list[RecordError] = []
     code = ErrorCode.INVALID_RECORD
-    for index, record in enumerate(iter_records(batch, header)):
+    rejected = 0
+    for index, (record, ends_step) in enumerate(paced(iter_records(batch, header))):
         max_timestamp = max(max_timestamp, record.timestamp)
         if rules.keys_required and record.key is None:
-            errors.append(RecordError(index, "Compacted topic cannot accept message without key"))
+            problem: str | None = "Compacted topic cannot accept message without key"
         elif problem := _timestamp_problem(record.timestamp, header, rules, now_ms):
             code = ErrorCode.INVALID_TIMESTAMP
-            errors.append(RecordError(index, problem))
+        if problem:
+            rejected += 1
+            if rejected <= RECORD_ERRORS_MAX:
+                errors.append(RecordError(index, problem))
+        if ends_step:
+            yield
     if errors:
         what = "an invalid timestamp" if code is ErrorCode.INVALID_TIMESTAMP else errors[0].message
-        raise RecordValidationError(code, f"{len(errors)} records were rejected due to {what}", errors[:RECORD_ERRORS_MAX])
+        raise RecordValidationError(code, f"{rejected} records were rejected due to {what}", errors)
     if rules.timestamp_type is TimestampType.CREATE_TIME and header.max_timestamp - now_ms > rules.timestamp_after_max_ms:
         raise KafkaError(ErrorCode.INVALID_TIMESTAMP, f"the batch's max timestamp {header.max_timestamp} is out of range")
     return max_timestamp

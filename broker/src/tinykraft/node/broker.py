@@ -15,11 +15,12 @@ from tinykraft_wire.protocol.types import UUID
 from tinykraft.client import ClientConnection
 from tinykraft.clock.port import Clock
 from tinykraft.clock.randomness import Randomness
-from tinykraft.clock.slices import Slices
+from tinykraft.clock.slices import Slices, WorkPool
 from tinykraft.config import BrokerConfig
 from tinykraft.controller.manager import ControllerManager
 from tinykraft.group.manager import GroupManager
 from tinykraft.log.cleaner import LogCleaner
+from tinykraft.log.decoding import DECODING_REQUESTS_MAX
 from tinykraft.log.failure import LogDirFailure
 from tinykraft.log.log_manager import LogManager
 from tinykraft.log.properties import DirectoryError, MetaProperties
@@ -193,6 +194,7 @@ class Broker:
             quorum=self.driver,
             producer_ids=ProducerIds(self.channel, config.node_id, self._own_epoch),
             fetch_sessions=FetchSessions(config.max_incremental_fetch_session_cache_slots, world.randomness),
+            decoders=WorkPool(self._slices, DECODING_REQUESTS_MAX),
             on_peer_lost=self._peer_lost,
             in_doubt=self.doors.in_doubt,
         )

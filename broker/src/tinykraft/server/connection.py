@@ -11,23 +11,24 @@ import asyncio
 import logging
 import struct
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from types import GeneratorType
 from typing import TYPE_CHECKING
 
 from tinykraft_wire.protocol import codec
 from tinykraft_wire.protocol.api_keys import ApiKey
 from tinykraft_wire.protocol.codec import MalformedMessage
-from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft_wire.protocol.headers import decode_request_header, encode_response_header, peek_api
 from tinykraft_wire.protocol.message import Response
 from tinykraft_wire.protocol.messages.fetch import FetchRequest
 from tinykraft_wire.protocol.types import Buffer
 
+from tinykraft.clock.slices import Steps
 from tinykraft.log.file_slice import FileSlice
 from tinykraft.metrics import ApiFigures
 from tinykraft.server.api_table import BY_KEY, NODES
 from tinykraft.server.request_budget import Share
-from tinykraft.server.services import DEFERRED, NO_RESPONSE, CloseConnection, RequestContext
+from tinykraft.server.services import NO_RESPONSE, CloseConnection, Reply, RequestContext, closing_reason
 from tinykraft.server.transfer import Transfer
 
 if TYPE_CHECKING:
@@ -98,6 +99,8 @@ class Connection(asyncio.BufferedProtocol):
         self._write_paused = False
         # A response with parts of files, until it is sent. No request runs meanwhile.
         self.transfer: Transfer | None = None
+        # While a handler works in steps, nothing is run or read: later batches, and the end of the stream, must come after it.
+        self._in_steps = False
         self._running = False
         # While the frames of one read are cut.
         self._cutting = False
@@ -260,6 +263,7 @@ class Connection(asyncio.BufferedProtocol):
             self._transport is None
             or self._write_paused
             or self.transfer
+            or self._in_steps
             or len(self._slots) >= self._acceptor.config.queued_max_requests
         ):
             return False
@@ -331,18 +335,35 @@ class Connection(asyncio.BufferedProtocol):
     def _handle(self, handler: object, request: object, context: RequestContext, slot: Slot) -> None:
         try:
             reply = handler(request, context, self._acceptor.services)  # type: ignore[operator]
-        except (CloseConnection, MalformedMessage):
-            raise
-        except KafkaError as error:
-            raise CloseConnection(f"{type(request).__name__} ended in {error.code.name}: {error}") from error
         except Exception as error:
-            # A bug must not end the node: close this connection and log the trace.
-            log.exception("%s from %s failed", type(request).__name__, self.client_host)
-            raise CloseConnection(f"an internal error while handling {type(request).__name__}") from error
+            raise CloseConnection(closing_reason(error, request, context)) from error
+        if isinstance(reply, GeneratorType):
+            self._in_steps = True
+            share = Share(self._acceptor.budget, self._on_room)
+            share.hold(slot.frame_bytes)
+            self._acceptor.services.decoders.add(self._run_steps(reply, request, context, slot, share))
+            self._throttle()
+        else:
+            self._reply(reply, context, slot)
+
+    def _run_steps(
+        self, steps: Steps[Reply], request: object, context: RequestContext, slot: Slot, share: Share
+    ) -> Iterator[None]:
+        try:
+            while self._transport is not None and not self._transport.is_closing():
+                yield next(steps)
+        except StopIteration as end:
+            self._reply(end.value, context, slot)
+        except Exception as error:  # noqa: BLE001 - it closes this connection, not the node
+            self.abort(closing_reason(error, request, context))
+        share.give_back()
+        self._in_steps = False
+        self._advance()
+
+    def _reply(self, reply: Reply, context: RequestContext, slot: Slot) -> None:
         if reply is NO_RESPONSE:
-            slot.parts = []
-            self._flush()
-        elif reply is not DEFERRED:
+            self._answer(slot, [])
+        elif isinstance(reply, Response):
             context.respond(reply)
         elif slot.parts is None:
             slot.context = context
@@ -387,7 +408,7 @@ class Connection(asyncio.BufferedProtocol):
 
     def _advance(self) -> None:
         """Run the waiting requests that may run now."""
-        if self._running or self._transport is None:
+        if self._running or self._transport is None or self._transport.is_closing():
             return
         self._running = True
         try:
@@ -418,7 +439,7 @@ class Connection(asyncio.BufferedProtocol):
     @property
     def is_held(self) -> bool:
         """Whether reading is paused."""
-        return bool(self._waiting) or self._write_paused or (self._share is not None and self._share.is_waiting)
+        return bool(self._waiting or self._write_paused or self._in_steps or (self._share and self._share.is_waiting))
 
     @property
     def awaits_answer(self) -> bool:

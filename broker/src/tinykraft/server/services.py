@@ -1,13 +1,17 @@
-"""The parts of the node that handlers may use."""
+"""The parts of the node that handlers may use, and how a handler may end."""
 
+import logging
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
+from tinykraft_wire.protocol.codec import MalformedMessage
+from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft_wire.protocol.message import Request, Response
 
 from tinykraft.clock.port import Clock
 from tinykraft.clock.randomness import Randomness
+from tinykraft.clock.slices import WorkPool
 from tinykraft.config import BrokerConfig
 from tinykraft.group.manager import GroupManager
 from tinykraft.log.log_manager import LogManager
@@ -20,6 +24,7 @@ from tinykraft.server.fetch_sessions import FetchSessions
 if TYPE_CHECKING:
     from tinykraft.server.producer_ids import ProducerIds
 
+log = logging.getLogger("tinykraft.connection")
 OnDone = Callable[[Any], None]
 
 
@@ -56,6 +61,8 @@ class BrokerServices:
     quorum: RaftDriver
     producer_ids: "ProducerIds"
     fetch_sessions: FetchSessions
+    # Runs the steps of requests that decode records.
+    decoders: WorkPool
     # Called when a connection from another node has ended.
     on_peer_lost: Callable[[int], None]
     # Whether another node's connections have just ended, so that clients should not be directed to it.
@@ -113,8 +120,21 @@ class NoResponse:
 
 DEFERRED = Deferred()
 NO_RESPONSE = NoResponse()
+# A handler returns this, or `Steps` that end with it. Its connection runs no other request between these steps.
 Reply = Response | Deferred | NoResponse
 
 
 class CloseConnection(Exception):
     """A handler wants the connection closed; the message is logged."""
+
+
+def closing_reason(error: Exception, request: object, context: RequestContext) -> str:
+    """Why a connection is closed after its handler has raised `error`."""
+    name = type(request).__name__
+    if isinstance(error, CloseConnection | MalformedMessage):
+        return str(error)
+    if isinstance(error, KafkaError):
+        return f"{name} ended in {error.code.name}: {error}"
+    # A bug must not end the node.
+    log.error("%s from %s failed", name, context.client_host, exc_info=error)
+    return f"an internal error while handling {name}"

@@ -2,9 +2,11 @@
 
 The special values of tiered storage (-4, -5, -6) are answered as by a broker without it. A new leader that does not know the
 high watermark yet answers OFFSET_NOT_AVAILABLE rather than an end offset below one that clients have seen (KIP-207).
+Searches by time run one after the other: each waits for the disk if it has to, and then decodes its batch in steps.
 """
 
-from collections import Counter
+from collections import Counter, deque
+from collections.abc import Iterator
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.list_offsets import (
@@ -15,6 +17,7 @@ from tinykraft_wire.protocol.messages.list_offsets import (
     ListOffsetsTopicResponse,
 )
 
+from tinykraft.log.reader import Search, TimestampOffset
 from tinykraft.replication.partition import Partition
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
@@ -22,68 +25,92 @@ LATEST, EARLIEST, MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING
 # The first version in which each special timestamp may be sent.
 SPECIAL_SINCE = {LATEST: 0, EARLIEST: 0, MAX_TIMESTAMP: 7, EARLIEST_LOCAL: 8, LATEST_TIERED: 9, EARLIEST_PENDING: 11}
 NEVER = 2**15
-UNKNOWN = (-1, -1, -1)
 LEADER_EPOCH_SINCE = 4
 NOT_AVAILABLE_SINCE = 5
 
 
 def handle(request: ListOffsetsRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
-    # The search for a timestamp may need a part of the log that is not in memory.
-    broker.logs.cached_reads().run(lambda: _answer(request, context, broker), context.respond)
+    named = Counter((topic.name, item.partition_index) for topic in request.topics for item in topic.partitions)
+    response = ListOffsetsResponse(topics=[ListOffsetsTopicResponse(name=topic.name) for topic in request.topics])
+    searches: deque[Lookup] = deque()
+    for topic, answers in zip(request.topics, response.topics, strict=True):
+        for item in topic.partitions:
+            lookup = Lookup(topic.name, item, context.api_version, broker)
+            answers.partitions.append(lookup.answer)
+            if named[topic.name, item.partition_index] > 1:
+                lookup.answer.error_code = ErrorCode.INVALID_REQUEST
+            elif item.timestamp < 0 and SPECIAL_SINCE.get(item.timestamp, NEVER) > context.api_version:
+                lookup.answer.error_code = ErrorCode.UNSUPPORTED_VERSION
+            elif item.timestamp >= 0 or item.timestamp == MAX_TIMESTAMP:
+                searches.append(lookup)
+            else:
+                lookup.begin()
+    context.abandon = searches.clear
+    _search_next(searches, response, context, broker)
     return DEFERRED
 
 
-def _answer(request: ListOffsetsRequest, context: RequestContext, broker: BrokerServices) -> ListOffsetsResponse:
-    named = Counter((topic.name, item.partition_index) for topic in request.topics for item in topic.partitions)
-    twice = {key for key, count in named.items() if count > 1}
-    return ListOffsetsResponse(
-        topics=[
-            ListOffsetsTopicResponse(
-                name=topic.name, partitions=[_partition(topic.name, item, twice, context, broker) for item in topic.partitions]
-            )
-            for topic in request.topics
-        ]
-    )
+def _search_next(
+    searches: "deque[Lookup]", response: ListOffsetsResponse, context: RequestContext, broker: BrokerServices
+) -> None:
+    if not searches:
+        context.respond(response)
+        return
+    lookup = searches.popleft()
+
+    def decode(search: Search | None) -> Iterator[None]:
+        if search is not None:
+            yield from lookup.complete(search)
+        _search_next(searches, response, context, broker)
+
+    broker.logs.cached_reads().run(lookup.begin, lambda search: broker.decoders.add(decode(search)))
 
 
-def _partition(
-    topic: str, item: ListOffsetsPartition, twice: set[tuple[str, int]], context: RequestContext, broker: BrokerServices
-) -> ListOffsetsPartitionResponse:
-    try:
-        if (topic, item.partition_index) in twice:
-            raise KafkaError(ErrorCode.INVALID_REQUEST)
-        if item.timestamp < 0 and SPECIAL_SINCE.get(item.timestamp, NEVER) > context.api_version:
-            raise KafkaError(ErrorCode.UNSUPPORTED_VERSION)
-        partition = broker.replicas.find(topic, item.partition_index)
-        leader = partition.leading(item.current_leader_epoch)
-        timestamp, offset, epoch = _find(partition, item.timestamp)
-        visible = item.timestamp in (EARLIEST, EARLIEST_LOCAL) or 0 <= offset < partition.high_watermark
-        if not visible and leader.epoch_start_offset > partition.high_watermark:
-            old = context.api_version < NOT_AVAILABLE_SINCE
+class Lookup:
+    """One partition of a request, and its `answer`."""
+
+    def __init__(self, topic: str, item: ListOffsetsPartition, version: int, broker: BrokerServices) -> None:
+        self._topic, self._item, self._version, self._broker = topic, item, version, broker
+        self._knows_high_watermark = False
+        self.answer = ListOffsetsPartitionResponse(partition_index=item.partition_index, timestamp=-1, offset=-1, leader_epoch=-1)
+
+    def begin(self) -> Search | None:
+        """Fill in the answer, or return the search that will `complete` it."""
+        timestamp = self._item.timestamp
+        try:
+            partition = self._broker.replicas.find(self._topic, self._item.partition_index)
+            leader = partition.leading(self._item.current_leader_epoch)
+            self._knows_high_watermark = leader.epoch_start_offset <= partition.high_watermark
+            if timestamp >= 0:
+                return partition.log.offset_for_timestamp(timestamp, partition.high_watermark)
+            if timestamp == MAX_TIMESTAMP:
+                return partition.log.max_timestamp_offset(partition.high_watermark)
+            self._fill(_boundary(partition, timestamp))
+        except KafkaError as error:
+            self.answer.error_code = error.code
+        return None
+
+    def complete(self, search: Search) -> Iterator[None]:
+        try:
+            self._fill((yield from search))
+        except KafkaError as error:
+            self.answer.error_code = error.code
+
+    def _fill(self, found: TimestampOffset | None) -> None:
+        if not self._knows_high_watermark and (found is None or self._item.timestamp == LATEST):
+            old = self._version < NOT_AVAILABLE_SINCE
             raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE if old else ErrorCode.OFFSET_NOT_AVAILABLE)
-    except KafkaError as error:
-        return ListOffsetsPartitionResponse(
-            partition_index=item.partition_index, error_code=error.code, timestamp=-1, offset=-1, leader_epoch=-1
-        )
-    return ListOffsetsPartitionResponse(
-        partition_index=item.partition_index,
-        timestamp=timestamp,
-        offset=offset,
-        leader_epoch=epoch if context.api_version >= LEADER_EPOCH_SINCE else -1,
-    )
+        if found is not None:
+            self.answer.timestamp, self.answer.offset = found.timestamp, found.offset
+            self.answer.leader_epoch = found.leader_epoch if self._version >= LEADER_EPOCH_SINCE else -1
 
 
-def _find(partition: Partition, timestamp: int) -> tuple[int, int, int]:
-    """The timestamp, offset and leader epoch of the response."""
-    log = partition.log
+def _boundary(partition: Partition, timestamp: int) -> TimestampOffset | None:
+    """The start or the end of the log; None for those of tiered storage."""
     if timestamp == LATEST:
-        return -1, partition.high_watermark, partition.leader_epoch
+        return TimestampOffset(-1, partition.high_watermark, partition.leader_epoch)
     if timestamp in (EARLIEST, EARLIEST_LOCAL):
-        start = log.log_start_offset
-        return -1, start, next((epoch for epoch, begin in reversed(log.epochs.entries) if begin <= start), -1)
-    if timestamp in (LATEST_TIERED, EARLIEST_PENDING):
-        return UNKNOWN
-    if timestamp == MAX_TIMESTAMP:
-        newest = log.max_timestamp_offset()
-        return newest if newest is not None and newest.offset < partition.high_watermark else UNKNOWN
-    return log.offset_for_timestamp(timestamp, partition.high_watermark) or UNKNOWN
+        start = partition.log.log_start_offset
+        epochs = reversed(partition.log.epochs.entries)
+        return TimestampOffset(-1, start, next((epoch for epoch, begin in epochs if begin <= start), -1))
+    return None

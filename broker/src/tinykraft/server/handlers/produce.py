@@ -2,10 +2,12 @@
 
 acks=0: no response is sent, and after an error the connection is closed, so that the client refreshes its metadata. acks=1 is
 answered after the append, acks=all when every partition's high watermark has passed its batch, or the timeout has expired.
+Batches whose records must be checked (`log.validation`) are checked first, in steps; then all are appended at once.
 Not done: transactions, quotas; a batch that belongs to a transaction is refused.
 """
 
 from functools import partial
+from typing import cast
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.produce import (
@@ -22,8 +24,9 @@ from tinykraft_wire.protocol.messages.produce import (
 from tinykraft_wire.record.batch import CODEC_MASK, TRANSACTIONAL_FLAG, Buffer, peek_attributes
 from tinykraft_wire.record.compression import ZSTD
 
+from tinykraft.clock.slices import Steps
 from tinykraft.log.partition_log import AppendInfo
-from tinykraft.log.validation import RecordValidationError
+from tinykraft.log.validation import RecordValidationError, ValidationRules, check_ahead, needs_check_ahead
 from tinykraft.metadata import topic_names
 from tinykraft.replication.partition import ALL_REPLICAS, Partition
 from tinykraft.server.services import (
@@ -31,18 +34,58 @@ from tinykraft.server.services import (
     NO_RESPONSE,
     BrokerServices,
     CloseConnection,
-    Deferred,
-    NoResponse,
+    Reply,
     RequestContext,
 )
 
 VALID_ACKS = (-1, 0, 1)
 # An appended batch, and its part of the response.
 Appended = tuple[Partition, AppendInfo, PartitionProduceResponse]
+# A batch whose records must be checked, and the rules of its topic.
+Unchecked = tuple[PartitionProduceData, ValidationRules]
 ZSTD_SINCE, LEADERS_SINCE, TOPIC_IDS_SINCE = 7, 10, 13
 
 
-def handle(request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> ProduceResponse | NoResponse | Deferred:
+def handle(request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
+    unchecked = _unchecked(request, context, broker)
+    if not unchecked:
+        return _append_all(request, context, broker)
+    # The batches are views of a buffer that the next read of any connection overwrites.
+    for topic in request.topic_data:
+        for data in topic.partition_data:
+            if isinstance(data.records, memoryview):
+                data.records = bytes(data.records)
+    return _check_and_append(unchecked, request, context, broker)
+
+
+def _unchecked(request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> list[Unchecked]:
+    now_ms = broker.clock.wall_ms()
+    found = []
+    for topic in request.topic_data:
+        name = _name_of(topic, context, broker)
+        for data in topic.partition_data:
+            partition = broker.replicas.partitions.get((name, data.index)) if name is not None else None
+            if partition and data.records and needs_check_ahead(cast("Buffer", data.records), partition.log.rules, now_ms):
+                found.append((data, partition.log.rules))
+    return found
+
+
+def _check_and_append(
+    unchecked: list[Unchecked], request: ProduceRequest, context: RequestContext, broker: BrokerServices
+) -> Steps[Reply]:
+    for number, (data, rules) in enumerate(unchecked):
+        if number:
+            yield
+        data.records = yield from check_ahead(cast("Buffer", data.records), rules, broker.clock.wall_ms())
+    return _append_all(request, context, broker)
+
+
+def _name_of(topic: TopicProduceData, context: RequestContext, broker: BrokerServices) -> str | None:
+    """None for an unknown topic id."""
+    return broker.replicas.name_of(topic.topic_id) if context.api_version >= TOPIC_IDS_SINCE else topic.name
+
+
+def _append_all(request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Reply:
     appended: list[Appended] = []
     answers = [_append_topic(topic, request, context, broker, appended=appended) for topic in request.topic_data]
     if request.acks == 0:
@@ -89,14 +132,12 @@ def _append_topic(
     broker: BrokerServices,
     appended: list[Appended],
 ) -> TopicProduceResponse:
-    by_id = context.api_version >= TOPIC_IDS_SINCE
-    name = broker.replicas.name_of(topic.topic_id) if by_id else topic.name
-    missing = ErrorCode.UNKNOWN_TOPIC_ID if by_id else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    name = _name_of(topic, context, broker)
     return TopicProduceResponse(
         name=topic.name,
         topic_id=topic.topic_id,
         partition_responses=[
-            PartitionProduceResponse(index=data.index, error_code=missing, base_offset=-1)
+            PartitionProduceResponse(index=data.index, error_code=ErrorCode.UNKNOWN_TOPIC_ID, base_offset=-1)
             if name is None
             else _append(name, data, request, context, broker, appended=appended)
             for data in topic.partition_data
@@ -118,8 +159,7 @@ def _append(
         partition = broker.replicas.find(name, data.index)
         if data.records is None:
             raise KafkaError(ErrorCode.INVALID_RECORD, "the request has no record batch for the partition")
-        assert not isinstance(data.records, list | tuple)
-        batch: Buffer = data.records  # type: ignore[assignment]
+        batch = cast("Buffer", data.records)
         _check(name, batch, request, context)
         info = broker.replicas.append(partition, batch, request.acks)
     except KafkaError as error:

@@ -12,6 +12,8 @@ from tinykraft_wire.record.compression import DECOMPRESSED_BYTES_MAX, NONE, deco
 from tinykraft_wire.record.varint import read_varint
 
 Header = tuple[str, bytes | None]
+# A record is decoded at once, and a few compressed kilobytes can hold millions of headers.
+HEADERS_MAX = 100_000
 _INT64_MIN, _INT64_MAX = -(2**63), 2**63 - 1
 
 
@@ -93,6 +95,8 @@ def _read_headers(data: bytes, position: int, end: int, count: int) -> tuple[lis
     # Every header takes two bytes at least, so a count beyond that is refused before anything is allocated.
     if count < 0 or count * 2 > end - position:
         raise ValueError(f"it declares {count} headers in {end - position} bytes")
+    if count > HEADERS_MAX:
+        raise ValueError(f"it has {count} headers, at most {HEADERS_MAX} are supported")
     headers: list[Header] = []
     for _ in range(count):
         key, position = _read_bytes(data, position, end, "header key")
