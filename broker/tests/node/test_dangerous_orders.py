@@ -193,12 +193,16 @@ def checkpoints(machine: Machine) -> dict[str, bytes]:
 
 
 @pytest.mark.parametrize("intact", IDS)
-def test_the_only_intact_replica_is_cut_off_while_the_others_restart(machines: Machines, intact: int) -> None:
+@pytest.mark.parametrize("away", ["cut off", "stopped"])
+def test_the_only_intact_replica_is_away_while_the_others_restart(machines: Machines, intact: int, away: str) -> None:
     """It must leave the ISR after one of the others: then it is an eligible leader replica, and the partition waits for it."""
     first, second = restarted = [machines[one] for one in IDS if one != intact]
     for one in restarted:
         one.kill("torn")
-    cut_off(machines, intact, first.node_id, second.node_id)
+    if away == "stopped":
+        machines[intact].stop()
+    else:
+        cut_off(machines, intact, first.node_id, second.node_id)
     # No controller is elected until both consider the third one dead.
     cut_off(machines, first.node_id, second.node_id)
     for one in restarted:
@@ -209,6 +213,8 @@ def test_the_only_intact_replica_is_cut_off_while_the_others_restart(machines: M
     machines.wires.mend(second.host, first.host)
     machines.until(lambda: first.ready and second.ready and intact not in machines.partition().isr)
     assert (machines.partition().leader, machines.partition().elr) == (-1, (intact,))
+    if away == "stopped":
+        machines[intact].start()
     machines.wires.heal()
     machines.wait_until_in_sync()
     assert [end(machines, one) for one in IDS] == [1, 1, 1]

@@ -305,7 +305,7 @@ class Broker:
         """Fence brokers that this node has just found dead, and probe those that send no heartbeat."""
         clock = self.world.clock
         since_ms = clock.monotonic_ms()
-        for node_id in filter(self._may_fence_early, self.doors.recently_closed()):
+        for node_id in self.doors.recently_closed() if self._may_fence_early else ():
             self.controller.fence(node_id, "it accepted no connections when this controller became active")
 
         def knock() -> None:
@@ -322,16 +322,17 @@ class Broker:
 
     def _door_closed(self, node_id: int) -> None:
         self.driver.door_closed(node_id)
-        if self._may_fence_early(node_id):
+        if self._may_fence_early:
             self.controller.door_closed(node_id)
 
-    def _may_fence_early(self, node_id: int) -> bool:
+    @property
+    def _may_fence_early(self) -> bool:
         """Until a restarted node has registered, ISRs count it as a complete replica, which it may not be.
 
-        A silent broker that left them before would not become an eligible leader replica, though it may be the only one that has
+        A broker that left them before would not become an eligible leader replica, though it may be the only one that has
         all records (docs/adr/0010).
         """
-        return self.lifecycle.phase is not Phase.REGISTERING or self.doors.has_refused(node_id)
+        return self.lifecycle.phase is not Phase.REGISTERING
 
     def _log_directory_failed(self, failure: LogDirFailure) -> None:
         log.critical("%s", failure)

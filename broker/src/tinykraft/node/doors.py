@@ -125,7 +125,6 @@ class Doors:
         # Under way, or due.
         self._knocking: dict[int, _Knock | Timer] = {}
         self._closed_at_ms: dict[int, int] = {}
-        self._refused: set[int] = set()
         # Nodes that were alive when they were last heard: only their end is news.
         self._alive: dict[int, None] = {}
         self._stopped = False
@@ -147,7 +146,6 @@ class Doors:
         if node_id in self._addresses:
             self._alive[node_id] = None
         self._closed_at_ms.pop(node_id, None)
-        self._refused.discard(node_id)
         knock = self._knocking.pop(node_id, None)
         if knock is not None:
             knock.cancel()
@@ -162,10 +160,6 @@ class Doors:
         since = self._clock.monotonic_ms() - REMEMBERED_MS
         return sorted(node_id for node_id, at_ms in self._closed_at_ms.items() if at_ms >= since)
 
-    def has_refused(self, node_id: int) -> bool:
-        """Whether its port has refused a connection since it was last heard. A node that is only silent may be alive."""
-        return node_id in self._refused
-
     def stop(self) -> None:
         self._stopped = True
         for knock in self._knocking.values():
@@ -179,8 +173,6 @@ class Doors:
 
     def _knocked(self, node_id: int, answer: Answer, *, again: bool) -> None:
         del self._knocking[node_id]
-        if answer is Answer.REFUSED:
-            self._refused.add(node_id)
         if answer is Answer.OPEN:
             self.heard(node_id)
         elif answer in (Answer.REFUSED, Answer.ENDED) and not again:
