@@ -407,14 +407,17 @@ class PartitionLog:
 
     # Reading.
 
-    def slice(self, offset: int, max_bytes: int, upper_offset: int, *, at_least_one: bool = True) -> Batches | None:
+    def slice(
+        self, offset: int, max_bytes: int, upper_offset: int, *, at_least_one: bool = True, skip_empty: bool = False
+    ) -> Batches | None:
         """Whole batches from the one that holds `offset`, below `upper_offset`: at most `max_bytes`, but `at_least_one`.
 
         None when there are none. KafkaError(KAFKA_STORAGE_ERROR) when the disk fails to read: this read alone is concerned, as
-        with the next three.
+        with the next three. `skip_empty` is for consumers; followers need empty batches for their producer state.
         """
         try:
-            return self._reader.slice(offset, max_bytes, upper_offset, at_least_one=at_least_one)
+            start = self._reader.skip_empty(offset, upper_offset) if skip_empty else offset
+            return self._reader.slice(start, max_bytes, upper_offset, at_least_one=at_least_one)
         except OSError as error:
             raise self._unreadable(error) from error
 

@@ -6,8 +6,9 @@ Source: ``LocalLog.read``, ``UnifiedLog.fetchOffsetByTimestamp``.
 """
 
 from bisect import bisect_right
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from functools import partial
+from itertools import islice
 from typing import TYPE_CHECKING, NamedTuple
 
 from tinykraft_wire.record.batch import BatchHeader
@@ -16,6 +17,8 @@ from tinykraft_wire.record.records import iter_records
 from tinykraft.clock.slices import Steps
 from tinykraft.log.decoding import paced
 from tinykraft.log.file_slice import Batches, FileSlice
+from tinykraft.log.log_config import compacts
+from tinykraft.log.scan import scan_headers
 from tinykraft.log.segment import Segment
 
 if TYPE_CHECKING:
@@ -23,6 +26,8 @@ if TYPE_CHECKING:
 
 # How many ends of slices are remembered.
 ENDS_MAX = 16
+# How many batches without records one read skips.
+SKIPPED_MAX = 2_000
 
 
 class TimestampOffset(NamedTuple):
@@ -77,6 +82,29 @@ class LogReader:
         if segment.is_suspect(position, end):
             return segment.read_suspect(position, end)
         return FileSlice(segment.log, position, end - position, partial(self._log.slice_failed, segment))
+
+    def skip_empty(self, offset: int, upper_offset: int) -> int:
+        """Where a consumer's read from `offset` begins: after the batches that compaction has emptied, or at the last of them.
+
+        A slice ends with its segment, and kafkajs and kafka-go never get past a response that has batches but no records.
+        """
+        log = self._log
+        if offset >= (log.active.base_offset if compacts(log.config) else log.first_dirty_offset):
+            return offset
+        for header in islice(self._headers_from(offset), SKIPPED_MAX):
+            if header.base_offset >= upper_offset:
+                break
+            offset = max(offset, header.base_offset)
+            if header.records_count:
+                break
+        return offset
+
+    def _headers_from(self, offset: int) -> Iterator[BatchHeader]:
+        """The headers from that of the batch that holds `offset` to the end of the log."""
+        if found := self._begin(offset):
+            first, position = found
+            for segment in islice(self._log.segments, self._log.segments.index(first), None):
+                yield from (header for _, header in scan_headers(segment.log, position if segment is first else 0, segment.size))
 
     def _begin(self, offset: int) -> tuple[Segment, int] | None:
         """Where the batch that holds `offset` begins."""

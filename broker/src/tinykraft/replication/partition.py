@@ -214,7 +214,7 @@ class Partition:
     def read(self, offset: int, max_bytes: int, *, at_least_one: bool) -> Batches | None:
         """What a consumer may see from `offset` on. KafkaError(OFFSET_OUT_OF_RANGE) outside the log."""
         self._check_range(offset)
-        return self.log.slice(offset, max_bytes, self.high_watermark, at_least_one=at_least_one)
+        return self.log.slice(offset, max_bytes, self.high_watermark, at_least_one=at_least_one, skip_empty=True)
 
     def read_as_follower(self, fetch: FollowerFetch, max_bytes: int, *, at_least_one: bool) -> Batches | DivergingEpoch | None:
         """The records that a follower lacks, committed or not; or where its log diverges. KafkaError(OFFSET_OUT_OF_RANGE)."""

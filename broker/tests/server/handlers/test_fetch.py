@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
+from tinykraft.log.cleaning import SEGMENTS_AT_ONCE
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, ForgottenTopic, ReplicaState
@@ -431,3 +432,19 @@ def test_a_session_waits_as_well(node: Node) -> None:
     node.produce("t", b"a")
     node.pass_time(0)
     assert values(parts(asked.answers[0])["t", 0]) == [b"a"]
+
+
+def test_a_consumer_gets_no_response_of_emptied_batches_while_records_follow(node: Node) -> None:
+    """kafkajs and kafka-go would repeat such a fetch for ever."""
+    log = node.partition(node.topic("t", cleanup_policy="compact")).log
+    last = 2 * SEGMENTS_AT_ONCE
+    for number in range(last + 1):
+        node.produce("t", b"%d" % number)
+        log.roll(node.clock.wall_ms())
+    node.until(lambda: log.first_dirty_offset > last)
+    assert [header.records_count for header, _ in iter_batches(log.read(0, 1 << 20, last)[0])] == [0], "what a follower gets"
+    for offset in range(last + 1):
+        assert values(parts(node.ask(request(wanted("t", offset)), BY_NAME))["t", 0]) == [b"%d" % last]
+    # When nothing follows, the last empty batch tells the consumer that it has reached the end.
+    emptied: Any = log.slice(0, 1 << 20, last, skip_empty=True)
+    assert [header.next_offset for header, _ in iter_batches(emptied.read())] == [last]
