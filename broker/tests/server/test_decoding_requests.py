@@ -16,7 +16,7 @@ from tinykraft_wire.record.records import HEADERS_MAX, Record
 from .handlers.test_list_offsets import found
 from .handlers.test_list_offsets import request as list_offsets
 from .wire import Client, frame
-from .world import Node, batch, produce_request
+from .world import Node, batch, produce_request, running
 
 # Records for three turns of the loop.
 MANY = 3 * STEPS_PER_TURN * RECORDS_PER_STEP
@@ -54,13 +54,13 @@ def test_others_are_served_while_records_are_checked(node: Node) -> None:
 
 
 def test_a_small_batch_overtakes_that_of_another_connection_but_not_of_its_own(node: Node) -> None:
-    first, second = producer(node, LARGE, batch(b"behind")), producer(node, batch(b"other"))
+    first, second = producer(node, LARGE, batch(b"behind")), producer(node, batch(b"other", codec=ZSTD))
     assert [one.base_offset for one in answers(second) + answers(first, 2)] == [0, 1, MANY + 1]
 
 
 def test_only_a_few_requests_decode_at_a_time(node: Node) -> None:
     slow = [producer(node, LARGE) for _ in range(DECODING_REQUESTS_MAX)]
-    assert answers(producer(node, batch(b"waits")))[0].base_offset >= MANY
+    assert answers(producer(node, batch(b"waits", codec=ZSTD)))[0].base_offset >= MANY
     assert all(answers(client)[0].error_code == ErrorCode.NONE for client in slow)
 
 
@@ -117,3 +117,46 @@ def test_a_search_ends_at_a_batch_that_overstates_its_max_timestamp(node: Node) 
     node.produce_batch("t", b"".join(parts))
     node.produce("t", b"c", timestamp=4000)
     assert found(node, 3000) == (5000, 1, 0)
+
+
+def test_requests_that_are_being_checked_keep_their_share_of_the_budget() -> None:
+    large = batch(*[bytes(40)] * MANY)
+    with running(queued_max_request_bytes=str(len(large) // 2)) as node:
+        node.topic("compacted", cleanup_policy="compact")
+        data = frame(produce_request("compacted", large), 9)
+        for client in [Client(node) for _ in range(5)]:
+            client.feed(data[:100])
+            client.feed(data[100:])
+        assert len(large) < node.broker.acceptor.budget.used_bytes < 2 * len(large)
+
+
+def test_searches_end_when_their_clients_leave(node: Node) -> None:
+    node.produce_batch("t", LARGE)
+    for client in [Client(node) for _ in range(2 * DECODING_REQUESTS_MAX)]:
+        client.send(list_offsets(1000 + MANY - 1), 9)
+        client.go()
+    asked = node.send(list_offsets(0))
+    answered: list[object] = []
+    node.clock.call_soon(lambda: answered.extend(asked.answers))
+    node.pass_time(1)
+    assert len(answered) == 1, "in the next turn"
+
+
+def test_a_bug_in_a_search_fails_only_its_request(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    node.produce("t", b"v")
+    with monkeypatch.context() as patched:
+        patched.setattr("tinykraft.log.reader.iter_records", None)
+        for _ in range(DECODING_REQUESTS_MAX):
+            assert node.ask(list_offsets(0)).topics[0].partitions[0].error_code == ErrorCode.UNKNOWN_SERVER_ERROR
+    assert found(node, 0) == (1000, 0, 0)
+
+
+def test_a_search_waits_for_a_cold_disk(node: Node) -> None:
+    node.produce_batch("t", LARGE)
+    node.partition("t").log.flush_soon(lambda error: None)
+    node.pass_time(1000)
+    node.broker.world.storage.drop_caches()  # type: ignore[attr-defined]
+    asked: Any = node.send(list_offsets(1001))
+    assert asked.answers == []
+    node.until(lambda: bool(asked.answers))
+    assert asked.answers[0].topics[0].partitions[0].offset == 1

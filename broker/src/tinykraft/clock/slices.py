@@ -68,7 +68,7 @@ class WorkPool:
         self._waiting: deque[Iterator[None]] = deque()
 
     def add(self, work: Iterator[None]) -> None:
-        """As `Slices.add`. Callers bound the queue: a connection has one entry at a time."""
+        """As `Slices.add`. The work must not raise. Callers bound the queue: each request has one entry at a time."""
         self._waiting.append(work)
         if self._idle:
             self._idle -= 1

@@ -34,7 +34,7 @@ WINDOW_BYTES = 1 << 20
 SEGMENTS_AT_ONCE = 20
 # Begins what the disk does, and is told whom to call when it is done.
 Wait = Callable[[Callable[[], None]], None]
-Steps = Generator[Wait | None, None, None]
+DiskSteps = Generator[Wait | None, None, None]
 
 
 class DirtyPart(NamedTuple):
@@ -106,7 +106,7 @@ class Cleaning:
             self._cleaned.close()
         self._cleaned = None
 
-    def _clean(self) -> Steps:
+    def _clean(self) -> DiskSteps:
         log, config = self.log, self.log.config
         newest = NewestOffsets(self._part.start_offset)
         last_offsets = {
@@ -140,7 +140,7 @@ class Cleaning:
         segments = self.log.segments
         return segments[bisect_right(segments, offset, key=lambda segment: segment.base_offset) - 1 :]
 
-    def _read(self, segment: Segment, take: Callable[[BatchHeader, Buffer], Iterator[None]]) -> Steps:
+    def _read(self, segment: Segment, take: Callable[[BatchHeader, Buffer], Iterator[None]]) -> DiskSteps:
         """Hand all batches of a segment to `take`."""
         position, length = 0, WINDOW_BYTES
         while position < segment.size:
@@ -157,7 +157,7 @@ class Cleaning:
                 if length <= len(window) or position + length > segment.size:
                     raise CorruptBatch(f"{segment.log.path} has no whole batch at {position}")
 
-    def _rewrite(self, due: deque[Segment], compaction: Compaction) -> Steps:
+    def _rewrite(self, due: deque[Segment], compaction: Compaction) -> DiskSteps:
         """Write what remains of the next segments into a new one, as many as it can hold, and let it take their place."""
         config, directory, base_offset = self.log.config, self.log.directory, due[0].base_offset
         cleaned = self._cleaned = Segment(
@@ -239,7 +239,7 @@ def _append(segment: Segment, batch: Buffer) -> None:
     segment.append([read_header(batch)], [batch])
 
 
-def _waited(begin: Callable[[OnDone], None]) -> Steps:
+def _waited(begin: Callable[[OnDone], None]) -> DiskSteps:
     """Wait for the disk. OSError when it has failed."""
     failures: list[OSError] = []
 

@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.record.batch import (
+    CODEC_MASK,
     HEADER_SIZE,
     LOG_OVERHEAD,
     MAGIC,
@@ -26,6 +27,7 @@ from tinykraft_wire.record.batch import (
     TimestampType,
     check_crc,
     iter_batches,
+    peek_attributes,
     peek_size,
     read_header,
     stamp,
@@ -40,6 +42,8 @@ from tinykraft.log.decoding import paced
 TIMESTAMP_BOUND_NONE = 2**63 - 1
 # How many single records an answer names.
 RECORD_ERRORS_MAX = 100
+# An uncompressed batch of this size has records for about one step at most.
+SMALL_BATCH_BYTES = 1024
 
 
 class RecordError(NamedTuple):
@@ -69,9 +73,17 @@ class ValidationRules:
 
 
 class CheckedBatch(bytes):
-    """The result of `check_ahead`. The append raises `refusal`, so that errors of the partition keep their precedence."""
+    """The result of `check_ahead`. It is for one append, which raises `refusal` unless the partition has an error."""
 
     refusal: KafkaError | None = None
+
+    def raise_if_refused(self) -> None:
+        try:
+            if self.refusal is not None:
+                raise self.refusal
+        finally:
+            # Its traceback refers to this batch: the cycle would keep both in memory.
+            self.refusal = None
 
 
 def only_batch(buffer: Buffer) -> tuple[BatchHeader, Buffer]:
@@ -142,8 +154,7 @@ def validate_client_batch(
     """
     _validate_header(batch, header, rules)
     if isinstance(batch, CheckedBatch):
-        if batch.refusal is not None:
-            raise batch.refusal
+        batch.raise_if_refused()
         return None
     if not _needs_records(header, rules, now_ms):
         return None
@@ -151,8 +162,10 @@ def validate_client_batch(
 
 
 def needs_check_ahead(buffer: Buffer, rules: ValidationRules, now_ms: int) -> bool:
-    """Whether appending this would open its records."""
+    """Whether appending this would open its records, and might take longer than a step."""
     try:
+        if len(buffer) <= SMALL_BATCH_BYTES and not peek_attributes(buffer) & CODEC_MASK:
+            return False
         return _needs_records(only_batch(buffer)[0], rules, now_ms)
     except KafkaError:
         return False

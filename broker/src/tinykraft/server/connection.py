@@ -101,6 +101,7 @@ class Connection(asyncio.BufferedProtocol):
         self.transfer: Transfer | None = None
         # While a handler works in steps, nothing is run or read: later batches, and the end of the stream, must come after it.
         self._in_steps = False
+        self._steps_share: Share | None = None
         self._running = False
         # While the frames of one read are cut.
         self._cutting = False
@@ -251,12 +252,16 @@ class Connection(asyncio.BufferedProtocol):
         if self._waiting or not self._may_run(frame):
             kept: Buffer = frame
             if in_scratch:
-                kept, share = bytes(frame), Share(self._acceptor.budget, self._on_room)
-                share.hold(max(len(frame), WAITING_BYTES_MIN))
+                kept, share = bytes(frame), self._share_of_copy(frame)
             self._waiting.append((kept, share, self.last_active_ms))
             self._throttle()
             return
         self._run_and_give_back(frame, share, self.last_active_ms, 0)
+
+    def _share_of_copy(self, frame: Buffer) -> Share:
+        share = Share(self._acceptor.budget, self._on_room)
+        share.hold(max(len(frame), WAITING_BYTES_MIN))
+        return share
 
     def _may_run(self, frame: Buffer) -> bool:
         if (
@@ -283,7 +288,9 @@ class Connection(asyncio.BufferedProtocol):
             log.exception("failed to read a request from %s", self.client_host)
             raise CloseConnection("an internal error while reading a request") from error
         finally:
-            if share is not None:
+            if self._in_steps:
+                self._steps_share = share or self._share_of_copy(frame)
+            elif share is not None:
                 share.give_back()
 
     def _run(self, frame: Buffer, arrived_ms: int, queued_ms: int) -> None:
@@ -339,16 +346,12 @@ class Connection(asyncio.BufferedProtocol):
             raise CloseConnection(closing_reason(error, request, context)) from error
         if isinstance(reply, GeneratorType):
             self._in_steps = True
-            share = Share(self._acceptor.budget, self._on_room)
-            share.hold(slot.frame_bytes)
-            self._acceptor.services.decoders.add(self._run_steps(reply, request, context, slot, share))
+            self._acceptor.services.decoders.add(self._run_steps(reply, request, context, slot))
             self._throttle()
         else:
             self._reply(reply, context, slot)
 
-    def _run_steps(
-        self, steps: Steps[Reply], request: object, context: RequestContext, slot: Slot, share: Share
-    ) -> Iterator[None]:
+    def _run_steps(self, steps: Steps[Reply], request: object, context: RequestContext, slot: Slot) -> Iterator[None]:
         try:
             while self._transport is not None and not self._transport.is_closing():
                 yield next(steps)
@@ -356,8 +359,9 @@ class Connection(asyncio.BufferedProtocol):
             self._reply(end.value, context, slot)
         except Exception as error:  # noqa: BLE001 - it closes this connection, not the node
             self.abort(closing_reason(error, request, context))
-        share.give_back()
-        self._in_steps = False
+        if self._steps_share is not None:
+            self._steps_share.give_back()
+        self._in_steps, self._steps_share = False, None
         self._advance()
 
     def _reply(self, reply: Reply, context: RequestContext, slot: Slot) -> None:

@@ -5,6 +5,7 @@ high watermark yet answers OFFSET_NOT_AVAILABLE rather than an end offset below 
 Searches by time run one after the other: each waits for the disk if it has to, and then decodes its batch in steps.
 """
 
+import logging
 from collections import Counter, deque
 from collections.abc import Iterator
 
@@ -21,6 +22,7 @@ from tinykraft.log.reader import Search, TimestampOffset
 from tinykraft.replication.partition import Partition
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
+log = logging.getLogger("tinykraft.connection")
 LATEST, EARLIEST, MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING = -1, -2, -3, -4, -5, -6
 # The first version in which each special timestamp may be sent.
 SPECIAL_SINCE = {LATEST: 0, EARLIEST: 0, MAX_TIMESTAMP: 7, EARLIEST_LOCAL: 8, LATEST_TIERED: 9, EARLIEST_PENDING: 11}
@@ -45,25 +47,8 @@ def handle(request: ListOffsetsRequest, context: RequestContext, broker: BrokerS
                 searches.append(lookup)
             else:
                 lookup.begin()
-    context.abandon = searches.clear
-    _search_next(searches, response, context, broker)
+    Searches(searches, response, context, broker).proceed()
     return DEFERRED
-
-
-def _search_next(
-    searches: "deque[Lookup]", response: ListOffsetsResponse, context: RequestContext, broker: BrokerServices
-) -> None:
-    if not searches:
-        context.respond(response)
-        return
-    lookup = searches.popleft()
-
-    def decode(search: Search | None) -> Iterator[None]:
-        if search is not None:
-            yield from lookup.complete(search)
-        _search_next(searches, response, context, broker)
-
-    broker.logs.cached_reads().run(lookup.begin, lambda search: broker.decoders.add(decode(search)))
 
 
 class Lookup:
@@ -103,6 +88,53 @@ class Lookup:
         if found is not None:
             self.answer.timestamp, self.answer.offset = found.timestamp, found.offset
             self.answer.leader_epoch = found.leader_epoch if self._version >= LEADER_EPOCH_SINCE else -1
+
+
+class Searches:
+    """The searches of one request. Each queues for the decoders before it reads its batch, and leaves them for a disk read."""
+
+    def __init__(
+        self, due: deque[Lookup], response: ListOffsetsResponse, context: RequestContext, broker: BrokerServices
+    ) -> None:
+        self._due, self._response, self._respond, self._broker = due, response, context.respond, broker
+        context.abandon = due.clear
+
+    def proceed(self) -> None:
+        if self._due:
+            self._broker.decoders.add(self._guarded(self._read(self._due[0])))
+        else:
+            self._respond(self._response)
+
+    def _read(self, lookup: Lookup) -> Iterator[None]:
+        reads = self._broker.logs.cached_reads()
+        cached: list[Search | None] = []
+
+        def found(search: Search | None) -> None:
+            if not reads.waited:
+                cached.append(search)
+            elif self._due:
+                self._broker.decoders.add(self._guarded(self._decode(lookup, search)))
+
+        reads.run(lookup.begin, found)
+        if cached:
+            yield from self._decode(lookup, cached[0])
+
+    def _decode(self, lookup: Lookup, search: Search | None) -> Iterator[None]:
+        if search is not None:
+            yield from lookup.complete(search)
+        self._due.popleft()
+        self.proceed()
+
+    def _guarded(self, steps: Iterator[None]) -> Iterator[None]:
+        """The steps, until the client disconnects. A bug fails this request, not the node."""
+        try:
+            while self._due and next(steps, steps) is None:
+                yield
+        except Exception:
+            log.exception("a search by time failed")
+            while self._due:
+                self._due.pop().answer.error_code = ErrorCode.UNKNOWN_SERVER_ERROR
+            self.proceed()
 
 
 def _boundary(partition: Partition, timestamp: int) -> TimestampOffset | None:
