@@ -19,6 +19,8 @@ x-service-environment: &service-environment
   TOKEN_PUBLIC_KEY_FILE: /keys/public/public.pem
   ALLOWED_HOSTS: "*"
   BOARD_COMPARE_SECONDS: ${BOARD_COMPARE_SECONDS:-600}
+  # For the commands that pages show: where this machine reaches the brokers.
+  BOARD_COMPOSE_BROKERS: 127.0.0.1:${BROKER_PORT:-9092},127.0.0.1:${BROKER_2_PORT:-9093},127.0.0.1:${BROKER_3_PORT:-9094}
   BOARD_CONSOLE: ${BOARD_CONSOLE:-staff}
   BOARD_ZONE: ${BOARD_ZONE:-Asia/Seoul}
   LOG_LEVEL: ${LOG_LEVEL:-INFO}

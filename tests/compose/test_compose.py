@@ -124,6 +124,12 @@ def test_the_brokers_differ_in_what_is_their_own_only(engine: None) -> None:
         assert set(found[name]["environment"]["KAFKA_BOOTSTRAP_SERVERS"].split(",")) == addresses
 
 
+def test_the_pages_know_where_this_machine_reaches_the_brokers(engine: None) -> None:
+    project = Project()
+    environment = yaml.safe_load(project.run("config"))["services"]["web"]["environment"]
+    assert environment["BOARD_COMPOSE_BROKERS"].split(",") == [f"127.0.0.1:{project.ports[name]}" for name in BROKER_PORTS]
+
+
 def test_all_that_runs_is_healthy_and_what_runs_once_has_ended_well(project: Project) -> None:
     assert project.states() == dict.fromkeys(RUNNING, "running healthy") | dict.fromkeys(ONCE, "exited 0")
 

@@ -7,6 +7,7 @@ import pytest
 from lessons import tools
 from lessons.drill import Drill
 from lessons.drills import DRILLS
+from lessons.drills.topics import ENDS, SIX
 from lessons.facts import FACTS, say
 from lessons.steps import LESSONS
 from lessons.text import LANGUAGES, Text
@@ -49,7 +50,7 @@ def test_sixteen_sentences_have_a_drill_each() -> None:
 
 @pytest.mark.parametrize("drill", DRILLS.values(), ids=DRILLS)
 def test_commands_can_be_copied_into_a_shell(drill: Drill) -> None:
-    for where in (tools.place("localhost:19092,localhost:19093,localhost:19094"), tools.place("broker-1:19092,broker-2:19092")):
+    for where in (tools.place("localhost:19092,localhost:19093,localhost:19094"), tools.in_compose(tools.USUAL)):
         for line in tools.commands(drill, where):
             assert shlex.split(line)
             assert "{" not in line and "broker-1:" not in line
@@ -59,14 +60,32 @@ def test_a_broker_is_broken_where_it_runs() -> None:
     drill = DRILLS["rolling-restart"]
     here = tools.commands(drill, tools.place("localhost:19092,localhost:19093"))
     assert "id=1; kill -TERM $(lsof -t -i :$((19091 + id)) -s TCP:LISTEN)" in here
-    assert "id=1; docker compose restart broker-$id" in tools.commands(drill, tools.place("broker-1:19092,broker-2:19092"))
+    assert "id=1; docker compose restart broker-$id" in tools.commands(drill, tools.in_compose(tools.USUAL))
 
 
 def test_a_killed_broker_is_started_again() -> None:
     """Compose leaves it down; the board's supervisor does not."""
     drill = DRILLS["leader-dies"]
-    assert tools.commands(drill, tools.place("broker-1:19092,broker-2:19092"))[-1] == "docker compose up --wait"
+    assert tools.commands(drill, tools.in_compose(tools.USUAL))[-1] == "docker compose start broker-$id"
     assert len(tools.commands(drill, tools.place())) == len(drill.kafka)
+
+
+@pytest.mark.parametrize("name", [name for name, drill in DRILLS.items() if "{kill}" in "".join(drill.kafka)])
+def test_the_cluster_says_which_broker_to_kill(name: str) -> None:
+    """Earlier lessons move leaders. The id is set outside any subshell, since the last command needs it."""
+    assert any(line.startswith("id=$(") for line in DRILLS[name].kafka)
+
+
+def test_records_of_earlier_lessons_do_not_blur_the_answer() -> None:
+    assert DRILLS["one-comment"].kafka[-3::2] == (ENDS, ENDS)
+    assert DRILLS["six-posts"].kafka[-3:] == DRILLS["one-address"].kafka[-3:] == (ENDS, SIX, ENDS)
+    _create, first, *_, last = DRILLS["popular-is-killed"].kafka
+    assert first == last
+
+
+def test_commands_have_topics_of_their_own() -> None:
+    assert tools.topics(DRILLS["no-majority"]) == ("my-acks", "my-strict")
+    assert tools.topics(DRILLS["controller-dies"]) == ()
 
 
 def test_every_fact_is_said_with_its_value() -> None:

@@ -5,13 +5,12 @@ Commands have these gaps: `{broker}`, an address; `{brokers}`, all of them, for 
 Where a board cannot run a drill, a second one can, without any of these tools.
 """
 
+import re
 from dataclasses import dataclass
 
 from lessons.drill import Drill
 from lessons.text import Text
 
-# What docker-compose.yml calls its first broker; this name means nothing outside its network.
-IN_COMPOSE = "broker-1:"
 USUAL = "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094"
 SECOND_DATA, SECOND_PORT_BASE = "data/lessons", 28000
 
@@ -22,10 +21,12 @@ NOT_OFFERED = Text(
     "on a second board, and leave this one alone.",
 )
 NEEDED = Text(
-    "프로젝트 폴더에서 한 줄씩 실행하세요. Apache Kafka(4.2 이상)의 bin 폴더가 PATH에 있어야 합니다. 없다면 연습용 보드를 따로 "
-    "켜서 측정할 수 있습니다.",
-    "Run them line by line in the project's directory, with the directory bin of Apache Kafka (4.2 or newer) in your PATH. "
-    "Without it, a second board can measure the same.",
+    "프로젝트 폴더에서 한 줄씩 실행하세요. Apache Kafka(4.2 이상)의 bin 폴더가 PATH에 있어야 합니다.",
+    "Run them line by line in the project's directory, with the directory bin of Apache Kafka (4.2 or newer) in your PATH.",
+)
+WITHOUT_TOOLS = Text(
+    "Kafka 도구가 없다면 연습용 보드를 따로 켜서 측정할 수 있습니다.",
+    "Without Kafka's tools, a second board can measure the same.",
 )
 
 
@@ -48,14 +49,23 @@ class Place:
 
 def place(bootstrap_servers: str = USUAL) -> Place:
     """Brokers of one machine listen on successive ports, in the order of their ids."""
-    if bootstrap_servers.startswith(IN_COMPOSE):
-        tool = "docker compose {} broker-$id"
-        kill, hang, resume, restart = (tool.format(verb) for verb in ("kill", "pause", "unpause", "restart"))
-        return Place(USUAL, kill, hang, resume, restart, start="docker compose up --wait")
     first = int(bootstrap_servers.partition(",")[0].rpartition(":")[2]) - 1
     tool = f"kill -{{}} $(lsof -t -i :$(({first} + id)) -s TCP:LISTEN)"
     kill, hang, resume, restart = (tool.format(signal) for signal in ("KILL", "STOP", "CONT", "TERM"))
     return Place(bootstrap_servers, kill, hang, resume, restart)
+
+
+def in_compose(published: str) -> Place:
+    """`published`: the brokers' addresses outside their containers.
+
+    `start`, because `up` replaces the containers when the reader's shell lacks the ports or the image that they were made with.
+    """
+    return Place(published, *(f"docker compose {verb} broker-$id" for verb in ("kill", "pause", "unpause", "restart", "start")))
+
+
+def topics(drill: Drill) -> tuple[str, ...]:
+    """The topics that the drill's commands create and use."""
+    return tuple(re.findall(r"--create .*--topic (\S+)", "\n".join(drill.kafka)))
 
 
 def commands(drill: Drill, where: Place) -> tuple[str, ...]:

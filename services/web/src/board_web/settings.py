@@ -1,6 +1,7 @@
 """Settings of the web service; everything that varies comes from the environment."""
 
 import hashlib
+import os
 import secrets
 import tempfile
 from pathlib import Path
@@ -81,6 +82,8 @@ SESSION_COOKIE_AGE = 30 * 24 * 3600
 
 # Whether everybody may read the console, not staff alone.
 CONSOLE_IS_PUBLIC = environment.choice("BOARD_CONSOLE", ("EVERYBODY", "STAFF"), "STAFF") == "EVERYBODY"
+# Under Docker Compose, the brokers' addresses outside their containers; pages show other commands there. Elsewhere empty.
+COMPOSE_BROKERS = os.environ.get("BOARD_COMPOSE_BROKERS", "")
 
 # With a proxy people reach the board over HTTPS alone.
 PROXIES = proxies()

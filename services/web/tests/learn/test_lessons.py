@@ -11,6 +11,7 @@ from servicekit.problems import Unavailable
 from .conftest import ControlPort
 
 LEADER_DIES = DRILLS["leader-dies"]
+PUBLISHED = "127.0.0.1:7001,127.0.0.1:7005,127.0.0.1:7003"
 STOPS, HARDLY_STOPS, LOSES = "0", "1", "2"
 
 
@@ -183,13 +184,37 @@ def test_without_a_supervisor_that_answers_nothing_can_be_pressed(join: Any, con
 
 
 def test_elsewhere_the_page_shows_commands_and_no_verdict(guest: Any, looked: Any, settings: Any) -> None:
-    settings.KAFKA_BOOTSTRAP_SERVERS = "broker-1:19092,broker-2:19092,broker-3:19092"
+    settings.COMPOSE_BROKERS = PUBLISHED
     assert "docker compose" not in guest.get("/learn/12").text
     assert press(guest).location == "/learn/12#run"
     page = guest.get("/learn/12")
     assert "docker compose kill broker-$id" in page.text and "이렇게 보였다면" in page.text and "다르게 보였다면" in page.text
     assert "예상과 같" not in page.text and "예상과 달" not in page.text
     assert "PATH" in page.text and "./board drill leader-dies" in page.text and "changes_without" in page.text
+
+
+def test_commands_come_with_what_one_must_know_to_run_them(guest: Any, looked: Any, settings: Any) -> None:
+    settings.COMPOSE_BROKERS = PUBLISHED
+    press(guest)
+    text = guest.get("/learn/12").text
+    assert text.index("PATH") < text.index(f"--bootstrap-server {PUBLISHED}")
+    assert "9092" not in text and "TimeoutException" not in text
+    guest.post("/learn/4", answer="1")
+    assert "TimeoutException" in guest.get("/learn/4").text
+
+
+def test_beside_commands_the_map_shows_their_topics(guest: Any, looked: Any) -> None:
+    text = guest.get("/learn/12").text
+    assert "my-posts 토픽은 이 페이지의 명령으로 만듭니다" in text and "article -topic ·0" not in text
+    assert "article -topic ·0" in guest.get("/learn/15").text
+
+
+def test_in_compose_a_member_finds_the_way_to_the_map(join: Any, looked: Any, settings: Any) -> None:
+    settings.COMPOSE_BROKERS, settings.CONSOLE_IS_PUBLIC = PUBLISHED, False
+    member = join("jun_h")
+    assert '<a href="/console">운영진' in member.get("/learn/12").html
+    page = member.get("/console")
+    assert page.status == 403 and "docker compose exec web python3 manage.py staff jun_h" in page.text
 
 
 def test_a_lesson_that_these_brokers_cannot_show_leads_to_a_second_board(guest: Any, control: ControlPort) -> None:

@@ -1,7 +1,7 @@
 """Brokers that form one cluster: leaders, replicas and the controller."""
 
 from lessons.drill import Drill
-from lessons.drills.topics import CREATE, PRODUCE
+from lessons.drills.topics import CREATE, ENDS, PRODUCE, SIX
 from lessons.text import Text
 
 # These need three copies, whatever the default of a cluster is.
@@ -40,7 +40,7 @@ DRILLS = (
             "advertised.listeners, does not work from where the client is.",
         ),
         code="broker/src/tinykraft/server/handlers/metadata.py:handle",
-        kafka=(CREATE, DESCRIBE.replace("{brokers}", "{broker}"), f'for n in 1 2 3 4 5 6; do echo "post $n"; done | {PRODUCE}'),
+        kafka=(CREATE, DESCRIBE.replace("{brokers}", "{broker}"), ENDS, SIX, ENDS),
         topics=("playground",),
     ),
     Drill(

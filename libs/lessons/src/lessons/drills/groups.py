@@ -79,6 +79,8 @@ DRILLS = (
         code="libs/servicekit/src/servicekit/consuming/runner.py:GroupConsumer._assigned",
         kafka=(
             CREATE,
+            # What earlier lessons have left would look as if it were read twice.
+            f"{READ} my-popular",
             FIVE,
             f"{CONSUME} --from-beginning --group my-popular --max-messages 2",
             f"{GROUPS} --group my-popular",

@@ -35,7 +35,7 @@ DRILLS = (
             "to continue from there.",
         ),
         code="demo/src/demo/apache_kafka.py:ApacheKafka.command",
-        kafka=(CHECK, "kafka-server-start.sh server.properties"),
+        kafka=(CHECK,),
         topics=("article-topic",),
     ),
     Drill(

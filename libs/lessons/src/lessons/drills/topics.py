@@ -7,9 +7,12 @@ from lessons.text import Text
 CREATE = "kafka-topics.sh --bootstrap-server {broker} --create --if-not-exists --topic my-posts --partitions 3"
 PRODUCE = "kafka-console-producer.sh --bootstrap-server {broker} --topic my-posts"
 WITH_KEYS = f"{PRODUCE} --reader-property parse.key=true --reader-property key.separator=:"
+# These keys reach all three partitions; records without a key would go to one.
+SIX = f'for n in 1 2 3 4 5 6; do echo "post-$n:text"; done | {WITH_KEYS}'
 CONSUME = "kafka-console-consumer.sh --bootstrap-server {broker} --topic my-posts"
 PRINT = " ".join(f"--formatter-property print.{name}=true" for name in ("partition", "offset", "key"))
 ALL = f"{CONSUME} --from-beginning --timeout-ms 10000 {PRINT}"
+# Asked before and after a write: earlier lessons have left records.
 ENDS = "kafka-get-offsets.sh --bootstrap-server {broker} --topic 'my-.*'"
 
 DRILLS = (
@@ -69,6 +72,7 @@ DRILLS = (
         kafka=(
             CREATE,
             CREATE.replace("my-posts", "my-comments"),
+            ENDS,
             f"echo 'a comment' | {PRODUCE}".replace("my-posts", "my-comments"),
             ENDS,
         ),
@@ -103,7 +107,7 @@ DRILLS = (
             "this time even 120 posts were all in one partition.",
         ),
         code="libs/wire/src/tinykraft_wire/client/partitioner.py:partition_for_key",
-        kafka=(CREATE, f'for n in 1 2 3 4 5 6; do echo "post-$n:text"; done | {WITH_KEYS}', ENDS),
+        kafka=(CREATE, ENDS, SIX, ENDS),
         topics=("article-topic",),
     ),
     Drill(

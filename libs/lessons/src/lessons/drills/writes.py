@@ -1,6 +1,7 @@
 """What a write waits for: acks, the ISR and its minimum."""
 
 from lessons.drill import STRICT, Drill
+from lessons.drills.brokers import LEADER
 from lessons.text import Text
 
 # One partition that broker 1 leads, so that broker 3 is a follower.
@@ -169,7 +170,8 @@ DRILLS = (
         code="libs/servicekit/src/servicekit/outbox/publishing.py:publish",
         kafka=(
             CREATE + MINIMUM,
-            "(sleep 5; id=1; {kill}) & "
+            LEADER.replace("my-posts", "my-acks"),
+            "(sleep 5; {kill}) & "
             + SEND.replace("{broker}", "{brokers}").replace("--num-records 1 ", "--num-records 500000 ").replace("-1 ", "30000 ")
             + "all",
             "kafka-get-offsets.sh --bootstrap-server {brokers} --topic my-acks",

@@ -6,11 +6,12 @@ anything, by POST.
 
 from collections.abc import Callable
 from functools import wraps
+from http import HTTPStatus
 from typing import Any, Concatenate, ParamSpec
 
 from django.conf import settings
-from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse
+from django.shortcuts import render
 from django.views.decorators.http import require_POST, require_safe
 
 from board_web.accounts.models import User
@@ -55,7 +56,7 @@ def _for_staff(view: StaffView[P]) -> View[P]:
     @wraps(view)
     def guarded(request: HttpRequest, user: User, /, *args: P.args, **kwargs: P.kwargs) -> HttpResponse:
         if not user.is_staff:
-            raise PermissionDenied
+            return render(request, "console/for_staff.html", status=HTTPStatus.FORBIDDEN)
         return view(request, user, *args, **kwargs)
 
     return signed_in(guarded)

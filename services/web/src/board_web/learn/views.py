@@ -130,12 +130,25 @@ def _running(shown: Drill, name: str) -> Run | None:
     return run if run is not None and run.is_running and (run.name, run.by) == (shown.name, name) else None
 
 
+def _topics(shown: Drill, run: Run | None) -> tuple[str, ...]:
+    """Those in which something will happen: by the drill, or by the commands that the visitor copies."""
+    if settings.CONTROL is None:
+        return tools.topics(shown) or shown.topics
+    return (SINGLE,) if run is not None and run.name == shown.name and run.replicas == 1 else shown.topics
+
+
+def _place() -> tools.Place:
+    if settings.COMPOSE_BROKERS:
+        return tools.in_compose(settings.COMPOSE_BROKERS)
+    return tools.place(settings.KAFKA_BOOTSTRAP_SERVERS)
+
+
 def _show(request: HttpRequest, shown: Drill, context: dict[str, Any], problem: str = "") -> HttpResponse:
     found, predictions = state.find(request, shown.name), Predictions(request.session)
     predictions.learn_from(found.run)
     result, ordinary, run = predictions.latest(shown.name), predictions.result(shown.name), found.run
     measured = result.outcome["answer"] if result is not None and result.outcome is not None else None
-    topics = (SINGLE,) if run is not None and run.name == shown.name and run.replicas == 1 else shown.topics
+    topics = _topics(shown, run)
     context |= {
         "drill": shown,
         "choice": predictions.choice(shown.name),
@@ -149,9 +162,10 @@ def _show(request: HttpRequest, shown: Drill, context: dict[str, Any], problem: 
         "is_own": run is not None and result is not None and run.id == result.run,
         "run": run if run is not None and (run.is_running or run.name == shown.name) else None,
         "run_drill": DRILLS.get(run.name) if run is not None else None,
-        "commands": tools.commands(shown, tools.place(settings.KAFKA_BOOTSTRAP_SERVERS)),
+        "commands": tools.commands(shown, _place()),
+        "needed": tools.NEEDED,
         "has_supervisor": settings.CONTROL is not None,
-        "why_second_board": tools.NEEDED if settings.CONTROL is None else tools.NOT_OFFERED,
+        "why_second_board": tools.WITHOUT_TOOLS if settings.CONTROL is None else tools.NOT_OFFERED,
         "second_board": tools.on_second_board(shown, get_language()),
         "problem": problem,
         "follows": found.gate in (Gate.BUSY, Gate.BROKEN, Gate.SILENT),
