@@ -20,7 +20,7 @@ def test_predict_press_see_why(board: EmbeddedBoard, visitor: NewVisitor, script
     one = visitor(script=script, width=360)
     one.open("/").get_by_role("link", name="배우기").click()
     one.page.get_by_role("link", name=re.compile(SENTENCE)).click()
-    sign_up = one.page.get_by_role("button", name="가입하고 누르기")
+    sign_up = one.page.get_by_role("button", name="먼저 가입하기")
     if script:
         expect(sign_up).to_be_disabled()
     one.page.get_by_label("토픽에서 이벤트를 읽는다").check()

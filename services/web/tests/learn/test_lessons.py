@@ -37,11 +37,11 @@ def test_every_drill_has_a_page_of_its_own(guest: Any, control: ControlPort) -> 
 
 
 def test_the_first_person_predicts_signs_up_presses_and_understands(guest: Any, control: ControlPort) -> None:
-    assert "가입하고 누르기" in guest.get("/learn/12").text
+    assert "먼저 가입하기" in guest.get("/learn/12").text
     answer = press(guest)
     assert answer.location == "/signup?next=%2Flearn%2F12" and control.orders == []
     assert guest.post("/signup", name="minji", password="outbox before broker", next="/learn/12").location == "/learn/12"
-    assert 'value="1" required checked' in guest.get("/learn/12").html
+    assert 'value="1" required checked' in guest.get("/learn/12").html and control.orders == []
     assert press(guest).location == "/learn/12#run"
     assert control.orders == [{"name": "leader-dies", "replicas": 3, "by": "minji"}]
     running = guest.get("/learn/12")
@@ -219,7 +219,7 @@ def test_in_compose_a_member_finds_the_way_to_the_map(join: Any, looked: Any, se
 
 def test_a_lesson_that_these_brokers_cannot_show_leads_to_a_second_board(guest: Any, control: ControlPort) -> None:
     control.offered = ["one-post"]
-    assert "가입하고 누르기" in guest.get("/learn/1").text and "가입하고 누르기" not in guest.get("/learn/12").text
+    assert "먼저 가입하기" in guest.get("/learn/1").text and "먼저 가입하기" not in guest.get("/learn/12").text
     assert press(guest).location == "/learn/12#run" and control.orders == []
     page = guest.get("/learn/12")
     assert "./board drill leader-dies --data data/lessons --language ko" in page.text and LEADER_DIES.why.ko in page.text
