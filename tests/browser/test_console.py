@@ -70,6 +70,38 @@ def test_pause_and_go_back(visitor: NewVisitor) -> None:
     expect(moment).to_have_text("지금")
 
 
+def expect_marked(page: Page, marked: int | None) -> None:
+    for broker in (1, 2, 3):
+        shadow = re.compile("inset" if broker == marked else "none")
+        expect(tile(page, broker).locator("..")).to_have_css("box-shadow", shadow)
+
+
+def test_a_digit_marks_a_broker(visitor: NewVisitor) -> None:
+    page = visitor().open("/console")
+    for broker in (1, 2, 3):
+        page.keyboard.press(str(broker))
+        expect_marked(page, broker)
+    # A new stream sends the whole map again.
+    page.evaluate("leave(); document.querySelector('.map').remove(); followCluster()")
+    expect_marked(page, 3)
+    page.keyboard.press("3")
+    expect_marked(page, None)
+    page.locator("#topic").press("1")
+    expect(page.locator("#topic")).to_have_value("1")
+    expect_marked(page, None)
+
+
+@pytest.mark.parametrize("width", [1280, 360])
+def test_numbers_only(visitor: NewVisitor, width: int) -> None:
+    page = visitor(width=width).open("/console")
+    leading = page.locator(".tile.leader").first
+    page.keyboard.press("t")
+    expect(leading.locator("span")).to_be_visible()
+    expect(leading.locator("b")).to_be_hidden()
+    page.keyboard.press("t")
+    expect(leading.locator("b")).to_be_visible()
+
+
 def test_a_stream_that_ends_is_said(visitor: NewVisitor) -> None:
     one = visitor()
     page = one.open("/console")

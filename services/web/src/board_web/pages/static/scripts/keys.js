@@ -17,6 +17,13 @@ function move(step) {
 // The comment that has the focus.
 const comment = () => document.activeElement.closest(".thread li[id]");
 
+// How the cluster's map looks (console.css). It is noted on the page, because the map itself is renewed.
+function toggleLook(name, value) {
+  const { dataset } = document.documentElement;
+  if (dataset[name] === value) delete dataset[name];
+  else dataset[name] = value;
+}
+
 const KEYS = {
   KeyJ: () => move(1),
   KeyK: () => move(-1),
@@ -31,6 +38,10 @@ const KEYS = {
   KeyP: () => open("[data-key=pause]"),
   Comma: () => open("[data-key=earlier]"),
   Period: () => open("[data-key=later]"),
+  Digit1: () => toggleLook("marked", "1"),
+  Digit2: () => toggleLook("marked", "2"),
+  Digit3: () => toggleLook("marked", "3"),
+  KeyT: () => toggleLook("tiles", "numbers"),
 };
 
 addEventListener("keydown", (event) => {
