@@ -1,6 +1,7 @@
 """Looks at real brokers: a group with lag in records and seconds, and a cluster in which one broker hangs."""
 
 import asyncio
+import gc
 import os
 import time
 from collections.abc import Callable
@@ -11,7 +12,8 @@ from tinykraft.testing import BrokerProcess
 from tinykraft.testing import Cluster as Brokers
 from tinykraft_cluster.changes import BrokerStarted, BrokerStopped, changes
 from tinykraft_cluster.connection import Connection
-from tinykraft_cluster.look import ANSWER_SECONDS, NoAnswer, address_of, look
+from tinykraft_cluster.conversation import Conversation
+from tinykraft_cluster.look import ANSWER_SECONDS, NoAnswer, Watch, address_of, look
 from tinykraft_cluster.record_times import PARTITION_BYTES
 from tinykraft_cluster.values import Cluster
 from tinykraft_wire.client.exchange import RequestUnsupported
@@ -164,3 +166,22 @@ def test_a_malformed_address_is_named(text: str) -> None:
     with pytest.raises(ValueError, match="is not of the form host:port"):
         address_of(text)
     assert address_of("[::1]:9092") == ("::1", 9092)
+
+
+def test_brokers_that_fail_as_another_answers_log_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+    complaints: list[object] = []
+
+    async def ask(conversation: Conversation, question: object) -> None:
+        if conversation.address[1] % 2:
+            raise NoAnswer("its name is not known")
+
+    async def watch() -> None:
+        asyncio.get_running_loop().set_exception_handler(lambda _loop, context: complaints.append(context))
+        # Many, since their answers are read in any order.
+        async with Watch(",".join(f"broker:{port}" for port in range(1, 41))) as one:
+            await one.overview()
+
+    monkeypatch.setattr(Conversation, "ask", ask)
+    asyncio.run(watch())
+    gc.collect()
+    assert complaints == []

@@ -152,7 +152,8 @@ class Watch:
         finally:
             for task in left:
                 task.cancel()
-            await asyncio.gather(*left, return_exceptions=True)
+            # Also those that failed at the moment of the answer: asyncio logs a failure that nobody has read.
+            await asyncio.gather(*asked, return_exceptions=True)
         self._guide = None
         raise NoAnswer("; ".join(map(str, failures)), hangs=any(error.hangs for error in failures))
 
