@@ -1,10 +1,9 @@
 """`python -m lessons`: write docs/learn."""
 
-from pathlib import Path
-
 from lessons.document import documents
+from lessons.source import ROOT
 
-DIRECTORY = Path(__file__).resolve().parents[4] / "docs" / "learn"
+DIRECTORY = ROOT / "docs" / "learn"
 
 
 def main() -> None:

@@ -54,6 +54,14 @@ def test_the_first_person_predicts_signs_up_presses_and_understands(guest: Any, 
     assert "예상과 같음" in guest.get("/learn").text and "1/16" in guest.get("/learn").text
 
 
+def test_the_function_can_be_read_with_the_result(join: Any, control: ControlPort) -> None:
+    staff = join("minji", is_staff=True)
+    press(staff)
+    assert "def changes_without(" not in staff.get("/learn/12").text
+    control.end(1, holds=True)
+    assert "def changes_without(" in staff.get("/learn/12").text
+
+
 def test_the_verdict_is_what_was_measured_not_what_the_text_claims(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True)
     press(staff, HARDLY_STOPS)

@@ -14,7 +14,7 @@ from django.shortcuts import render
 from django.utils.translation import get_language
 from django.utils.translation import gettext as _
 from django.views.decorators.http import require_http_methods, require_safe
-from lessons import tools
+from lessons import source, tools
 from lessons.drill import SINGLE, Drill
 from lessons.drills import DRILLS
 from lessons.steps import LESSONS
@@ -162,6 +162,7 @@ def _show(request: HttpRequest, shown: Drill, context: dict[str, Any], problem: 
         "is_own": run is not None and result is not None and run.id == result.run,
         "run": run if run is not None and (run.is_running or run.name == shown.name) else None,
         "run_drill": DRILLS.get(run.name) if run is not None else None,
+        "source": source.function(shown),
         "commands": tools.commands(shown, _place()),
         "needed": tools.NEEDED,
         "has_supervisor": settings.CONTROL is not None,

@@ -1,0 +1,25 @@
+"""The code that a drill names, read from the checkout that this package is in. An installed package, as in an image, has none."""
+
+import ast
+import textwrap
+from functools import lru_cache
+from pathlib import Path
+
+from lessons.drill import Drill
+from lessons.drills import DRILLS
+
+ROOT = Path(__file__).resolve().parents[4]
+
+
+@lru_cache(len(DRILLS))
+def function(drill: Drill, root: Path = ROOT) -> str:
+    """The text of the drill's function; empty when it is not there, or somebody is in the middle of editing its file."""
+    path, _, name = drill.code.partition(":")
+    try:
+        text = (root / path).read_text("utf-8")
+        node: ast.AST = ast.parse(text)
+        for part in name.split("."):
+            node = {getattr(child, "name", None): child for child in ast.iter_child_nodes(node)}[part]
+    except (OSError, SyntaxError, KeyError):
+        return ""
+    return textwrap.dedent(ast.get_source_segment(text, node, padded=True) or "")

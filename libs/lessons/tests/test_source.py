@@ -1,0 +1,25 @@
+"""A drill's function can be read in a checkout; elsewhere nothing fails."""
+
+import ast
+import re
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from lessons import source
+from lessons.drill import Drill
+from lessons.drills import DRILLS
+
+
+@pytest.mark.parametrize("drill", DRILLS.values(), ids=DRILLS)
+def test_it_is_the_function_and_nothing_else(drill: Drill) -> None:
+    (found,) = ast.parse(source.function(drill)).body
+    assert isinstance(found, ast.FunctionDef | ast.AsyncFunctionDef)
+    assert found.name == re.split("[:.]", drill.code)[-1]
+
+
+@pytest.mark.parametrize("text", [None, "def wanted(", "def renamed(): ..."])
+def test_what_cannot_be_found_is_empty(text: str | None, tmp_path: Path) -> None:
+    if text is not None:
+        (tmp_path / "one.py").write_text(text, "utf-8")
+    assert source.function(replace(DRILLS["acks"], code="one.py:wanted"), tmp_path) == ""
