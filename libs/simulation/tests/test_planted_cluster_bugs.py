@@ -239,7 +239,7 @@ BUGS = [
     (newcomers_are_refused_when_clients_are_too_many, "cluster", "was fenced, though it was alive", 0),
     (tombstones_go_at_once, "cluster-compacted", "compacted: .* was deleted at", 0),
     (the_oldest_value_of_each_key_stays, "cluster-compacted", "compacted: .* was acknowledged at", 0),
-    (the_active_segment_is_compacted, "cluster-compacted", "compacted: .* was acknowledged at|nobody has read all of", 5),
+    (the_active_segment_is_compacted, "cluster-compacted", "compacted: .* was acknowledged at|nobody has read all of", 14),
     (
         a_new_life_keeps_the_epoch_of_the_old_one,
         "cluster-disk",
