@@ -24,6 +24,7 @@ MEMBERS = (
     "services/popular",
     "services/read-view",
     "demo",
+    "simulation",
     "playground",
 )
 # Stands in for Python and for the environment's Python: notes what it is asked for.

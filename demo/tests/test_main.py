@@ -58,10 +58,10 @@ def test_down_without_a_board_is_no_error(tmp_path: Path, capsys: pytest.Capture
 @pytest.mark.parametrize(
     ("words", "script"),
     [
-        (["test", "demo", "-k", "lock", "-x"], "tests/run.py"),
-        (["simulate", "--kind", "process", "--seed", "7"], "tests/simulate.py"),
+        (["test", "demo", "-k", "lock", "-x"], "tools/run_tests.py"),
+        (["simulate", "--kind", "process", "--seed", "7"], "simulation/simulate.py"),
         (["bench", "--brokers", "3"], "bench/run.py"),
-        (["check"], "tests/check.py"),
+        (["check"], "tools/check.py"),
     ],
 )
 def test_the_arguments_of_the_scripts_are_handed_on(words: list[str], script: str, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-RUNNER = Path(__file__).resolve().parents[1] / "run.py"
+RUNNER = Path(__file__).resolve().parents[2] / "tools" / "run_tests.py"
 
 GOOD = "def test_one(): pass\ndef test_two(): pass\n"
 MIXED = "import pytest\ndef test_good(): pass\ndef test_bad(): assert 0\ndef test_away(): pytest.skip('no engine')\n"
@@ -145,7 +145,7 @@ def test_every_test_of_the_repository_belongs_to_a_suite(monkeypatch: pytest.Mon
     root, suites = RUNNER.parents[1], load(monkeypatch).SUITES
     files = [
         path.relative_to(root)
-        for top in ("bench", "broker", "demo", "libs", "services", "tests")
+        for top in ("bench", "broker", "demo", "libs", "services", "simulation", "tests")
         for path in (root / top).rglob("test_*.py")
     ]
     assert len(files) > 50

@@ -16,13 +16,13 @@ from demo import compose
 
 # What the launcher, the tests, the checks and Compose find, said by those programs themselves.
 FOUND = """
-import json, check, run
+import json, check, run_tests
 from pathlib import Path
 from demo import compose
 from demo.layout import Layout
 print(json.dumps({
     "processes": {spec.name: spec.port for spec in Layout(Path("/data")).processes()},
-    "suites": [suite.path for suite in run.SUITES],
+    "suites": [suite.path for suite in run_tests.SUITES],
     "checks": [step.name for step in check.STEPS],
     "layers": check.layers(),
     "topics": compose.renewed(compose.FILE.read_text(), compose.SERVICES.values()),
@@ -42,7 +42,7 @@ def test_every_topic_of_the_events_has_a_service_that_makes_it() -> None:
 @pytest.fixture
 def copy(tmp_path: Path) -> Path:
     """This checkout with one service more: a copy of the smallest, under another name and port."""
-    for name in ("demo", "tests/check.py", "tests/run.py", "services", "docker-compose.yml", ".importlinter", "board"):
+    for name in ("demo", "tools", "services", "docker-compose.yml", ".importlinter", "board"):
         source, target = ROOT / name, tmp_path / name
         target.parent.mkdir(exist_ok=True)
         ignored = shutil.ignore_patterns("__pycache__", "*.egg-info", ".*cache")
@@ -57,7 +57,7 @@ def copy(tmp_path: Path) -> Path:
 
 
 def test_a_new_service_is_found_by_everything(copy: Path) -> None:
-    environment = {**os.environ, "PYTHONPATH": f"{copy}/demo/src:{copy}/tests"}
+    environment = {**os.environ, "PYTHONPATH": f"{copy}/demo/src:{copy}/tools"}
     done = subprocess.run([sys.executable, "-c", FOUND], env=environment, capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == 0, done.stderr
     found: dict[str, Any] = json.loads(done.stdout)

@@ -13,7 +13,7 @@ ROOT = Path(__file__).resolve().parents[2]
 FILE_LINES_MAX = 500
 FUNCTION_LINES_MAX = 60
 BROKER_PACKAGES = ("broker/src/tinykraft", "libs/wire/src/tinykraft_wire")
-SOURCE_DIRECTORIES = ("broker", "libs", "services", "demo", "playground", "bench", "tests")
+SOURCE_DIRECTORIES = ("broker", "libs", "services", "demo", "simulation", "playground", "bench", "tools", "tests")
 
 # Files over FILE_LINES_MAX lines: none.
 LONG_FILES: frozenset[str] = frozenset()

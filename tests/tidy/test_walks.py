@@ -9,7 +9,7 @@ from lessons.drills import DRILLS
 
 ROOT = Path(__file__).resolve().parents[2]
 REFERENCE = re.compile(r"`([\w./-]+\.py):([\w.]+)`")
-MEMBERS = ("libs/cluster", "libs/events", "libs/lessons", "libs/servicekit", "libs/simulation", "demo", "playground")
+MEMBERS = ("libs/cluster", "libs/events", "libs/lessons", "libs/servicekit", "simulation", "demo", "playground")
 SOURCE_ROOTS = ("", "broker/src/tinykraft", "libs/wire/src/tinykraft_wire", *(f"{member}/src" for member in MEMBERS))
 WALKS = REFERENCE.findall((ROOT / "ARCHITECTURE.md").read_text())
 REFERENCES = sorted({*WALKS, *(tuple(drill.code.split(":")) for drill in DRILLS.values())})

@@ -129,11 +129,11 @@ def _complete_drill(drill: argparse.ArgumentParser) -> None:
 
 # Commands whose code lives at the top of the repository, not in a package.
 SCRIPTS = {
-    "test": "tests/run.py",
-    "check": "tests/check.py",
+    "test": "tools/run_tests.py",
+    "check": "tools/check.py",
     "bench": "bench/run.py",
-    "simulate": "tests/simulate.py",
-    "pictures": "tests/pictures.py",
+    "simulate": "simulation/simulate.py",
+    "pictures": "tools/pictures.py",
     "page": "playground/build.py",
 }
 

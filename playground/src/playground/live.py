@@ -11,7 +11,6 @@ from collections.abc import Callable
 from typing import Any
 from uuid import UUID
 
-from simulation import cluster
 from simulation.admin import Admin
 from simulation.cluster import Cluster as House
 from simulation.consumer import Consumer
@@ -23,6 +22,7 @@ from tinykraft_wire.protocol.messages.elect_leaders import ElectLeadersRequest
 
 from playground.journey import Journey, Topic
 from playground.values import Cluster, Values, Watch
+from simulation import cluster
 
 SEED = "tab"
 TOPIC, PARTITIONS = "article-topic", 3

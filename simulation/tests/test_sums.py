@@ -77,7 +77,7 @@ def test_without_a_place_nothing_is_kept() -> None:
 
 
 def test_a_version_is_what_a_run_depends_on(tmp_path: Path) -> None:
-    broker, simulation = tmp_path / "broker/src/tinykraft", tmp_path / "libs/simulation/src/simulation"
+    broker, simulation = tmp_path / "broker/src/tinykraft", tmp_path / "simulation/src/simulation"
     for directory in (broker / "log", simulation):
         directory.mkdir(parents=True)
     (broker / "log" / "segment.py").write_text("one")
@@ -95,7 +95,7 @@ def test_a_version_is_what_a_run_depends_on(tmp_path: Path) -> None:
 def test_a_version_names_its_commit_and_changes(tmp_path: Path) -> None:
     source = tmp_path / "broker/src/tinykraft/core.py"
     source.parent.mkdir(parents=True)
-    (tmp_path / "libs/simulation/src/simulation").mkdir(parents=True)
+    (tmp_path / "simulation/src/simulation").mkdir(parents=True)
     source.write_text("one")
     git = ["git", "-c", "user.name=a", "-c", "user.email=a@example.org", "-C", str(tmp_path)]
     for arguments in (["init", "-q"], ["add", "."], ["commit", "-q", "-m", "one"]):

@@ -7,7 +7,7 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[3]
+ROOT = Path(__file__).resolve().parents[2]
 TIMEOUT_S = 250
 
 
@@ -15,7 +15,7 @@ def digest(kind: str, seed: int, hash_seed: str) -> str:
     """The digest of a run in a process of its own, as the command that every failure names gives it."""
     environment = os.environ | {"PYTHONHASHSEED": hash_seed}
     with tempfile.TemporaryDirectory() as data:
-        command = [sys.executable, "tests/simulate.py", "--kind", kind, "--seed", str(seed), "--data", data]
+        command = [sys.executable, "simulation/simulate.py", "--kind", kind, "--seed", str(seed), "--data", data]
         done = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
     assert done.returncode == 0, done.stdout + done.stderr[-3000:]
     return done.stdout.partition("digest ")[2].split()[0]

@@ -17,7 +17,7 @@ from demo.services import ROOT
 
 FILE = "sums.json"
 GIT_TIMEOUT_SECONDS = 10
-SOURCES = ("broker/src/tinykraft", "libs/wire/src/tinykraft_wire", "libs/simulation/src/simulation")
+SOURCES = ("broker/src/tinykraft", "libs/wire/src/tinykraft_wire", "simulation/src/simulation")
 DIGITS = 12
 
 

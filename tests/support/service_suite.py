@@ -33,7 +33,7 @@ from waiting import wait_until
 if TYPE_CHECKING:
     from django.test import Client
 
-ROOT = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[2]
 HOST = "127.0.0.1"
 # Nobody listens there: whoever is not given a broker or a Valkey does without.
 NOBODY = f"{HOST}:1"

@@ -10,11 +10,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from simulation import workers
 from simulation.ledger import InvariantBroken
 from simulation.scenario import Outcome, Scenario, run
 from simulation.workers import Crew, Report, Task
 from waiting import wait_until
+
+from simulation import workers
 
 TIMEOUT_SECONDS = 120.0
 Prepare = Callable[[Scenario], None]

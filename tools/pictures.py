@@ -8,7 +8,10 @@ import itertools
 import sys
 from pathlib import Path
 
-from browser.visitor import BrowserMissing, Visitor, open_chromium
+TESTS = Path(__file__).resolve().parents[1] / "tests"
+sys.path[:0] = [str(TESTS), str(TESTS / "support")]
+
+from browser.visitor import BrowserMissing, Visitor, open_chromium  # noqa: E402
 
 LANGUAGES, THEMES, WIDTHS = ("ko", "en"), ("light", "dark"), (1280, 360)
 # What only those see who are logged in.

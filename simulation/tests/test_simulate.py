@@ -11,7 +11,6 @@ from pathlib import Path
 
 import pytest
 import simulate
-from simulation import workers
 from simulation.ledger import InvariantBroken
 from simulation.scenario import KINDS, Outcome
 from sums import Sums, Version, this_version
@@ -19,8 +18,9 @@ from tinykraft.node.offsets_log import NodeOffsetsLog
 from waiting import wait_until
 
 from demo import lock
+from simulation import workers
 
-ROOT = Path(__file__).resolve().parents[3]
+ROOT = Path(__file__).resolve().parents[2]
 SEEDS_MAX = 12
 FAILED = r"^FAILED  process, seed (\d+): (group .* stands at .*)\n +replay it: (.*)\n +what happened: (.*)$"
 

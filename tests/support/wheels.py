@@ -6,7 +6,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[2]
 TIMEOUT_S = 300
 NOT_SOURCES = shutil.ignore_patterns("*.egg-info", "build", "__pycache__", "tests")
 

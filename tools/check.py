@@ -20,7 +20,7 @@ PLAIN = (
     "libs/cluster/src",
     "libs/lessons/src",
     "libs/events/src",
-    "libs/simulation/src",
+    "simulation/src",
     "playground/src",
     "demo/src",
 )

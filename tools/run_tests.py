@@ -18,10 +18,10 @@ import subprocess
 import sys
 import tempfile
 import time
-import xml.etree.ElementTree as ElementTree
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import BinaryIO
+from xml.etree import ElementTree
 
 from demo.services import ROOT, SERVICES
 
@@ -53,7 +53,7 @@ class Suite:
 
 # In the order in which they begin.
 SUITES = (
-    Suite("simulation", "simulation", "libs/simulation/tests", gives_way=True),
+    Suite("simulation", "simulation", "simulation/tests", gives_way=True),
     Suite("tidy", "unit", "tests/tidy"),
     Suite("broker", "unit", "broker/tests"),
     Suite("wire", "unit", "libs/wire/tests"),
