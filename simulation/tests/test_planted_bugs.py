@@ -21,7 +21,7 @@ from tinykraft_wire.record.batch import read_header
 from .biting import assert_found
 
 # It takes as long as the processor needs, which on a busy machine is minutes.
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
 SEEDS_MAX = 12
 LATE_MS = 30
 METADATA_DIRECTORY = "__cluster_metadata"

@@ -43,7 +43,7 @@ from tinykraft_wire.record.records import iter_records
 from .biting import assert_found
 
 # It takes as long as the processor needs, which on a busy machine is minutes.
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
 SEEDS_MAX = 30
 COMPACTION_STAYS = Compaction._stays
 LATE_MS = 200

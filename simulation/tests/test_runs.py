@@ -6,8 +6,10 @@ import pytest
 from simulation.faults import MACHINE_DEATHS
 from simulation.scenario import run
 
+from .seeds import seeds
+
 SEEDS = {"process": 8, "pipelined": 6, "machine": 10, "disk": 8, "everything": 12}
-RUNS = [pytest.param(kind, seed, id=f"{kind}-{seed}") for kind, count in SEEDS.items() for seed in range(count)]
+RUNS = [one for kind, count in SEEDS.items() for one in seeds(kind, quick=1, full=2, soak=count, fresh=4)]
 
 
 @pytest.fixture(autouse=True)

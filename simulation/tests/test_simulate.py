@@ -54,6 +54,7 @@ def brief(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(simulate, "load_everything", lambda: None)
 
 
+@pytest.mark.full
 def test_a_planted_bug_gives_seed_command_and_trace(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -184,6 +185,7 @@ def test_a_place_that_cannot_be_used_is_named(tmp_path: Path, capsys: pytest.Cap
     )
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_it_ends_at_once_when_asked_and_goes_on_where_it_was(tmp_path: Path, number: signal.Signals) -> None:
     process = start(tmp_path, "--minutes", "10", "--kind", "process", "everything")
