@@ -1,7 +1,8 @@
-"""ARCHITECTURE.md and the drills name functions as `path:function`; each of them must exist, so that the walks cannot rot."""
+"""The walks through the code and the drills name functions as `path:function`; each must exist, so that they cannot rot."""
 
 import ast
 import re
+from itertools import chain
 from pathlib import Path
 
 import pytest
@@ -11,8 +12,9 @@ ROOT = Path(__file__).resolve().parents[2]
 REFERENCE = re.compile(r"`([\w./-]+\.py):([\w.]+)`")
 MEMBERS = ("libs/cluster", "libs/events", "libs/lessons", "libs/servicekit", "simulation", "demo", "playground")
 SOURCE_ROOTS = ("", "broker/src/tinykraft", "libs/wire/src/tinykraft_wire", *(f"{member}/src" for member in MEMBERS))
-WALKS = REFERENCE.findall((ROOT / "ARCHITECTURE.md").read_text())
-REFERENCES = sorted({*WALKS, *(tuple(drill.code.split(":")) for drill in DRILLS.values())})
+PAGES = ("ARCHITECTURE.md", "docs/broker.md", "docs/board.md")
+WALKS = {page: REFERENCE.findall((ROOT / page).read_text(encoding="utf-8")) for page in PAGES}
+REFERENCES = sorted({*chain(*WALKS.values()), *(tuple(drill.code.split(":")) for drill in DRILLS.values())})
 
 
 def find(path: str) -> Path | None:
@@ -30,8 +32,9 @@ def names(tree: ast.AST, prefix: str = "") -> set[str]:
     return found
 
 
-def test_there_are_walks() -> None:
-    assert len(WALKS) >= 20
+@pytest.mark.parametrize("page", PAGES)
+def test_there_are_walks(page: str) -> None:
+    assert len(WALKS[page]) >= 20
 
 
 @pytest.mark.parametrize(("path", "name"), REFERENCES, ids=lambda value: value)
