@@ -26,7 +26,7 @@ from running_board import EmbeddedBoard, embedded_board
 from table import Figures
 
 TITLE = "Pages"
-HEADER = ("figure", "measured", "spread", "bound", "verdict")
+HEADER = ("metric", "measured", "spread", "bound", "verdict")
 EXPLANATION = """What reading costs, measured by `./board bench pages` on a seeded board of its own. CPU time is that of the
 process that serves a page, as a multiple of what its own `/livez` costs in the same round; medians. Memory is the
 proportional set size."""

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from itertools import chain
 
 OURS, THEIRS = "ours", "Apache Kafka"
-HEADER = ("figure", OURS, THEIRS, "ratio", "bound", "verdict")
+HEADER = ("metric", OURS, THEIRS, "ratio", "bound", "verdict")
 MISSED, FAILED = "MISSED", "FAILED"
 REASON_LENGTH = 160
 Figures = dict[str, float]
@@ -109,7 +109,9 @@ def _row(name: str, ours: Outcome, theirs: Outcome, brokers: int) -> tuple[str, 
         return name, left, "failed" if theirs.failures else "-", "-", *verdict(name, shown, None, brokers)
     found = ratios(mine, other)
     right = spread(other, worst=name in WORST)
-    return name, left, right, spread(found), *verdict(name, shown, statistics.median(found), brokers)
+    # An absolute bound needs no ratio, and one to a value near zero, such as the growth of memory, would mean nothing.
+    ratio = "-" if name in ABSOLUTE[brokers] else spread(found)
+    return name, left, right, ratio, *verdict(name, shown, statistics.median(found), brokers)
 
 
 def _failed(outcome: Outcome) -> str:

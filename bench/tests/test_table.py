@@ -45,6 +45,12 @@ def test_a_row_has_both_sides_and_their_ratio() -> None:
     )
 
 
+def test_an_absolute_bound_has_no_ratio() -> None:
+    name = "memory for 200 clients that do not read, MB"
+    results = {"stalled-readers": {OURS: outcome(name, 0.87), THEIRS: outcome(name, -0.07)}}
+    assert rows(results, 1) == [(name, "0.87", "-0.07", "-", "must be <= 64", "holds")]
+
+
 def test_the_worst_kill_counts() -> None:
     results = {"kill": {OURS: outcome(KILLED, 0.1, 0.1, 0.1, 1.5), THEIRS: outcome(KILLED, 10)}}
     (row,) = rows(results, 3)
