@@ -97,7 +97,7 @@ DRILLS = (
             "브로커의 세션이 끝난 뒤(기본 9초)에 뽑습니다. acks=all은 ISR 전체에 복제된 뒤에야 응답하므로, 새 리더에게는 "
             "응답받은 레코드가 모두 있었습니다.",
             "The controller made a follower from the ISR the new leader. This project's brokers do so at once, Apache Kafka when "
-            "the session of the dead broker ends, usually after nine seconds. acks=all answers only when the whole ISR has a "
+            "the session of the dead broker ends, usually after nine seconds. acks=all returns only when the whole ISR has a "
             "record, so the new leader had everything that was acknowledged.",
         ),
         otherwise=Text(

@@ -38,14 +38,14 @@ DRILLS = (
         why=Text(
             "acks=0은 응답을 기다리지 않고, acks=1은 리더가 쓰면 끝납니다. acks=all은 ISR 전체를 기다리는데, 멈춘 팔로워는 "
             "브로커 세션이 끝나는 약 9초 뒤에야 ISR에서 빠집니다.",
-            "acks=0 waits for no answer, and acks=1 for the leader alone. acks=all waits for the whole ISR, and a follower that "
-            "hangs leaves it only when its session ends, after about nine seconds.",
+            "acks=0 waits for no response, and acks=1 for the leader alone. acks=all waits for the whole ISR, and a follower "
+            "that hangs leaves it only when its session ends, after about nine seconds.",
         ),
         otherwise=Text(
             "멈춘 팔로워가 처음부터 ISR에 없었다면 acks=all도 바로 끝나고, 끝내 ISR에서 빠지지 않으면 응답을 받지 못합니다. "
             "acks=1도 기다렸다면 리더가 느렸던 것입니다.",
             "If the follower was not in the ISR to begin with, acks=all completes immediately as well; if it never leaves, "
-            "acks=all gets no answer. If acks=1 had to wait, the leader itself was slow.",
+            "acks=all gets no response. If acks=1 had to wait, the leader itself was slow.",
         ),
         code="broker/src/tinykraft/replication/manager.py:ReplicaManager.when_committed",
         kafka=(CREATE + MINIMUM, "id=3; (sleep 10; {hang}; sleep 15; {resume}) &", COMPARE),
@@ -164,8 +164,8 @@ DRILLS = (
         otherwise=Text(
             "리더를 이어받은 브로커가 없었거나, 거절되거나 찾을 수 없는 글이 있었습니다. 컴퓨터가 너무 바빠 제시간에 답하지 "
             "못했을 수도 있습니다. ./board verify가 모든 글을 하나씩 확인합니다.",
-            "No broker took over, or some posts were refused or could not be found. The machine may have been too busy to answer "
-            "in time. ./board verify checks every post.",
+            "No broker took over, or some posts were refused or could not be found. The machine may have been too busy to "
+            "respond in time. ./board verify checks every post.",
         ),
         code="libs/servicekit/src/servicekit/outbox/publishing.py:publish",
         kafka=(
