@@ -1,10 +1,8 @@
 """Makes `demo`, `playground` and `simulation` the installed packages in every test process.
 
 pytest names the test module `demo/tests/x/test_y.py` `demo.tests.x.test_y`, and would take the directory `demo` for that
-package if the real one were not imported first. Hypothesis has no deadlines: a slow machine is no failure.
+package if the real one were not imported first.
 """
-
-from hypothesis import settings
 
 import demo
 import playground
@@ -12,5 +10,3 @@ import simulation
 
 for package in (demo, playground, simulation):
     assert package.__file__ is not None, f"the package {package.__name__} is not installed; ./board sets everything up"
-settings.register_profile("board", deadline=None)
-settings.load_profile("board")

@@ -1,18 +1,16 @@
-"""`./board test`: runs every suite as a pytest process of its own and adds up what they say.
+"""`./board test`: runs every suite of a tier as a pytest process of its own, and adds up what they say.
 
-The services are separate Django programs, so one pytest process cannot hold them all. Two suites run at a time, and what each
-says is shown when it has ended; one alone is shown live. They share no port (`tinykraft.testing.ports`), directory or database,
-and their time-outs are for a machine that is busy with something else as well.
+First come the suites that only compute, then those that wait for real processes and clocks; several of one sort at a time. They
+share no port (`tinykraft.testing.ports`), directory or database. No test is ever run a second time.
 
-Owns: the list of suites and their kinds, the count and the wall time per suite and kind, and which parts did not run. A suite
-without a directory, or without a single test when nothing is deselected, is a failure. With BOARD_REQUIRE_ALL=1 (set by .ci/run)
-whatever did not run is a failure as well. The last line is pytest's own form: `N passed in S s`.
+A suite without a directory or without a test is a failure. With BOARD_REQUIRE_ALL=1 (set by .ci/run) so is every test that did
+not run. Not here: which suites there are (`suites`), which tests a tier has (`tiers`), the summary (`reports`).
 """
 
 import contextlib
-import itertools
 import os
-import shutil
+import re
+import secrets
 import signal
 import subprocess
 import sys
@@ -20,18 +18,28 @@ import tempfile
 import time
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import BinaryIO
-from xml.etree import ElementTree
 
-from demo.services import ROOT, SERVICES
+import reports
+from demo.services import ROOT
+from suites import FULL, QUICK, SOAK, SUITES, TIERS, Suite
 
-SUITE_TIMEOUT_SECONDS = 75 * 60
+USAGE = """usage: ./board test [--quick | --full | --soak] [SUITE…] [pytest's options]
+
+  --quick   the default: every part once, with nothing but Python; at most 5 minutes on two cores
+  --full    every distinct check; at most 25 minutes. Needs Java, PostgreSQL, browsers, Node.js and Docker, and reports
+            what lacks them as not run. The default when a suite is named
+  --soak    all that, the remaining seeds and long runs, in random order and with a fresh seed; about two hours.
+            BOARD_SEED=N repeats one
+
+What each suite said, and the time of every test, is kept in dist/tests.
+"""
+SUITE_TIMEOUT_SECONDS = {QUICK: 15 * 60, FULL: 45 * 60, SOAK: 6 * 60 * 60}
 END_SECONDS = 30
 POLL_SECONDS = 0.1
-# Most suites wait more than they compute.
-SUITES_AT_ONCE = 2
-# Of a suite that gives way: beside one that takes all it can, it has a quarter of the machine.
-NICENESS = 5
+# Between two lines of progress where they cannot replace each other, as in a log.
+PROGRESS_SECONDS = 20
+# Suites at a time. Those in real time wait more than they compute: three of them keep two cores busy.
+LANES = 3
 # pytest's exit status when no test was found or selected.
 NOTHING_COLLECTED = 5
 # What a shell may have for other programs, and would change what the tests do, by the beginning of its name.
@@ -41,62 +49,29 @@ LOOPBACK = "localhost,127.0.0.1,::1"
 
 
 @dataclass(frozen=True)
-class Suite:
-    """One pytest process."""
+class Plan:
+    """What was asked for."""
 
-    name: str
-    kind: str
-    path: str
-    # It only computes, on all cores and without a clock: beside it, the others run as if they were alone.
-    gives_way: bool = False
+    tier: str
+    suites: list[Suite]
+    pytest_options: list[str]
+    # Of everything that tests draw by chance; with 0 each takes its own fixed one.
+    seed: int
 
-
-# In the order in which they begin.
-SUITES = (
-    Suite("simulation", "simulation", "simulation/tests", gives_way=True),
-    Suite("tidy", "unit", "tests/tidy"),
-    Suite("broker", "unit", "broker/tests"),
-    Suite("wire", "unit", "libs/wire/tests"),
-    Suite("cluster", "unit", "libs/cluster/tests"),
-    Suite("lessons", "unit", "libs/lessons/tests"),
-    Suite("events", "unit", "libs/events"),
-    Suite("demo", "unit", "demo/tests"),
-    Suite("playground", "unit", "playground/tests"),
-    Suite("bench", "unit", "bench/tests"),
-    Suite("servicekit", "services", "libs/servicekit"),
-    *(Suite(service.name, "services", f"services/{service.name}") for service in SERVICES.values()),
-    Suite("fuzz", "fuzz", "tests/fuzz"),
-    Suite("crash", "crash", "tests/crash"),
-    Suite("conformance", "conformance", "tests/conformance"),
-    Suite("e2e", "end to end", "tests/e2e"),
-    Suite("browser", "end to end", "tests/browser"),
-    Suite("compose", "compose", "tests/compose"),
-)
-
-
-@dataclass
-class Outcome:
-    """What one suite said."""
-
-    passed: int = 0
-    failed: int = 0
-    seconds: float = 0.0
-    not_run: list[str] = field(default_factory=list)
-    failures: list[str] = field(default_factory=list)
-
-    def fail(self, what: str) -> None:
-        self.failed += 1
-        self.failures.append(what)
+    @property
+    def live(self) -> bool:
+        """One suite has the terminal to itself, and so has each when pytest is given options."""
+        return len(self.suites) == 1 or bool(self.pytest_options)
 
 
 @dataclass(frozen=True)
 class Run:
-    """The pytest process of a suite, and what it says and reports."""
+    """The pytest process of a suite, and its files."""
 
     suite: Suite
     process: subprocess.Popen[bytes]
     own_session: bool
-    output: BinaryIO
+    output: Path
     report: Path
     began: float = field(default_factory=time.monotonic)
 
@@ -104,148 +79,165 @@ class Run:
     def seconds(self) -> float:
         return time.monotonic() - self.began
 
-    def is_over(self) -> bool:
-        return self.process.poll() is not None or self.seconds > SUITE_TIMEOUT_SECONDS
+    @property
+    def progress(self) -> str:
+        """Its name, and the last percentage that pytest has printed."""
+        found = re.findall(rb"\[ *(\d+)%\]$", self.output.read_bytes(), re.MULTILINE)
+        return f"{self.suite.name} {int(found[-1]) if found else 0}%"
 
 
-def run_suites(chosen: list[Suite], arguments: list[str]) -> dict[Suite, Outcome]:
-    """Several suites run SUITES_AT_ONCE. One alone has the terminal to itself, and so has each when pytest is given options."""
-    live = len(chosen) == 1 or bool(arguments)
-    waiting, running = list(chosen), list[Run]()
-    outcomes: dict[Suite, Outcome] = {}
+class Progress:
+    """One line that says what is running: rewritten on a terminal, repeated now and then elsewhere."""
+
+    def __init__(self, total: int) -> None:
+        self._total = total
+        self._began = self._shown = time.monotonic()
+        self._terminal = sys.stdout.isatty()
+
+    def show(self, done: int, running: list[Run]) -> None:
+        now = time.monotonic()
+        if running and now - self._shown >= (1 if self._terminal else PROGRESS_SECONDS):
+            self._shown = now
+            minutes, seconds = divmod(int(now - self._began), 60)
+            text = f"[{minutes}:{seconds:02}] {done} of {self._total} suites done; {', '.join(run.progress for run in running)}"
+            print(f"\r\033[K{text}" if self._terminal else f"{text}\n", end="", flush=True)
+
+    def say(self, text: str) -> None:
+        print(f"\r\033[K{text}" if self._terminal else text, flush=True)
+
+
+def run_suites(plan: Plan, directory: Path) -> list[reports.Outcome]:
+    waiting, running = sorted(plan.suites, key=lambda suite: not suite.cpu_bound), list[Run]()
+    outcomes: list[reports.Outcome] = []
+    progress = Progress(len(waiting))
     with contextlib.ExitStack() as stack:
-        directory = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         while waiting or running:
-            while waiting and len(running) < (1 if live else SUITES_AT_ONCE):
-                run = begin(waiting.pop(0), arguments, directory, live=live)
-                stack.enter_context(run.output)
-                stack.callback(end, run)
-                running.append(run)
-            for run in [run for run in running if run.is_over()]:
+            while waiting and may_begin(waiting[0], [run.suite for run in running], plan):
+                running.append(begin(waiting.pop(0), plan, directory))
+                stack.callback(end, running[-1])
+            for run in [run for run in running if is_over(run, plan)]:
                 running.remove(run)
-                outcomes[run.suite] = judge(run, arguments)
+                outcomes.append(judge(run, plan))
+                if outcomes[-1].failures and not plan.live:
+                    progress.say(f"\n== {run.suite.name} ==\n{run.output.read_text('utf-8', 'replace')}")
+                progress.say(reports.line(run.suite, outcomes[-1]))
+            if not plan.live:
+                progress.show(len(outcomes), running)
             time.sleep(POLL_SECONDS)
-    return {suite: outcomes[suite] for suite in chosen}
+    return outcomes
 
 
-def begin(suite: Suite, arguments: list[str], directory: Path, *, live: bool) -> Run:
-    """Live, it writes to this terminal; else into a file that is shown when it has ended."""
+def may_begin(suite: Suite, running: list[Suite], plan: Plan) -> bool:
+    return len(running) < (1 if plan.live else LANES) and all(one.cpu_bound == suite.cpu_bound for one in running)
+
+
+def is_over(run: Run, plan: Plan) -> bool:
+    return run.process.poll() is not None or run.seconds > SUITE_TIMEOUT_SECONDS[plan.tier]
+
+
+def begin(suite: Suite, plan: Plan, directory: Path) -> Run:
+    """Live, it writes to this terminal; else into a file that is shown when a test has failed."""
     report, output = directory / f"{suite.name}.xml", directory / f"{suite.name}.log"
-    heading = f"\n== {suite.name} ({suite.kind}) ==\n"
-    output.write_text("" if live else heading)
-    if live:
-        print(heading, end="", flush=True)
+    report.unlink(missing_ok=True)
+    if plan.live:
+        print(f"\n== {suite.name} ==", flush=True)
     # In a session of its own it can be ended with its children; at a terminal it has to stay, for Ctrl-C and a debugger.
-    own_session = not (live and sys.stdin.isatty())
-    command = [sys.executable, "-m", "pytest", suite.path, f"--junitxml={report}", "-q", *arguments]
-    if suite.gives_way and not live:
-        command = ["nice", "-n", str(NICENESS), *command]
-    with output.open("ab") as file:
+    own_session = not (plan.live and sys.stdin.isatty())
+    command = [sys.executable, "-m", "pytest", *suite.arguments, f"--tier={plan.tier}", f"--junitxml={report}", "-q"]
+    if suite.parallel and not plan.pytest_options:
+        command += ["--numprocesses=logical", "--dist=worksteal"]
+    with output.open("wb") as file:
         process = subprocess.Popen(
-            command,
+            [*command, *plan.pytest_options],
             cwd=ROOT,
-            env=environment(),
+            env=environment(plan.seed),
             start_new_session=own_session,
-            stdin=None if live else subprocess.DEVNULL,
-            stdout=None if live else file,
-            stderr=None if live else file,
+            stdin=None if plan.live else subprocess.DEVNULL,
+            stdout=None if plan.live else file,
+            stderr=None if plan.live else file,
         )
-    return Run(suite, process, own_session, output.open("rb"), report)
+    return Run(suite, process, own_session, output, report)
 
 
 def end(run: Run) -> None:
-    """Whatever ends this process, pytest and all it started end with it, and what it said is shown."""
+    """Whatever ends this process, pytest and all it started end with it."""
     for number in (signal.SIGINT, signal.SIGKILL):  # SIGINT first, so that fixtures end what they started
         if run.process.poll() is None:
             os.killpg(run.process.pid, number) if run.own_session else run.process.send_signal(number)
             with contextlib.suppress(subprocess.TimeoutExpired):
                 run.process.wait(END_SECONDS)
-    shutil.copyfileobj(run.output, sys.stdout.buffer)
-    sys.stdout.flush()
 
 
-def judge(run: Run, arguments: list[str]) -> Outcome:
+def judge(run: Run, plan: Plan) -> reports.Outcome:
     """What a suite came to that is over."""
-    suite, outcome, code = run.suite, Outcome(), run.process.poll()
+    suite, code = run.suite, run.process.poll()
     end(run)
-    read_report(suite, run.report, outcome)
+    outcome = reports.read(suite, run.report)
     outcome.seconds = run.seconds
     if code is None:
-        outcome.fail(f"{suite.name}: not finished within {SUITE_TIMEOUT_SECONDS} s")
+        outcome.failures.append(f"{suite.name}: not finished within {SUITE_TIMEOUT_SECONDS[plan.tier]} s")
     elif not (ROOT / suite.path).is_dir():
-        outcome.fail(f"{suite.name}: there is no directory {suite.path}")
+        outcome.failures.append(f"{suite.name}: there is no directory {suite.path}")
     elif code == NOTHING_COLLECTED:
-        if not arguments:
-            outcome.fail(f"{suite.name}: {suite.path} holds no test")
-    elif code not in (0, 1) or (code == 1 and not outcome.failed):
-        outcome.fail(f"{suite.name}: pytest ended with status {code}")
+        if not plan.pytest_options and TIERS.index(suite.tier) <= TIERS.index(plan.tier):
+            outcome.failures.append(f"{suite.name}: {suite.path} holds no test")
+    elif code not in (0, 1) or (code == 1 and not outcome.failures):
+        outcome.failures.append(f"{suite.name}: pytest ended with status {code}")
     return outcome
 
 
-def environment() -> dict[str, str]:
+def environment(seed: int) -> dict[str, str]:
     """What pytest gets of this process's variables. A proxy is for other machines."""
     kept = {name: value for name, value in os.environ.items() if name == OURS or not name.startswith(FOREIGN)}
     around = kept.pop("no_proxy", "") or kept.pop("NO_PROXY", "")
-    return {**kept, "no_proxy": around if around == "*" else f"{LOOPBACK},{around}".rstrip(",")}
+    around = around if around == "*" else f"{LOOPBACK},{around}".rstrip(",")
+    return {**kept, "no_proxy": around, "BOARD_SEED": str(seed), "PYTHONHASHSEED": str(seed % 2**32)}
 
 
-def read_report(suite: Suite, report: Path, outcome: Outcome) -> None:
-    """Add up the cases of a junit file; none when pytest did not come to writing it."""
-    if not report.exists():
-        return
-    for case in ElementTree.parse(report).iter("testcase"):
-        name = f"{suite.name}: {case.get('classname', '')}::{case.get('name', '')}"
-        skipped = case.find("skipped")
-        if case.find("failure") is not None or case.find("error") is not None:
-            outcome.fail(name)
-        elif skipped is not None:
-            outcome.not_run.append(f"{name} ({skipped.get('message', '')})")
-        else:
-            outcome.passed += 1
+def parse(argv: list[str]) -> Plan:
+    """Tier and suites come first; everything from the first other option on is pytest's. Ends the process on wrong words."""
+    flags = {f"--{tier}": tier for tier in TIERS}
+    tiers = {flags[word] for word in argv if word in flags}
+    words = [word for word in argv if word not in flags]
+    first_option = next((index for index, word in enumerate(words) if word.startswith("-")), len(words))
+    names, options = words[:first_option], words[first_option:]
+    unknown = sorted(set(names) - {word for suite in SUITES for word in suite.words})
+    seed = os.environ.get("BOARD_SEED") or "0"
+    if unknown:
+        refuse(f"no such suite: {', '.join(unknown)}")
+    if len(tiers) > 1:
+        refuse(f"name one tier, not {' and '.join(sorted(tiers))}; each holds those before it")
+    if not (seed.isascii() and seed.isdecimal()):
+        refuse(f"BOARD_SEED={seed} is not allowed; a whole number from 0 is")
+    if options[:1] in (["-h"], ["--help"]):
+        print(usage())
+        sys.exit(0)
+    tier = tiers.pop() if tiers else FULL if names else QUICK
+    suites = [suite for suite in SUITES if not names or not suite.words.isdisjoint(names)]
+    return Plan(tier, suites, options, int(seed) or (1 + secrets.randbelow(10**9) if tier == SOAK else 0))
 
 
-def parse(argv: list[str]) -> tuple[list[Suite], list[str]]:
-    """The suites that were asked for, and what is handed on to pytest: everything from the first option on."""
-    names = list(itertools.takewhile(lambda argument: not argument.startswith("-"), argv))
-    rest = argv[len(names) :]
-    known = {suite.name for suite in SUITES} | {suite.kind for suite in SUITES}
-    unknown = sorted(set(names) - known)
-    if unknown or rest[:1] in (["-h"], ["--help"]):
-        print(__doc__ if not unknown else f"no such suite: {', '.join(unknown)}")
-        print("usage: ./board test [SUITE…] [pytest's options]")
-        print("suites: " + ", ".join(f"{suite.name} ({suite.kind})" for suite in SUITES))
-        sys.exit(2 if unknown else 0)
-    return [suite for suite in SUITES if not names or suite.name in names or suite.kind in names], rest
+def usage() -> str:
+    kinds = {suite.kind: [one.name for one in SUITES if one.kind == suite.kind] for suite in SUITES}
+    return f"{USAGE}\nsuites, by kind:\n" + "\n".join(f"  {kind:12} {' '.join(names)}" for kind, names in kinds.items())
 
 
-def print_summary(outcomes: dict[Suite, Outcome], *, require_all: bool) -> None:
-    print("\n== summary ==")
-    for outcome in outcomes.values():
-        for name in outcome.failures:
-            print(f"FAILED  {name}")
-        for name in outcome.not_run:
-            print(f"{'FAILED, ' if require_all else ''}not run  {name}")
-    for suite, outcome in outcomes.items():
-        print(f"suite {suite.name:12} {outcome.passed:6} passed  {outcome.failed:4} failed {outcome.seconds:7.1f} s")
-    for kind in dict.fromkeys(suite.kind for suite in outcomes):
-        of_kind = [outcome for suite, outcome in outcomes.items() if suite.kind == kind]
-        print(f"kind  {kind:12} {sum(o.passed for o in of_kind):6} passed")
+def refuse(why: str) -> None:
+    print(f"{why}\n\n{usage()}", file=sys.stderr)
+    sys.exit(2)
 
 
 def main(argv: list[str]) -> int:
-    chosen, rest = parse(argv)
+    plan = parse(argv)
     signal.signal(signal.SIGTERM, lambda number, frame: sys.exit(128 + number))
+    directory = ROOT / "dist" / "tests" if os.access(ROOT, os.W_OK) else Path(tempfile.mkdtemp(prefix="board-tests-"))
+    directory.mkdir(parents=True, exist_ok=True)
+    what = f"the {plan.tier} tier" + (f" with BOARD_SEED={plan.seed}" if plan.seed else "")
+    print(f"running {what}; ./board test --help shows the others", flush=True)
     began = time.monotonic()
-    outcomes = run_suites(chosen, rest)
-    require_all = os.environ.get("BOARD_REQUIRE_ALL") == "1"
-    print_summary(outcomes, require_all=require_all)
-    passed = sum(outcome.passed for outcome in outcomes.values())
-    not_run = sum(len(outcome.not_run) for outcome in outcomes.values())
-    failed = sum(outcome.failed for outcome in outcomes.values()) + (not_run if require_all else 0)
-    parts = [f"{failed} failed"] if failed else []
-    parts += [f"{not_run} not run"] if not_run and not require_all else []
-    print(f"{', '.join([*parts, f'{passed} passed'])} in {time.monotonic() - began:.0f} s")
-    return 1 if failed or not passed else 0
+    outcomes = run_suites(plan, directory)
+    remark = f"{what} took {time.monotonic() - began:.0f} s; the times of all tests are in {directory}"
+    return 0 if reports.summarize(outcomes, remark, require_all=os.environ.get("BOARD_REQUIRE_ALL") == "1") else 1
 
 
 if __name__ == "__main__":

@@ -30,6 +30,12 @@ def test_two(kafka_broker):
 """
 
 
+@pytest.fixture(autouse=True)
+def without_slow_plugins(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Loading them takes most of a short session's time."""
+    monkeypatch.setenv("PYTEST_ADDOPTS", "-p no:schemathesis -p no:hypothesispytest -p no:django")
+
+
 def run(pytester: pytest.Pytester, *arguments: str) -> pytest.RunResult:
     return pytester.runpytest_subprocess("-p", "no:randomly", *arguments, timeout=TIMEOUT_S)
 
@@ -47,6 +53,7 @@ def test_who_does_not_use_it_loads_nothing_of_the_broker(pytester: pytest.Pytest
     run(pytester).assert_outcomes(passed=1)
 
 
+@pytest.mark.full
 def test_sessions_at_the_same_time_have_brokers_of_their_own(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> None:
     pytester.makepyfile(test_uses=USES)
     sessions = []
@@ -65,6 +72,7 @@ def test_sessions_at_the_same_time_have_brokers_of_their_own(pytester: pytest.Py
         assert not Path(f"/proc/{pid}").exists(), "the broker outlived its session"
 
 
+@pytest.mark.full
 def test_a_cluster_is_whole_again_for_the_next_test(pytester: pytest.Pytester) -> None:
     pytester.makepyfile(
         """
@@ -84,6 +92,7 @@ def test_a_cluster_is_whole_again_for_the_next_test(pytester: pytest.Pytester) -
     run(pytester).assert_outcomes(passed=2)
 
 
+@pytest.mark.full
 def test_a_broker_that_a_test_has_killed_is_there_for_the_next_topic(pytester: pytest.Pytester) -> None:
     pytester.makepyfile(
         """
@@ -123,6 +132,7 @@ def test_it_can_be_left_out(pytester: pytest.Pytester) -> None:
     result.stdout.fnmatch_lines(["*fixture 'kafka_broker' not found*"])
 
 
+@pytest.mark.full
 def test_the_examples_of_the_manual_run_as_they_stand(pytester: pytest.Pytester) -> None:
     examples = dict(EXAMPLE.findall(MANUAL.read_text()))
     assert len(examples) == MANUAL.read_text().count("```") // 2

@@ -14,6 +14,7 @@ WEB = next(service for service in SERVICES.values() if service.keys)
 SIGN_UP = "from board_web.accounts.services import sign_up; sign_up(name='minji', password='long enough', address='127.0.0.1')"
 
 
+@pytest.mark.full
 def test_who_signed_up_becomes_staff_only_when_that_is_said(tmp_path: Path) -> None:
     layout = Layout(tmp_path)
     make_keys(layout, lambda: None)

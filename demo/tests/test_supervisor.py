@@ -86,6 +86,7 @@ def test_one_that_refuses_a_setting_is_not_tried_again(supervised: Supervised) -
     assert len(supervised.pids("web")) == 1
 
 
+@pytest.mark.full
 def test_one_that_dies_for_ever_later_is_tried_on(supervised: Supervised) -> None:
     """The board goes on with what it has; a disk that has room again, for instance, mends it."""
     supervised.start("store=good", "web=good")
@@ -102,6 +103,7 @@ def test_one_that_dies_for_ever_later_is_tried_on(supervised: Supervised) -> Non
     supervised.until("web is ready again")
 
 
+@pytest.mark.full
 def test_one_that_does_not_listen_to_sigterm_is_killed_and_named(supervised: Supervised) -> None:
     supervised.start("store=good", "web=stubborn", "worker=stubborn")
     supervised.until("ready")

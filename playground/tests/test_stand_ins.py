@@ -1,13 +1,13 @@
 """What stands in for two libraries in a browser does as they do."""
 
-import os
+import random
 
 import crc32c as library
 import pytest
 from playground.stand_ins import cramjam, crc32c
 
 
-@pytest.mark.parametrize("data", [b"", b"123456789", bytes(range(256)) * 3, os.urandom(1000)])
+@pytest.mark.parametrize("data", [b"", b"123456789", bytes(range(256)) * 3, random.Random(0).randbytes(1000)])
 def test_checksums_are_those_of_the_library(data: bytes) -> None:
     assert crc32c.crc32c(data) == library.crc32c(data)
     assert crc32c.crc32c(memoryview(data)[3:], crc32c.crc32c(data[:3])) == library.crc32c(data)

@@ -20,7 +20,7 @@ from conformance.dump_log import dump_log_problems, record_counts
 from tinykraft.testing import BrokerProcess
 from waiting import TIMEOUT_SECONDS, wait_until
 
-SEED = int(os.environ.get("BOARD_SEED", "0")) or random.SystemRandom().randrange(1, 2**32)
+SEED = int(os.environ.get("BOARD_SEED", "0")) or 20260911
 KILLS = 5
 # Of the whole test. A busy machine takes 20 s for each start of the broker.
 TEST_SECONDS = 600

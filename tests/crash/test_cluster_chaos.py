@@ -17,11 +17,13 @@ from conformance.dump_log import dump_log_problems
 from crash.chaos_check import directory_problems, high_watermark_problems, settle
 from crash.chaos_faults import Faults
 from crash.chaos_load import DELIVERY_TIMEOUT_SECONDS, PARTITIONS, QUIET, TOPIC, Load
+from repeats import soak_after
 from tinykraft.testing.cluster import Cluster
 from waiting import wait_until
 
 SEED = int(os.environ.get("BOARD_SEED", "0")) or 20260925
-FAULTS = int(os.environ.get("BOARD_CHAOS_FAULTS", "0")) or len(Faults.KINDS)
+# Each kind once, and a long run.
+FAULTS = [int(os.environ.get("BOARD_CHAOS_FAULTS", "0")) or len(Faults.KINDS), 3 * len(Faults.KINDS)]
 ACKNOWLEDGED_BETWEEN = 100
 # Small segments and frequent checkpoints, so that faults meet rolls, fsyncs and recovery points.
 OVERRIDES = {
@@ -38,9 +40,9 @@ def say(text: str) -> None:
     print(text, flush=True)
 
 
-def break_it(load: Load, faults: Faults, rng: random.Random) -> None:
+def break_it(load: Load, faults: Faults, rng: random.Random, count: int) -> None:
     """All planned faults, with the progress of the clients between them."""
-    for number, kind in enumerate(faults.plan(FAULTS), 1):
+    for number, kind in enumerate(faults.plan(count), 1):
         before = load.acknowledged_count
         what = f"{ACKNOWLEDGED_BETWEEN} acknowledgements before fault {number}"
         wait_until(lambda: load.acknowledged_count >= before + ACKNOWLEDGED_BETWEEN, what, DELIVERY_TIMEOUT_SECONDS)  # noqa: B023
@@ -51,10 +53,11 @@ def break_it(load: Load, faults: Faults, rng: random.Random) -> None:
         assert load.failed == []
 
 
-@pytest.mark.timeout(120 + 60 * FAULTS)
-def test_nothing_acknowledged_is_lost_in_a_cluster(kafka_jars: str, tmp_path: Path) -> None:
+@pytest.mark.timeout(120 + 60 * max(FAULTS))
+@pytest.mark.parametrize("count", soak_after(1, FAULTS))
+def test_nothing_acknowledged_is_lost_in_a_cluster(kafka_jars: str, tmp_path: Path, count: int) -> None:
     rng = random.Random(SEED)
-    say(f"BOARD_SEED={SEED} BOARD_CHAOS_FAULTS={FAULTS}")
+    say(f"BOARD_SEED={SEED} BOARD_CHAOS_FAULTS={count}")
     with Cluster(3, OVERRIDES, tmp_path, partitionable=True) as cluster:
         admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers, **QUIET})
         for future in admin.create_topics([NewTopic(TOPIC, PARTITIONS, 3)]).values():
@@ -65,7 +68,7 @@ def test_nothing_acknowledged_is_lost_in_a_cluster(kafka_jars: str, tmp_path: Pa
         try:
             wait_until(lambda: min(load.committed) > 0, "the group commits")
             cluster.wait_until_in_sync()
-            break_it(load, faults, rng)
+            break_it(load, faults, rng, count)
             found = settle(cluster, load)
         except (AssertionError, TimeoutError, RuntimeError):
             say(f"seed {SEED}, failures: {load.failed[:20]}\n{faults.diagnosis()}")

@@ -17,11 +17,13 @@ from crash.chaos_check import directory_problems, settle
 from crash.chaos_load import PARTITIONS, QUIET, TOPIC, Load
 from crash.either_kind import KAFKA, OURS, EitherKind, JavaProducer
 from peers.apache_kafka import tool
+from repeats import soak_after
 from tinykraft.testing.cluster import Cluster
 from waiting import wait_until
 
 SEED = int(os.environ.get("BOARD_SEED", "0")) or 20261219
-MIGRATIONS = int(os.environ.get("BOARD_MIGRATIONS", "0"))
+# 0 is there and back, in order.
+MIGRATIONS = [int(os.environ.get("BOARD_MIGRATIONS", "0")), 12]
 # What Apache Kafka wants to be told, and a group that Kafka's coordinator does not keep waiting.
 SETTINGS = {
     "process.roles": "broker,controller",
@@ -66,22 +68,23 @@ def there_and_back(nodes: EitherKind) -> Iterator[tuple[int, str, bool]]:
             yield node_id, kind, False
 
 
-def at_random(nodes: EitherKind, rng: random.Random) -> Iterator[tuple[int, str, bool]]:
+def at_random(nodes: EitherKind, rng: random.Random, migrations: int) -> Iterator[tuple[int, str, bool]]:
     """In the end all are ours."""
-    for _ in range(MIGRATIONS):
+    for _ in range(migrations):
         yield rng.choice(list(nodes.kinds)), rng.choice((OURS, KAFKA)), rng.random() < 0.5
     yield from ((node_id, OURS, False) for node_id, kind in nodes.kinds.items() if kind is KAFKA)
 
 
-@pytest.mark.timeout(900 + 60 * MIGRATIONS)
-def test_there_and_back_under_load(nodes: tuple[Cluster, EitherKind], tmp_path: Path) -> None:
+@pytest.mark.timeout(900 + 60 * max(MIGRATIONS))
+@pytest.mark.parametrize("migrations", soak_after(1, MIGRATIONS))
+def test_there_and_back_under_load(nodes: tuple[Cluster, EitherKind], tmp_path: Path, migrations: int) -> None:
     cluster, either = nodes
-    say(f"BOARD_SEED={SEED} BOARD_MIGRATIONS={MIGRATIONS}")
+    say(f"BOARD_SEED={SEED} BOARD_MIGRATIONS={migrations}")
     load, java = Load(cluster.bootstrap_servers), JavaProducer(cluster.bootstrap_servers, JAVA_TOPIC, tmp_path)
     load.start()
     try:
         wait_until(lambda: min(load.committed) > 0 and java.acknowledged, "all clients write, and the group commits")
-        for node_id, kind, kill in at_random(either, random.Random(SEED)) if MIGRATIONS else there_and_back(either):
+        for node_id, kind, kill in at_random(either, random.Random(SEED), migrations) if migrations else there_and_back(either):
             began = time.monotonic()
             either.change(node_id, kind, kill=kill)
             say(f"node {node_id} is {kind} now ({'killed' if kill else 'stopped'} before; {time.monotonic() - began:.1f} s)")

@@ -14,11 +14,12 @@ from pathlib import Path
 import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 from crash.reading import TOPIC, FromTheStart, Reader, Stopping, Writer, finish
+from repeats import soak_after
 from tinykraft.testing.cluster import Cluster
 from waiting import wait_until
 
 SEED = int(os.environ.get("BOARD_SEED", "0")) or 20261224
-FAULTS = int(os.environ.get("BOARD_CHAOS_FAULTS", "0")) or 5
+FAULTS = [int(os.environ.get("BOARD_CHAOS_FAULTS", "0")) or 5, 20]
 FROM_THE_START, STOPPING = 2, 10
 # What the readers that stop have asked for is more than this.
 MEMORY_MAX_MB = 130
@@ -66,10 +67,11 @@ def break_the_leader(cluster: Cluster, kind: str, rng: random.Random) -> None:
         cluster.resume(victim)
 
 
-@pytest.mark.timeout(240 + 60 * FAULTS)
-def test_every_reader_gets_every_byte() -> None:
+@pytest.mark.timeout(240 + 60 * max(FAULTS))
+@pytest.mark.parametrize("faults", soak_after(1, FAULTS))
+def test_every_reader_gets_every_byte(faults: int) -> None:
     rng = random.Random(SEED)
-    print(f"BOARD_SEED={SEED} BOARD_CHAOS_FAULTS={FAULTS}", flush=True)
+    print(f"BOARD_SEED={SEED} BOARD_CHAOS_FAULTS={faults}", flush=True)
     with Cluster(3, OVERRIDES) as cluster:
         admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers, "log_level": 2})
         admin.create_topics([NewTopic(TOPIC, 1, 3)])[TOPIC].result(30)
@@ -82,7 +84,7 @@ def test_every_reader_gets_every_byte() -> None:
             wait_until(lambda: writer.acknowledged >= RECORDS_BEFORE, "the first records are acknowledged")
             for reader in readers:
                 reader.start()
-            for number in range(FAULTS):
+            for number in range(faults):
                 before = writer.acknowledged
                 wait_until(lambda: writer.acknowledged >= before + RECORDS_BETWEEN, f"records before fault {number}")  # noqa: B023
                 kind = ("kill", "suspend", "restart")[number % 3]

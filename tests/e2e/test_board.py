@@ -10,6 +10,7 @@ import uuid
 from collections.abc import Callable
 from typing import Any
 
+import pytest
 import requests
 from confluent_kafka import Consumer, Producer, TopicPartition
 from demo.groups import group_positions, wait_for_groups
@@ -94,6 +95,7 @@ def send(browser: requests.Session, url: str, **fields: str) -> str:
     return answer.headers["Location"]
 
 
+@pytest.mark.quick
 def test_what_somebody_writes_on_the_pages_is_listed_by_its_event(board: RunningBoard) -> None:
     web, title = board.urls["web"], f"페이지에서 쓴 글 {secrets.token_hex(5)}"
     with requests.Session() as browser:
@@ -208,6 +210,7 @@ def test_the_correlation_id_travels_from_the_request_to_the_event(board: Running
     ]
 
 
+@pytest.mark.quick
 def test_every_group_comes_to_the_end_of_its_topics(board: RunningBoard) -> None:
     article_id = board.post()["id"]
     board.comment(article_id)

@@ -1,50 +1,114 @@
-"""The runner counts what ran, and takes silence for no success."""
+"""The runner counts what ran, takes silence for no success, and loses no test between its tiers."""
 
-import importlib.util
-import sys
+import os
 import types
 from pathlib import Path
 
 import pytest
+import run_tests
+from demo.services import ROOT
+from suites import FULL, SUITES, Suite
 
-RUNNER = Path(__file__).resolve().parents[2] / "tools" / "run_tests.py"
-
+# The plugin of the tiers, which knows the suites of a tree of its own; no other plugin is loaded, as each costs time.
+CONFIGURATION = f"[pytest]\npythonpath = . {ROOT / 'tools'}\naddopts = --disable-plugin-autoload -p tiers -p randomly\n"
+MARKERS = "markers =\n  quick\n  full\n  soak\n"
+TABLE = """
+from types import SimpleNamespace as Suite
+QUICK, FULL, SOAK = TIERS = ("quick", "full", "soak")
+SUITES = [Suite(path=name, tier=QUICK) for name in ("good", "mixed", "broken", "empty")] + [Suite(path="slow", tier=FULL)]
+"""
 GOOD = "def test_one(): pass\ndef test_two(): pass\n"
 MIXED = "import pytest\ndef test_good(): pass\ndef test_bad(): assert 0\ndef test_away(): pytest.skip('no engine')\n"
-
-
-def load(monkeypatch: pytest.MonkeyPatch) -> types.ModuleType:
-    """The program as a module."""
-    spec = importlib.util.spec_from_file_location("board_test_runner", RUNNER)
-    assert spec is not None and spec.loader is not None
-    module = importlib.util.module_from_spec(spec)
-    monkeypatch.setitem(sys.modules, "board_test_runner", module)
-    spec.loader.exec_module(module)
-    return module
+MARKED = """
+import pytest
+@pytest.fixture
+def kafka_jars(): pass
+@pytest.fixture(params=["sqlite", "postgresql"])
+def database(): pass
+def test_plain(): pass
+@pytest.mark.quick
+def test_quick(): pass
+@pytest.mark.full
+@pytest.mark.parametrize("seed", [1, pytest.param(2, marks=pytest.mark.soak)])
+def test_seeds(seed): pass
+@pytest.mark.quick
+def test_java(kafka_jars): pass
+@pytest.mark.quick
+def test_rows(database): pass
+"""
+DRAWS = """
+import random, pytest
+from hypothesis import given, strategies
+def note(value):
+    with open("drawn", "a") as file:
+        print(value, file=file)
+@pytest.mark.parametrize("number", range(10))
+def test_order(number): note((number, random.random(), hash("text")))
+@given(strategies.integers())
+def test_examples(number): note(number)
+"""
 
 
 @pytest.fixture
 def runner(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> types.ModuleType:
-    """The module, over a tree of its own with the suites good, mixed, broken, empty and absent."""
-    module = load(monkeypatch)
-    for name, text in {"good": GOOD, "mixed": MIXED, "broken": "import no_such_module\n", "empty": ""}.items():
+    """The module, over a tree of its own with the suites good, mixed, broken, empty, slow and absent."""
+    (tmp_path / "pytest.ini").write_text(CONFIGURATION + MARKERS)
+    (tmp_path / "suites.py").write_text(TABLE)
+    for name, text in {"good": GOOD, "mixed": MIXED, "broken": "import no_such_module\n", "empty": "", "slow": GOOD}.items():
         (tmp_path / name).mkdir()
         (tmp_path / name / f"test_{name}.py").write_text(text)
-    suites = tuple(module.Suite(name, f"kind of {name}", name) for name in ("good", "mixed", "broken", "empty", "absent"))
-    monkeypatch.setattr(module, "ROOT", tmp_path)
-    monkeypatch.setattr(module, "SUITES", suites)
-    monkeypatch.delenv("BOARD_REQUIRE_ALL", raising=False)
+    suites = [Suite(name, f"kind of {name}", name) for name in ("good", "mixed", "broken", "empty", "absent")]
+    monkeypatch.setattr(run_tests, "ROOT", tmp_path)
+    monkeypatch.setattr(run_tests, "SUITES", (*suites, Suite("slow", "slow", "slow", FULL)))
+    for name in ("BOARD_REQUIRE_ALL", "BOARD_SEED"):
+        monkeypatch.delenv(name, raising=False)
     # main() sets it for its own process.
-    monkeypatch.setattr(module.signal, "signal", lambda *arguments: None)
-    return module
+    monkeypatch.setattr(run_tests.signal, "signal", lambda *arguments: None)
+    return run_tests
 
 
-def test_the_last_line_is_the_count(runner: types.ModuleType, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_last_line_is_the_count_and_times_are_kept(runner: types.ModuleType, capsys: pytest.CaptureFixture[str]) -> None:
+    (runner.ROOT / "good/test_waits.py").write_text("import time\ndef test_waits(): time.sleep(0.5)\n")
     assert runner.main(["good"]) == 0
     lines = capsys.readouterr().out.splitlines()
-    assert lines[-1].startswith("2 passed in ")
-    assert lines[-2].split() == ["kind", "kind", "of", "good", "2", "passed"]
-    assert lines[-3].startswith("suite good              2 passed     0 failed")
+    assert lines[-1] == "3 passed, 0 failed"
+    assert lines[lines.index("== the slowest tests ==") + 1].endswith(" s  good: good.test_waits::test_waits")
+    assert 'name="test_waits" time="' in (runner.ROOT / "dist/tests/good.xml").read_text()
+
+
+@pytest.mark.parametrize(
+    ("suite", "tier", "names"),
+    [
+        ("good", "quick", "plain quick rows[sqlite]"),
+        ("slow", "quick", "quick rows[sqlite]"),
+        ("slow", "full", "plain quick seeds[1] java rows[sqlite] rows[postgresql]"),
+        ("slow", "soak", "plain quick seeds[1] seeds[2] java rows[sqlite] rows[postgresql]"),
+    ],
+)
+def test_a_tier_holds_its_tests_and_those_before_it(runner: types.ModuleType, suite: str, tier: str, names: str) -> None:
+    (runner.ROOT / suite / f"test_{suite}.py").write_text(MARKED)
+    assert runner.main([f"--{tier}", suite]) == 0
+    ran = runner.reports.read(runner.SUITES[0], runner.ROOT / f"dist/tests/{suite}.xml").times
+    assert {name.partition("::test_")[2] for name in ran} == set(names.split())
+
+
+@pytest.mark.full
+def test_only_a_soak_draws_by_chance(runner: types.ModuleType) -> None:
+    (runner.ROOT / "good/test_good.py").write_text(DRAWS)
+
+    def drawn(tier: str) -> list[str]:
+        (runner.ROOT / "drawn").write_text("")
+        assert runner.main([tier, "good"]) == 0
+        return (runner.ROOT / "drawn").read_text().splitlines()
+
+    assert drawn("--quick") == drawn("--full") != drawn("--soak") != drawn("--soak")
+
+
+def test_a_soak_is_repeated_by_its_seed(runner: types.ModuleType, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert (runner.parse([]).seed, runner.parse(["--full"]).seed) == (0, 0)
+    assert runner.parse(["--soak"]).seed > 0
+    monkeypatch.setenv("BOARD_SEED", "77")
+    assert runner.environment(runner.parse(["--soak"]).seed)["BOARD_SEED"] == "77"
 
 
 def test_what_the_shell_has_for_other_programs_changes_no_test(
@@ -75,7 +139,7 @@ def test_what_is_wrong_is_named(runner: types.ModuleType, capsys: pytest.Capture
     assert runner.main(["good", suite]) == 1
     out = capsys.readouterr().out
     assert said in out
-    assert " failed, " in out.splitlines()[-1]
+    assert out.splitlines()[-1].endswith(f" passed, {out.count(f'FAILED  {suite}: ')} failed")
 
 
 def test_what_did_not_run_fails_only_where_all_is_required(
@@ -83,34 +147,44 @@ def test_what_did_not_run_fails_only_where_all_is_required(
 ) -> None:
     assert runner.main(["mixed", "-k", "good or away"]) == 0
     out = capsys.readouterr().out
-    assert out.splitlines()[-1].startswith("1 not run, 1 passed in ")
+    assert out.splitlines()[-2].startswith("1 not run; ")
+    assert out.splitlines()[-1] == "1 passed, 0 failed"
     assert "not run  mixed: mixed.test_mixed::test_away (no engine)" in out
     monkeypatch.setenv("BOARD_REQUIRE_ALL", "1")
     assert runner.main(["mixed", "-k", "good or away"]) == 1
-    assert capsys.readouterr().out.splitlines()[-1].startswith("1 failed, 1 passed in ")
+    assert capsys.readouterr().out.splitlines()[-1] == "1 passed, 1 failed"
 
 
 def test_suites_are_chosen_by_name_or_kind_and_the_rest_is_pytests(runner: types.ModuleType) -> None:
-    chosen, rest = runner.parse(["good", "kind of empty", "-k", "mixed", "-x"])
-    assert [suite.name for suite in chosen] == ["good", "empty"]
-    assert rest == ["-k", "mixed", "-x"]
-    assert len(runner.parse(["-x"])[0]) == 5
+    plan = runner.parse(["good", "kind of empty", "-k", "mixed", "-x"])
+    assert [suite.name for suite in plan.suites] == ["good", "empty"]
+    assert (plan.tier, plan.pytest_options) == ("full", ["-k", "mixed", "-x"])
+    plan = runner.parse(["-x"])
+    assert (plan.tier, len(plan.suites)) == ("quick", 6)
+    assert runner.parse(["good", "--soak"]).tier == runner.parse(["--soak", "good"]).tier == "soak"
 
 
-def test_an_unknown_suite_is_named(runner: types.ModuleType, capsys: pytest.CaptureFixture[str]) -> None:
+@pytest.mark.parametrize(
+    ("words", "seed", "said"),
+    [(["god"], "", "no such suite: god"), (["--full", "--soak"], "", "name one tier"), ([], "x", "BOARD_SEED=x is not allowed")],
+)
+def test_wrong_words_are_named(
+    runner: types.ModuleType, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, words, seed, said
+) -> None:
+    monkeypatch.setenv("BOARD_SEED", seed)
     with pytest.raises(SystemExit) as raised:
-        runner.parse(["god"])
+        runner.parse(words)
     assert raised.value.code == 2
-    assert "no such suite: god" in capsys.readouterr().out
+    assert said in capsys.readouterr().err
 
 
 def test_nothing_selected_is_no_success(runner: types.ModuleType, capsys: pytest.CaptureFixture[str]) -> None:
     assert runner.main(["good", "-k", "nothing_is_called_so"]) == 1
-    assert capsys.readouterr().out.splitlines()[-1].startswith("0 passed in ")
+    assert capsys.readouterr().out.splitlines()[-1] == "0 passed, 0 failed"
 
 
-def test_two_suites_run_at_once_and_each_is_shown_whole(
-    runner: types.ModuleType, capfdbinary: pytest.CaptureFixture[bytes]
+def test_suites_run_at_once_and_show_their_progress(
+    runner: types.ModuleType, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Each of them ends only when the other has begun."""
     meets = """
@@ -121,32 +195,51 @@ def test_meets():
     while not Path({other!r}).exists():
         time.sleep(0.01)
 """
-    runner.SUITE_TIMEOUT_SECONDS = 100
+    monkeypatch.setattr(runner, "SUITE_TIMEOUT_SECONDS", {FULL: 100})
+    monkeypatch.setattr(runner, "PROGRESS_SECONDS", 0)
     first, second = (str(runner.ROOT / name) for name in ("first", "second"))
     (runner.ROOT / "good/test_good.py").write_text(meets.format(mine=first, other=second))
     (runner.ROOT / "mixed/test_mixed.py").write_text(meets.format(mine=second, other=first))
     assert runner.main(["good", "mixed"]) == 0
-    shown = capfdbinary.readouterr().out.decode().split("\n== ")
-    assert {one.split()[0] for one in shown[1:3]} == {"good", "mixed"}
-    assert all("1 passed in" in one for one in shown[1:3])
+    assert "0 of 2 suites done; good 0%, mixed 0%" in capsys.readouterr().out
+    assert all("1 passed in" in (runner.ROOT / f"dist/tests/{name}.log").read_text() for name in ("good", "mixed"))
 
 
+def test_suites_that_compute_never_run_beside_those_that_wait(runner: types.ModuleType) -> None:
+    waits, computes = Suite("waits", "", ""), Suite("computes", "", "", cpu_bound=True)
+    plan = runner.parse([])
+    assert runner.may_begin(computes, [computes], plan) and runner.may_begin(waits, [waits], plan)
+    assert not runner.may_begin(computes, [waits], plan) and not runner.may_begin(waits, [computes], plan)
+    assert not runner.may_begin(waits, [waits] * runner.LANES, plan)
+
+
+@pytest.mark.full
 def test_a_suite_that_hangs_is_ended(
     runner: types.ModuleType, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     (tmp_path / "good" / "test_slow.py").write_text("import time\ndef test_slow(): time.sleep(1000)\n")
-    monkeypatch.setattr(runner, "SUITE_TIMEOUT_SECONDS", 5)
-    assert runner.main(["good", "-p", "no:randomly"]) == 1
+    monkeypatch.setattr(runner, "SUITE_TIMEOUT_SECONDS", {FULL: 5})
+    assert runner.main(["good"]) == 1
     assert "FAILED  good: not finished within 5 s" in capsys.readouterr().out
 
 
-def test_every_test_of_the_repository_belongs_to_a_suite(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A new directory of tests must not be forgotten."""
-    root, suites = RUNNER.parents[1], load(monkeypatch).SUITES
-    files = [
-        path.relative_to(root)
-        for top in ("bench", "broker", "demo", "libs", "services", "simulation", "tests")
-        for path in (root / top).rglob("test_*.py")
-    ]
+def test_two_suites_divide_a_directory(runner: types.ModuleType, monkeypatch: pytest.MonkeyPatch, capsys) -> None:
+    (runner.ROOT / "good/test_more.py").write_text("def test_three(): pass\n")
+    places = ("test_more.py",)
+    monkeypatch.setattr(
+        runner, "SUITES", (Suite("good", "", "good", without=places), Suite("good.more", "", "good", only=places))
+    )
+    assert runner.main(["good"]) == 0
+    counts = {line.split()[0]: line.split()[1] for line in capsys.readouterr().out.splitlines() if line.startswith("good")}
+    assert counts == {"good": "2", "good.more": "1"}
+
+
+def test_every_test_of_the_repository_belongs_to_one_suite() -> None:
+    """A new directory of tests must not be forgotten; within a suite, every test has a tier."""
+    files = []
+    for directory, below, names in os.walk(ROOT):
+        below[:] = [name for name in below if not name.startswith(".") and name not in ("build", "data", "dist", "node_modules")]
+        below[:] = [name for name in below if not Path(directory, name, "pyvenv.cfg").exists()]
+        files += [Path(directory, name).relative_to(ROOT) for name in names if name.startswith("test_") and name.endswith(".py")]
     assert len(files) > 50
-    assert [str(path) for path in files if not any(path.is_relative_to(suite.path) for suite in suites)] == []
+    assert [str(path) for path in files if sum(suite.holds(path) for suite in SUITES) != 1] == []

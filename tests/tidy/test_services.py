@@ -16,13 +16,13 @@ from demo import compose
 
 # What the launcher, the tests, the checks and Compose find, said by those programs themselves.
 FOUND = """
-import json, check, run_tests
+import json, check, suites
 from pathlib import Path
 from demo import compose
 from demo.layout import Layout
 print(json.dumps({
     "processes": {spec.name: spec.port for spec in Layout(Path("/data")).processes()},
-    "suites": [suite.path for suite in run_tests.SUITES],
+    "suites": [suite.path for suite in suites.SUITES],
     "checks": [step.name for step in check.STEPS],
     "layers": check.layers(),
     "topics": compose.renewed(compose.FILE.read_text(), compose.SERVICES.values()),

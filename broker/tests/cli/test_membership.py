@@ -135,6 +135,7 @@ def test_offsets_are_committed_in_a_generation(make: Join, cluster: Cluster, top
     assert member.committed() == {(topic, 0): 5}
 
 
+@pytest.mark.full
 def test_a_member_that_was_thrown_out_joins_as_somebody_new(make: Join, topic: str) -> None:
     member = make()
     member.join({topic})

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 import uvloop
+from repeats import soak_after
 from tinykraft.clock.simulated import SimulatedClock
 from tinykraft.network.port import Network
 from tinykraft.network.real import RealNetwork
@@ -61,7 +62,7 @@ def simulated_twin(seed: int) -> Iterator[Twin]:
     yield Twin(SimulatedNetwork(Wires(clock, random.Random(seed)), HOST), run_until, lambda: clock.run_until(clock.now_ms + 1000))
 
 
-@pytest.fixture(params=["real", *(f"simulated-{seed}" for seed in range(10))])
+@pytest.fixture(params=soak_after(3, ["real", *(f"simulated-{seed}" for seed in range(10))]))
 def twin(request: pytest.FixtureRequest) -> Iterator[Twin]:
     kind, _, seed = request.param.partition("-")
     yield from real_twin() if kind == "real" else simulated_twin(int(seed))
@@ -156,7 +157,7 @@ class SmallFile:
 
 def test_parts_of_files_go_past_the_transport(twin: Twin, pair: Pair, tmp_path: Path) -> None:
     """As the other side takes them: while it does not read, nothing more goes."""
-    content = os.urandom(MUCH)
+    content = random.randbytes(MUCH)
     file, sender = SmallFile(tmp_path / "f", content), twin.network.file_sender(pair.server.transport)
     pair.client.transport.pause_reading()
     sent, ready = 0, [True]

@@ -5,6 +5,7 @@ import random
 import socket
 
 import pytest
+from repeats import soak_after
 from tinykraft.clock.simulated import SimulatedClock
 from tinykraft.network.simulated import (
     BACKLOG,
@@ -79,7 +80,7 @@ class Lab:
         self.clock.run_until(self.clock.now_ms + duration_ms)
 
 
-@pytest.fixture(params=SEEDS)
+@pytest.fixture(params=soak_after(5, SEEDS))
 def lab(request: pytest.FixtureRequest) -> Lab:
     return Lab(request.param)
 

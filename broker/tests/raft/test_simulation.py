@@ -12,6 +12,7 @@ SEEDS_MAX = 1500
 
 
 @pytest.mark.parametrize(("size", "seeds"), [(3, 120), (5, 40)])
+@pytest.mark.full
 def test_the_quorum_keeps_its_promises(size: int, seeds: int) -> None:
     seen: dict[str, int] = {}
     for seed in range(seeds):

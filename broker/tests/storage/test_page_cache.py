@@ -2,6 +2,7 @@
 
 import mmap
 import os
+import random
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -17,7 +18,7 @@ SIZE = PAGES * mmap.PAGESIZE
 def file(tmp_path: Path) -> Iterator[RealFile]:
     """Of which nothing is in memory but pages 10 to 19."""
     made = RealFile(str(tmp_path / "log"))
-    made.append([os.urandom(SIZE)])
+    made.append([random.randbytes(SIZE)])
     made.fsync()
     os.posix_fadvise(made.fileno(), 0, 0, os.POSIX_FADV_RANDOM)
     os.posix_fadvise(made.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)

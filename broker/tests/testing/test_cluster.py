@@ -64,18 +64,21 @@ def test_a_killed_leader_is_replaced(cluster: Cluster) -> None:
     assert cluster.isr_of("t", 0) == [1, 2, 3]
 
 
+@pytest.mark.full
 def test_a_killed_controller_is_replaced(cluster: Cluster) -> None:
     controller = cluster.controller_id()
     cluster.kill(controller)
     cluster._wait(lambda: cluster.controller_id() != controller, "the dead one decides")
 
 
+@pytest.mark.full
 def test_all_are_killed_and_come_back(cluster: Cluster) -> None:
     cluster.kill(*cluster.ids)
     cluster.start(*cluster.ids)
     cluster.wait_until_in_sync()
 
 
+@pytest.mark.full
 def test_an_orderly_restart(cluster: Cluster) -> None:
     leader = cluster.leader_of("t", 0)
     cluster.restart(leader)
@@ -83,6 +86,7 @@ def test_an_orderly_restart(cluster: Cluster) -> None:
     assert cluster.isr_of("t", 0) == [1, 2, 3]
 
 
+@pytest.mark.full
 def test_a_controller_that_is_cut_off_is_replaced(cluster: Cluster) -> None:
     controller = cluster.controller_id()
     cluster.partition([controller], [one for one in cluster.ids if one != controller])

@@ -2,7 +2,7 @@
 
 import asyncio
 import gc
-import os
+import random
 import time
 from collections.abc import Callable
 
@@ -68,7 +68,7 @@ def test_several_groups_and_large_batches_have_their_seconds(
     """One response holds neither two positions of a partition nor several batches of this size."""
     topic = kafka_topic(partitions=2)
     for partition in range(2):
-        produce(kafka_broker, topic, partition, 2 * HOUR_MS, HOUR_MS, value=os.urandom(2 * PARTITION_BYTES[0]))
+        produce(kafka_broker, topic, partition, 2 * HOUR_MS, HOUR_MS, value=random.randbytes(2 * PARTITION_BYTES[0]))
     for offset in range(2):
         consumer = Consumer({"bootstrap.servers": kafka_broker.bootstrap_servers, "group.id": f"{topic}-{offset}"})
         consumer.commit(offsets=[TopicPartition(topic, index, offset) for index in range(2)], asynchronous=False)

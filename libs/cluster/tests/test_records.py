@@ -1,7 +1,7 @@
 """Browses the records of real partitions: every codec, gaps, damaged and very large batches; settings and sizes."""
 
 import asyncio
-import os
+import random
 from collections.abc import Callable
 from typing import TypeVar
 
@@ -85,7 +85,7 @@ def test_large_records_are_fewer(
     monkeypatch.setattr(records, "READ_BYTES_MAX", 100_000)
     monkeypatch.setattr(records, "FETCH_BYTES", 50_000)
     topic = kafka_topic()
-    written = [os.urandom(30_000) for _ in range(12)]
+    written = [random.randbytes(30_000) for _ in range(12)]
     for value in written:
         produce(kafka_broker, topic, value)
     found = values(answer(kafka_broker, lambda connection: before(connection, (topic, 0), None, 10)))

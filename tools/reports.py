@@ -1,0 +1,60 @@
+"""What the suites came to, read from pytest's JUnit files, and the summary of a run. Its last line is `N passed, N failed`."""
+
+from dataclasses import dataclass, field
+from pathlib import Path
+from xml.etree import ElementTree
+
+from suites import Suite
+
+SLOWEST_SHOWN = 10
+
+
+@dataclass
+class Outcome:
+    """What one suite came to."""
+
+    passed: int = 0
+    seconds: float = 0.0
+    not_run: list[str] = field(default_factory=list)
+    failures: list[str] = field(default_factory=list)
+    # The seconds of each test, with those of the fixtures that it was the first to use.
+    times: dict[str, float] = field(default_factory=dict)
+
+
+def read(suite: Suite, report: Path) -> Outcome:
+    """The cases of a JUnit file; none when pytest did not come to writing it."""
+    outcome = Outcome()
+    for case in ElementTree.parse(report).iter("testcase") if report.exists() else ():
+        name = f"{suite.name}: {case.get('classname', '')}::{case.get('name', '')}"
+        outcome.times[name] = float(case.get("time", 0))
+        skipped = case.find("skipped")
+        if case.find("failure") is not None or case.find("error") is not None:
+            outcome.failures.append(name)
+        elif skipped is not None:
+            outcome.not_run.append(f"{name} ({skipped.get('message', '')})")
+        else:
+            outcome.passed += 1
+    return outcome
+
+
+def line(suite: Suite, outcome: Outcome) -> str:
+    return f"{suite.name:16} {outcome.passed:6} passed {len(outcome.failures):4} failed {outcome.seconds:7.1f} s"
+
+
+def summarize(outcomes: list[Outcome], remark: str, *, require_all: bool) -> bool:
+    """Print the summary; whether the run is a success. With `require_all`, a test that did not run has failed."""
+    times = {name: seconds for outcome in outcomes for name, seconds in outcome.times.items()}
+    failures = [name for outcome in outcomes for name in outcome.failures]
+    not_run = [name for outcome in outcomes for name in outcome.not_run]
+    print("\n== the slowest tests ==")
+    for name in sorted(times, key=times.__getitem__, reverse=True)[:SLOWEST_SHOWN]:
+        print(f"{times[name]:7.1f} s  {name}")
+    print("\n== summary ==")
+    for name in failures:
+        print(f"FAILED  {name}")
+    for name in not_run:
+        print(f"{'FAILED, ' if require_all else ''}not run  {name}")
+    passed, failed = sum(outcome.passed for outcome in outcomes), len(failures) + (len(not_run) if require_all else 0)
+    print(f"{len(not_run)} not run; {remark}" if not_run else remark)
+    print(f"{passed} passed, {failed} failed")
+    return passed > 0 and failed == 0

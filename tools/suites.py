@@ -1,0 +1,86 @@
+"""The suites of the tests and their three tiers. A tier holds the tests of those before it.
+
+A suite is one pytest process: the services are separate Django programs, so one process cannot hold them all.
+"""
+
+from dataclasses import dataclass
+from pathlib import PurePath
+
+from demo.services import SERVICES
+
+QUICK, FULL, SOAK = TIERS = ("quick", "full", "soak")
+
+
+@dataclass(frozen=True)
+class Suite:
+    """The tests below one directory."""
+
+    name: str
+    kind: str
+    path: str
+    # That of its tests without a mark.
+    tier: str = QUICK
+    # It computes and never waits for a clock. Such suites run first, so that they slow no test that has time-outs.
+    cpu_bound: bool = False
+    # Its tests are spread over all cores.
+    parallel: bool = False
+    # Where two suites divide a directory: the places in it that this one has, or leaves to the other.
+    only: tuple[str, ...] = ("",)
+    without: tuple[str, ...] = ()
+
+    @property
+    def words(self) -> set[str]:
+        """What chooses it on the command line."""
+        return {self.name, self.name.partition(".")[0], self.kind}
+
+    @property
+    def arguments(self) -> list[str]:
+        """What makes pytest collect it."""
+        chosen = [str(PurePath(self.path, place)) for place in self.only]
+        return [*chosen, *(f"--ignore={self.path}/{place}" for place in self.without)]
+
+    def holds(self, file: PurePath) -> bool:
+        """`file`: from the root of the repository."""
+
+        def within(places: tuple[str, ...]) -> bool:
+            return any(file.is_relative_to(PurePath(self.path, place)) for place in places)
+
+        return within(self.only) and not within(self.without)
+
+
+# The broker's tests with real processes, sockets or threads; all others are on a virtual clock.
+BROKER_IN_REAL_TIME = (
+    "cli",
+    "clock/test_real.py",
+    "network/test_names.py",
+    "network/test_port.py",
+    "network/test_real.py",
+    "node/test_runtime.py",
+    "storage",
+    "test_pytest_tinykraft.py",
+    "testing",
+)
+
+# The longest begin first, so that no lane ends long after the others.
+SUITES = (
+    Suite("simulation", "simulation", "simulation/tests", cpu_bound=True, parallel=True),
+    Suite("broker", "unit", "broker/tests", cpu_bound=True, without=BROKER_IN_REAL_TIME),
+    Suite("playground", "unit", "playground/tests", cpu_bound=True),
+    Suite("wire", "unit", "libs/wire/tests", cpu_bound=True),
+    Suite("tidy", "unit", "tests/tidy", cpu_bound=True),
+    Suite("events", "unit", "libs/events", cpu_bound=True),
+    Suite("lessons", "unit", "libs/lessons/tests", cpu_bound=True),
+    Suite("bench", "unit", "bench/tests", cpu_bound=True),
+    Suite("e2e", "end to end", "tests/e2e", FULL),
+    Suite("conformance", "conformance", "tests/conformance", FULL),
+    Suite("crash", "crash", "tests/crash", FULL),
+    Suite("browser", "end to end", "tests/browser", FULL),
+    Suite("broker.real-time", "unit", "broker/tests", only=BROKER_IN_REAL_TIME),
+    Suite("compose", "compose", "tests/compose", FULL),
+    Suite("servicekit", "services", "libs/servicekit"),
+    *(Suite(service.name, "services", f"services/{service.name}") for service in SERVICES.values()),
+    Suite("demo", "unit", "demo/tests"),
+    Suite("promises", "promises", "tests/promises"),
+    Suite("fuzz", "fuzz", "tests/fuzz"),
+    Suite("cluster", "unit", "libs/cluster/tests"),
+)

@@ -1,0 +1,55 @@
+"""A pytest plugin: puts every test into one tier, runs those up to `--tier`, and keeps chance out of the first two.
+
+A test's tier is that of its closest mark (`quick`, `full`, `soak`), else that of its suite; and no test is quick that needs
+more than Python.
+"""
+
+import os
+
+import pytest
+from hypothesis import settings
+from suites import FULL, QUICK, SOAK, SUITES, TIERS
+
+# Fixtures that need Java, PostgreSQL or a browser. A parameter counts too: `database` and `target` choose a fixture by it.
+NEEDS_MORE = frozenset({"kafka_jars", "apache_kafka", "apache_kafka_board", "postgresql_url", "postgresql", "chromium"})
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--tier", choices=TIERS, default=FULL, help="run the tests of this tier and of those before it")
+
+
+@pytest.hookimpl(tryfirst=True)  # before pytest-randomly draws a seed
+def pytest_configure(config: pytest.Config) -> None:
+    by_chance = config.option.tier == SOAK
+    if getattr(config.option, "randomly_seed", None) == "default":
+        config.option.randomly_seed = int(os.environ.get("BOARD_SEED") or 0)
+        config.option.randomly_reorganize &= by_chance
+    # No deadlines: a slow machine is no failure.
+    settings.register_profile("board", deadline=None, derandomize=not by_chance)
+    settings.load_profile("board")
+
+
+@pytest.hookimpl(tryfirst=True)  # before `-m` selects
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    wanted = TIERS[: TIERS.index(config.option.tier) + 1]
+    kept, left = list[pytest.Item](), list[pytest.Item]()
+    for item in items:
+        (kept if tier_of(item) in wanted else left).append(item)
+    items[:] = kept
+    config.hook.pytest_deselected(items=left)
+
+
+def tier_of(item: pytest.Item) -> str:
+    # From the module to the function, and last the mark of a parameter.
+    marked = [mark.name for node in item.listchain() for mark in node.own_markers if mark.name in TIERS]
+    of_suite = (suite.tier for suite in SUITES if item.path.is_relative_to(item.config.rootpath / suite.path))
+    tier = marked[-1] if marked else next(of_suite, QUICK)
+    return FULL if tier == QUICK and needs_more_than_python(item) else tier
+
+
+def needs_more_than_python(item: pytest.Item) -> bool:
+    if not isinstance(item, pytest.Function):
+        return False
+    parameters = item.callspec.params if hasattr(item, "callspec") else {}
+    chosen = [value for name, value in parameters.items() if name in {"database", "target", "board"} and isinstance(value, str)]
+    return not NEEDS_MORE.isdisjoint([*item.fixturenames, *chosen])
