@@ -75,7 +75,7 @@ def some_pages(board: EmbeddedBoard) -> list[Page]:
     return [
         Page("a list page", "web", f"/b/{slug}"),
         Page("an article from read-view", "read-view", f"/v1/articles/{article['id']}"),
-        Page("20 articles from read-view", "read-view", "/v1/articles"),
+        Page("20 articles from read-view", "read-view", "/v1/articles?view=short"),
     ]
 
 

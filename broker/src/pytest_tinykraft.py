@@ -6,7 +6,8 @@ and directories of their own, so that sessions and the workers of pytest-xdist d
 brokers' logs, as it keeps those of `tmp_path`. Documented for users in docs/testing.md.
 
 Invariant: it never keeps a session from starting. It is a module outside of the package, imports nothing but pytest until a
-fixture is used, and its option and ini setting have the name of the distribution, which no other plugin takes.
+fixture is used, and its option and ini setting have the name of the distribution, which no other plugin takes. Their
+aliases `--kafka-setting` and `kafka_settings` yield to a plugin or conftest.py that has the same names.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
     from tinykraft.testing import BrokerProcess, Cluster
 
 SETTINGS = "tinykraft_settings"
+SETTINGS_ALIAS, OPTION_ALIAS = "kafka_settings", "--kafka-setting"
 CLUSTER_BROKERS = 3
 # A topic's name has 249 characters at most; the rest is for the number behind the test's name.
 NAME_CHARACTERS = 200
@@ -30,6 +32,7 @@ MakeTopic = Callable[..., str]
 def pytest_addoption(parser: pytest.Parser) -> None:
     help_text = "settings of the brokers of kafka_broker and kafka_cluster, a line each: name=value"
     parser.addini(SETTINGS, help_text, type="linelist", default=[])
+    parser.addini(SETTINGS_ALIAS, f"an alias of {SETTINGS}", type="linelist", default=[])
     parser.getgroup("tinykraft", "Kafka brokers for tests").addoption(
         "--tinykraft-setting",
         action="append",
@@ -39,6 +42,19 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
 
 
+@pytest.hookimpl(trylast=True)
+def pytest_load_initial_conftests(parser: pytest.Parser) -> None:
+    """Add the option's alias after all others have added their options, and only if it is free: pytest refuses a name twice."""
+    try:
+        _, unknown = parser.parse_known_and_unknown_args([OPTION_ALIAS, "name=value"])
+    except pytest.UsageError:
+        return
+    if OPTION_ALIAS in unknown:
+        parser.getgroup("tinykraft").addoption(
+            OPTION_ALIAS, action="append", dest="tinykraft_setting", metavar="NAME=VALUE", help="an alias of --tinykraft-setting"
+        )
+
+
 @pytest.fixture(scope="session")
 def kafka_settings(pytestconfig: pytest.Config) -> dict[str, str]:
     """Settings of the brokers, over Kafka's defaults: those of the ini file, then those of --tinykraft-setting.
@@ -46,7 +62,12 @@ def kafka_settings(pytestconfig: pytest.Config) -> dict[str, str]:
     Override it in a conftest.py to compute them.
     """
     settings = {}
-    for line in [*pytestconfig.getini(SETTINGS), *pytestconfig.getoption("--tinykraft-setting")]:
+    aliased = pytestconfig.getini(SETTINGS_ALIAS)
+    for line in [
+        *(aliased if isinstance(aliased, list) else []),
+        *pytestconfig.getini(SETTINGS),
+        *pytestconfig.getoption("--tinykraft-setting"),
+    ]:
         name, separator, value = line.partition("=")
         if not separator or not name.strip():
             raise pytest.UsageError(f"{SETTINGS} and --tinykraft-setting take name=value, not {line!r}")

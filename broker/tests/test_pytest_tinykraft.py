@@ -125,6 +125,27 @@ def test_settings_come_from_the_ini_file_and_the_command_line(pytester: pytest.P
     wrong.stdout.fnmatch_lines(["*--tinykraft-setting take name=value, not 'num.partitions'*"])
 
 
+@pytest.mark.full
+def test_the_option_and_the_ini_setting_have_aliases(pytester: pytest.Pytester) -> None:
+    pytester.makeini("[pytest]\nkafka_settings =\n    a=1\n    b=1\ntinykraft_settings = b=2\n")
+    pytester.makepyfile("def test_settings(kafka_settings):\n    assert kafka_settings == dict(a='1', b='2', c='4', d='5')")
+    options = ("--tinykraft-setting", "c=3", "--kafka-setting", "c=4", "--kafka-setting=d=5")
+    run(pytester, "--strict-config", *options).assert_outcomes(passed=1)
+
+
+@pytest.mark.full
+def test_the_aliases_yield_to_a_project_that_has_their_names(pytester: pytest.Pytester) -> None:
+    pytester.makeini("[pytest]\nkafka_settings = theirs\n")
+    pytester.makeconftest(
+        "def pytest_addoption(parser):\n    parser.addoption('--kafka-setting')\n    parser.addini('kafka_settings', '')"
+    )
+    pytester.makepyfile(
+        "def test_own(kafka_settings, pytestconfig):\n"
+        "    assert (kafka_settings, pytestconfig.getoption('--kafka-setting')) == ({}, 'theirs')"
+    )
+    run(pytester, "--kafka-setting", "theirs").assert_outcomes(passed=1)
+
+
 def test_it_can_be_left_out(pytester: pytest.Pytester) -> None:
     pytester.makepyfile("def test_uses(kafka_broker):\n    pass")
     result = run(pytester, "-p", "no:tinykraft")

@@ -253,6 +253,7 @@ class BoardServices:
         items = []
         for one in found[first : first + size]:
             item = self._shown(one)
+            assert asked.query.get("view") == "short", "pages show excerpts, and do not ask for whole texts"
             item["excerpt"] = " ".join(item.pop("content").split())[:200]
             items.append(item)
         next_cursor = str(first + size) if len(found) > first + size else None

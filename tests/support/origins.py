@@ -63,7 +63,9 @@ class Origins:
             assert ids is not None
             return {"items": [comment_count(self.histories.get(one, History(one))) for one in ids]}
         assert asked.path in ("/v1/articles", "/v1/articles/states")
-        show = article_state if asked.path.endswith("/states") else article_summary
+        show = (
+            article_state if asked.path.endswith("/states") else article_summary if query.get("view") == "short" else article_item
+        )
         living = [
             one
             for one, history in self.histories.items()
@@ -85,8 +87,13 @@ def article_state(history: History) -> dict[str, Any]:
     return {"id": history.article_id, **{name: value for name, value in content.items() if name != "article_id"}, **counts}
 
 
-def article_summary(history: History) -> dict[str, Any]:
+def article_item(history: History) -> dict[str, Any]:
     """An item of /v1/articles."""
+    return article_summary(history) | article_state(history)
+
+
+def article_summary(history: History) -> dict[str, Any]:
+    """An item of /v1/articles?view=short."""
     state = article_state(history)
     return {**state, "excerpt": excerpt(state.pop("content"))}
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 import requests
-from tinykraft.cli.start import load_config, main
+from tinykraft.cli.start import _log_level, load_config, main
 from tinykraft.config import ConfigError
 
 from ..figures import Figures
@@ -68,6 +68,14 @@ def test_a_bad_log_level_is_one_line(monkeypatch: pytest.MonkeyPatch, capsys: py
     assert capsys.readouterr().err.startswith(
         "tinykraft start: TINYKRAFT_LOG_LEVEL=loud is not allowed: it must be one of DEBUG, "
     )
+
+
+def test_the_log_level_has_an_alias_that_yields(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("TINYKRAFT_LOG_LEVEL", raising=False)
+    monkeypatch.setenv("BROKER_LOG_LEVEL", "warn")
+    assert _log_level() == "WARNING"
+    monkeypatch.setenv("TINYKRAFT_LOG_LEVEL", "debug")
+    assert _log_level() == "DEBUG"
 
 
 def test_variables_of_other_programs_are_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

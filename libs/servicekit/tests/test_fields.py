@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from jsonschema import Draft202012Validator
 from rest_framework.exceptions import ValidationError
 from rest_framework.serializers import Field
-from servicekit.fields import ID_MAX, IdConverter, IdField, IdsField, StringField, TextField, parse_id
+from servicekit.fields import ID_MAX, IdConverter, IdField, IdInputField, IdsField, StringField, TextField, parse_id
 
 
 def described(field: Field[Any, Any, Any, Any]) -> re.Pattern[str]:
@@ -28,19 +28,31 @@ def test_an_id_comes_back_as_it_was(found: int) -> None:
 @given(st.one_of(st.text(), st.integers(), st.floats(), st.booleans(), st.none(), st.lists(st.integers()), st.binary()))
 def test_whatever_comes_it_is_an_id_or_refused(value: Any) -> None:
     found = parse_id(value)
-    assert found is None or (1 <= found <= ID_MAX and value == str(found))
+    assert found is None or (1 <= found <= ID_MAX and str(value) == str(found))
 
 
 @pytest.mark.parametrize(
     "value",
-    ["", "0", "07", "-1", "+1", " 1", "1 ", "1\n", "1_0", "1e3", "٣", str(ID_MAX + 1), "1" * 20, 7, 1.0, True, None],
+    ["", "0", "07", "-1", "+1", " 1", "1 ", "1\n", "1_0", "1e3", "٣", str(ID_MAX + 1), "1" * 20, 0, -7, 1.0, True, None],
 )
 def test_what_is_no_id(value: Any) -> None:
-    """A number is none: in JavaScript it would have been rounded."""
     assert parse_id(value) is None
     with pytest.raises(ValidationError, match=f"a whole number from 1 to {ID_MAX}, as a string"):
         IdField().to_internal_value(value)
     assert not isinstance(value, str) or (not described(IdField()).search(value) and not re.fullmatch(IdConverter.regex, value))
+
+
+@pytest.mark.parametrize("number", [1, 2**53 - 1, 2**53])
+def test_a_number_that_javascript_holds_exactly_is_an_id(number: int) -> None:
+    assert IdInputField().run_validation(number) == parse_id(number) == number
+    assert Draft202012Validator(get_override(IdInputField(), "field")).is_valid(number)
+
+
+@pytest.mark.parametrize("number", [2**53 + 1, ID_MAX, 10**400, 3.9e17])
+def test_a_larger_number_must_be_sent_as_a_string(number: float) -> None:
+    with pytest.raises(ValidationError, match="send the id as a string"):
+        IdInputField().run_validation(number)
+    assert not Draft202012Validator(get_override(IdInputField(), "field")).is_valid(number)
 
 
 def test_several_ids() -> None:

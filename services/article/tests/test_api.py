@@ -105,7 +105,9 @@ def test_texts_of_the_greatest_length(client: Client) -> None:
         ({"board_id": "0"}, "board_id"),
         ({"board_id": "one"}, "board_id"),
         ({"board_id": str(2**63)}, "board_id"),
-        ({"board_id": 1}, "board_id"),
+        ({"board_id": 1.0}, "board_id"),
+        ({"board_id": 2**53 + 1}, "board_id"),
+        ({"writer_id": "me"}, "writer_id"),
         ({"title": ""}, "title"),
         ({"title": "   "}, "title"),
         ({"title": "\u3164"}, "title"),
@@ -152,7 +154,7 @@ def test_a_body_over_the_bound_and_another_type(client: Client) -> None:
 
 
 def test_a_foreign_field_changes_nothing(client: Client) -> None:
-    made = create(client, id="5", version=9, like_count=100, writer_id="5")
+    made = create(client, id="5", version=9, like_count=100)
     assert (made["id"] == "5", made["version"], made["writer_id"]) == (False, 1, str(WRITER))
     assert get(client, f"/v1/articles/{made['id']}/likes")["like_count"] == 0
 
@@ -249,7 +251,7 @@ def test_what_is_not_there_cannot_be_changed(client: Client) -> None:
 
 
 @pytest.mark.parametrize(
-    "path", ["/v1/articles/0", f"/v1/articles/{2**63}", "/v1/articles/x", "/v1/articles/1/likes/7", "/v1/articles/"]
+    "path", ["/v1/articles/0", f"/v1/articles/{2**63}", "/v1/articles/x", "/v1/articles/1/likes/07", "/v1/articles/"]
 )
 def test_what_is_no_id_is_no_path(client: Client, path: str) -> None:
     refused(client.get(path), 404)
@@ -276,7 +278,7 @@ def test_other_methods_are_refused(client: Client, method: str, path: str, allow
 def item(article: dict[str, Any]) -> dict[str, Any]:
     """How a list shows an article."""
     found = {name: value for name, value in article.items() if name != "hidden_reason"}
-    return found | {"excerpt": " ".join(found.pop("content").split())}
+    return found | {"excerpt": " ".join(found.pop("content").split())[:200].rstrip()}
 
 
 def ids(page: dict[str, Any]) -> list[str]:
@@ -286,13 +288,20 @@ def ids(page: dict[str, Any]) -> list[str]:
 def test_lists_are_newest_first_and_of_one_board(client: Client) -> None:
     made = [create(client, title=f"글 {number}") for number in range(5)]
     create(client, board_id="2")
-    assert get(client, "/v1/articles?board_id=1") == {"items": [item(one) for one in made[::-1]], "next_cursor": None}
+    assert get(client, "/v1/articles?board_id=1&view=short") == {"items": [item(one) for one in made[::-1]], "next_cursor": None}
     assert get(client, "/v1/articles?board_id=3") == {"items": [], "next_cursor": None}
 
 
 def test_a_list_without_a_board_is_of_all(client: Client) -> None:
     made = [create(client, board_id=str(number)) for number in (1, 2, 1, 5)]
-    assert get(client, "/v1/articles")["items"] == [item(one) for one in made[::-1]]
+    assert get(client, "/v1/articles?view=short")["items"] == [item(one) for one in made[::-1]]
+
+
+def test_lists_have_the_whole_content_unless_the_short_view_is_asked_for(client: Client) -> None:
+    made = [create(client, content=content) for content in ("", "가\n" * 30_000)]
+    for query in ("", "?view=full", "?board_id=1"):
+        assert get(client, f"/v1/articles{query}")["items"] == [item(one) | {"content": one["content"]} for one in made[::-1]]
+    assert refused(client.get("/v1/articles?view=long"), 400) == ["view"]
 
 
 def test_lists_have_excerpts_in_one_line(client: Client) -> None:
@@ -380,7 +389,7 @@ def test_likes_count_each_user_once(client: Client) -> None:
     article_id = create(client)["id"]
     path = f"/v1/articles/{article_id}/likes"
     assert get(client, path) == {"article_id": article_id, "like_count": 0, "like_version": 0}
-    liked = {"article_id": article_id, "like_count": 1, "like_version": 1, "liked": True}
+    liked = {"article_id": article_id, "like_count": 1, "like_version": 1, "user_id": str(WRITER), "liked": True}
     for _ in range(3):
         answer = send(client, "PUT", f"{path}/me")
         assert (answer.status_code, answer.json()) == (200, liked)
@@ -396,6 +405,35 @@ def test_likes_count_each_user_once(client: Client) -> None:
     assert get(client, path) == {"article_id": article_id, "like_count": 1, "like_version": 3}
     found = get(client, f"/v1/articles/{article_id}")
     assert (found["version"], found["like_count"], found["like_version"]) == (1, 1, 3)
+
+
+def test_a_like_may_name_the_caller_in_its_path(client: Client) -> None:
+    article_id = create(client)["id"]
+    path = f"/v1/articles/{article_id}/likes"
+    liked = {"article_id": article_id, "like_count": 1, "like_version": 1, "user_id": str(WRITER), "liked": True}
+    assert send(client, "PUT", f"{path}/{WRITER}").json() == liked
+    assert get(client, f"{path}/{WRITER}") == get(client, f"{path}/me") == liked
+    assert send(client, "DELETE", f"{path}/{WRITER}").json() == liked | {"like_count": 0, "like_version": 2, "liked": False}
+
+
+@pytest.mark.parametrize("method", ["GET", "PUT", "DELETE"])
+def test_the_like_of_somebody_else_is_refused(client: Client, method: str) -> None:
+    path = f"/v1/articles/{create(client)['id']}/likes"
+    send(client, "PUT", f"{path}/me")
+    for other in (client_of(8), client_of(9, staff=True)):
+        assert refused(send(other, method, f"{path}/{WRITER}"), 403) == ["user_id"]
+    assert refused(send(Client(), method, f"{path}/{WRITER}"), 401) == []
+    assert list(Like.objects.values_list("user_id", flat=True)) == [WRITER]
+
+
+def test_a_body_may_name_only_the_caller_as_its_writer(client: Client) -> None:
+    made = create(client_of(7), board_id=2, writer_id=7)
+    assert (made["board_id"], made["writer_id"]) == ("2", "7")
+    assert refused(send(client, "POST", "/v1/articles", GIVEN | {"writer_id": "7"}), 403) == ["writer_id"]
+    path = f"/v1/articles/{made['id']}"
+    assert refused(send(client_of(7), "PATCH", path, {"title": "t", "writer_id": "8"}), 403) == ["writer_id"]
+    assert len(outbox_events()) == 1
+    assert send(client_of(7), "PATCH", path, made | {"title": "t"}).json()["title"] == "t"
 
 
 # The service as a whole.

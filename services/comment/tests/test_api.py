@@ -118,7 +118,7 @@ def test_texts_of_the_greatest_length(client: Client) -> None:
         ({"article_id": None}, "article_id"),
         ({"article_id": "0"}, "article_id"),
         ({"article_id": str(ID_MAX + 1)}, "article_id"),
-        ({"article_id": 7}, "article_id"),
+        ({"article_id": 2**53 + 1}, "article_id"),
         ({"parent_id": "0"}, "parent_id"),
         ({"parent_id": ""}, "parent_id"),
         ({"content": ""}, "content"),
@@ -482,3 +482,14 @@ def test_the_callers_correlation_id_is_in_the_event_and_the_answer(client: Clien
     answer = client.post("/v1/comments", GIVEN, content_type="application/json", headers={"X-Correlation-Id": "mine-1"})
     assert answer["X-Correlation-Id"] == "mine-1"
     assert [event.correlationid for event in outbox_events()] == ["mine-1"]
+
+
+def test_a_body_may_name_only_the_caller_as_its_writer(client: Client) -> None:
+    made = create(client_of(7), article_id=int(ARTICLE), writer_id=7)
+    assert (made["article_id"], made["writer_id"]) == (ARTICLE, "7")
+    for answer in (
+        send(client, "POST", "/v1/comments", GIVEN | {"writer_id": "7"}),
+        send(client_of(7), "PATCH", f"/v1/comments/{made['id']}", {"content": "c", "writer_id": "8"}),
+    ):
+        assert (answer.status_code, [error["field"] for error in answer.json()["errors"]]) == (403, ["writer_id"])
+    assert len(outbox_events()) == 1

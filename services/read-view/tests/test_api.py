@@ -9,7 +9,7 @@ from django.core.management import call_command
 from django.test import Client
 from origins import Origins
 from read_view import origins as origins_module
-from read_view import selectors
+from read_view import projection, selectors
 from service_suite import bearer
 
 
@@ -91,6 +91,45 @@ def test_a_list_and_where_it_comes_from(web: Client, feed, store, no_origin) -> 
     assert second.json()["next_cursor"] is None
 
 
+LISTS = ["/v1/articles?board_id=1", "/v1/articles?ids=101,100", "/v1/writers/5/articles?page=1"]
+
+
+def contents(answer) -> list[str | None]:
+    return [item["content"] for item in answer.json()["items"]]
+
+
+@pytest.mark.parametrize("path", LISTS)
+def test_lists_have_the_content_unless_the_short_view_is_asked_for(web: Client, feed, store, no_origin, path: str) -> None:
+    feed.deliver(*written(100).events, *written(101).events)
+    see_the_end(store)
+    full, short = web.get(path), web.get(f"{path}&view=short")
+    assert (contents(full), full["X-Source"]) == (["본문", "본문"], "projection")
+    assert [item | {"content": "본문"} for item in short.json()["items"]] == full.json()["items"]
+    assert not any("content" in item for item in short.json()["items"])
+
+
+@pytest.mark.parametrize("path", LISTS)
+def test_texts_that_were_dropped_come_from_the_origin(web: Client, feed, store, origins: Origins, path: str) -> None:
+    histories = [written(100), written(101)]
+    origins.know(*histories)
+    feed.deliver(*histories[0].events, *histories[1].events)
+    see_the_end(store)
+    assert store.drop_parts(projection.TEXT, projection.ARTICLE, projection.ALL_BOARDS, 1) == 1
+    assert (web.get(f"{path}&view=short")["X-Source"], origins.requests) == ("projection", [])
+    origins.is_down = True
+    assert contents(web.get(path)) == ["본문", None]
+    origins.is_down = False
+    answer = web.get(path)
+    assert (contents(answer), answer["X-Source"]) == (["본문", "본문"], "origin")
+
+
+def test_a_list_from_the_origin_has_the_view_that_was_asked_for(web: Client, origins: Origins) -> None:
+    origins.know(written(100))
+    assert "content" not in web.get("/v1/articles?view=short").json()["items"][0]
+    assert contents(web.get("/v1/articles")) == ["본문"]
+    assert [asked.query["view"] for asked in origins.requests if "/articles" in asked.path] == ["short", "full"]
+
+
 def test_a_cursor_continues_in_its_own_order(web: Client, feed, store, no_origin) -> None:
     for number in (100, 101, 102):
         feed.deliver(*written(number).events)
@@ -164,6 +203,7 @@ def test_what_nobody_can_tell_is_a_503_with_retry_after(web: Client, no_origin, 
         ("cursor=liked-100", "cursor"),
         ("cursor=liked-" + "9" * 16 + "-100", "cursor"),
         ("sort=best", "sort"),
+        ("view=long", "view"),
         ("ids=1&sort=best", "sort"),
     ],
 )

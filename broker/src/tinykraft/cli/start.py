@@ -19,6 +19,7 @@ from tinykraft.node.broker import Broker
 from tinykraft.node.runtime import Address, MakeWorld, StartError, real_world, run
 
 LOG_LEVEL = "TINYKRAFT_LOG_LEVEL"
+LOG_LEVEL_ALIAS = "BROKER_LOG_LEVEL"
 METRICS = "TINYKRAFT_METRICS"
 LOG_LEVELS = ("DEBUG", "INFO", "WARNING", "ERROR", "CRITICAL")
 PORT_MAX = 65535
@@ -74,10 +75,12 @@ def _explain(error: Exception) -> str:
 
 
 def _log_level() -> str:
-    text = os.environ.get(LOG_LEVEL) or "INFO"
-    if text.upper() not in LOG_LEVELS:
-        raise ConfigError(f"{LOG_LEVEL}={text} is not allowed: it must be one of {', '.join(LOG_LEVELS)}")
-    return text.upper()
+    name = LOG_LEVEL if os.environ.get(LOG_LEVEL) else LOG_LEVEL_ALIAS
+    text = os.environ.get(name) or "INFO"
+    level = {"WARN": "WARNING", "FATAL": "CRITICAL", "NOTSET": "DEBUG"}.get(text.upper(), text.upper())
+    if level not in LOG_LEVELS:
+        raise ConfigError(f"{name}={text} is not allowed: it must be one of {', '.join(LOG_LEVELS)}")
+    return level
 
 
 def _metrics_address(option: str | None) -> Address | None:

@@ -97,7 +97,7 @@ def compare_views(board: Board, origins: Origins, log: LogView, differences: Dif
         answer = board.find("read-view", f"articles/{article_id}")
         differences.expect(f"read-view shows article {article_id}, which its origin has not", None, answer and answer.json())
     for board_id, article_ids in origins.boards.items():
-        shown = [item["id"] for item in board.pages("read-view", "articles", board_id=board_id)]
+        shown = [item["id"] for item in board.pages("read-view", "articles", board_id=board_id, view="short")]
         differences.expect(f"read-view, list of board {board_id}", article_ids, shown)
 
 

@@ -32,7 +32,9 @@ class Origins:
         known = {article_id: None for article_id, article in log.articles.items() if article.version > 0}
         known |= {entry.article_id: None for entry in ledger}
         for board_id in sorted({article.board_id for article in log.articles.values() if article.board_id}):
-            origins.boards[board_id] = [item["id"] for item in board.pages("article", "articles", board_id=board_id)]
+            origins.boards[board_id] = [
+                item["id"] for item in board.pages("article", "articles", board_id=board_id, view="short")
+            ]
             known |= dict.fromkeys(origins.boards[board_id])
         for article_id in progress.track(list(known), description="reading the origins"):
             origins._read_article(board, article_id)

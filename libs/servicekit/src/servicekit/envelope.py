@@ -9,7 +9,7 @@ validated against the schema on both sides. The data of all other types may be a
 """
 
 import json
-from collections.abc import Callable, Container, Mapping
+from collections.abc import Callable, Container, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, cast
@@ -37,6 +37,10 @@ class Kind:
     validator: "Callable[[int], Validator]"
     # The supported versions of the data.
     versions: tuple[int, ...] = (1,)
+
+    def __iter__(self) -> Iterator[int]:
+        """The versions, for programs that read an entry of `events.catalog.CATALOG` as a tuple of them."""
+        return iter(self.versions)
 
     @property
     def subject_field(self) -> str:

@@ -1,6 +1,7 @@
 """Fields of requests and answers: ids, times, texts. The patterns in the OpenAPI document are those that requests are held to.
 
-Ids have 64 bits inside and are strings in JSON, because JavaScript's numbers end at 53 bits.
+Ids have 64 bits inside and are strings in JSON, because JavaScript's numbers end at 53 bits. A request may send an id that
+fits into those as a number.
 """
 
 import re
@@ -20,30 +21,43 @@ from servicekit.pagination import PAGE_SIZE_MAX
 
 # Below 2**63, which no short pattern could say; ids reach it in 2092.
 ID_MAX = 9 * 10**18 - 1
+# A larger number may have been rounded by its sender, and would then name something else.
+ID_NUMBER_MAX = 2**53
 ID = "([1-9][0-9]{0,17}|[1-8][0-9]{18})"
 IDS = f"{ID}(,{ID}){{0,{PAGE_SIZE_MAX - 1}}}"
 _ID, _IDS = re.compile(ID), re.compile(IDS)
+_ID_SCHEMA = {"type": "string", "pattern": f"^{ID}$"}
 
 
 def parse_id(value: Any) -> int | None:
-    """The id in a text; None when it is none."""
+    """The id in a string, or in a number up to 2^53; None when it is none."""
+    if type(value) is int:
+        return value if 1 <= value <= ID_NUMBER_MAX else None
     return int(value) if isinstance(value, str) and _ID.fullmatch(value) else None
 
 
-@extend_schema_field({"type": "string", "pattern": f"^{ID}$"})
+@extend_schema_field(_ID_SCHEMA)
 class IdField(serializers.Field[int, Any, str, Any]):
     """A snowflake id."""
 
-    default_error_messages = {"invalid": f"an id is needed: a whole number from 1 to {ID_MAX}, as a string"}  # noqa: RUF012
+    default_error_messages = {  # noqa: RUF012
+        "invalid": f"an id is needed: a whole number from 1 to {ID_MAX}, as a string",
+        "inexact": f"a JSON number above 2^53 ({ID_NUMBER_MAX}) may have been rounded: send the id as a string",
+    }
 
     def to_internal_value(self, data: Any) -> int:
         found = parse_id(data)
         if found is None:
-            self.fail("invalid")
+            self.fail("inexact" if isinstance(data, int | float) and data > ID_NUMBER_MAX else "invalid")
         return found
 
     def to_representation(self, value: int) -> str:
         return str(value)
+
+
+@extend_schema_field({"oneOf": [_ID_SCHEMA, {"type": "integer", "format": "int64", "minimum": 1, "maximum": ID_NUMBER_MAX}]})
+class IdInputField(IdField):
+    """An id in the body of a request: the only place where the document allows a number."""
 
 
 @extend_schema_field({"type": "string", "pattern": f"^{IDS}$"})

@@ -18,9 +18,11 @@ from drf_spectacular.extensions import OpenApiAuthenticationExtension
 from rest_framework.authentication import BaseAuthentication, get_authorization_header
 from rest_framework.exceptions import AuthenticationFailed
 from rest_framework.request import Request
+from rest_framework.serializers import Serializer
 
 from servicekit import environment
-from servicekit.fields import parse_id
+from servicekit.fields import IdInputField, parse_id
+from servicekit.problems import FieldForbidden
 
 ALGORITHM = "EdDSA"
 ISSUER = "board"
@@ -130,3 +132,27 @@ def reader_of(request: Request) -> Caller | None:
     """The caller; None when the request is anonymous."""
     caller: Any = request.user
     return caller if isinstance(caller, Caller) else None
+
+
+def require_own_id(request: Request, field: str, user_id: int) -> None:
+    """FieldForbidden unless the id in `field` is the caller's: nobody acts for somebody else, not even staff."""
+    caller = caller_of(request)
+    if user_id != caller.id:
+        problem = f"the token belongs to user {caller.id}, not {user_id}; send the token of the user who acts"
+        raise FieldForbidden(field, problem, "not_caller")
+
+
+class WriterInput(Serializer[Any]):
+    """A body that may name its writer. The writer is always the caller, so any other id is refused."""
+
+    writer_id = IdInputField(required=False, allow_null=True, help_text="Optional. 403 unless it is the id of the token's user.")
+
+    @classmethod
+    def read(cls, request: Request) -> dict[str, Any]:
+        """The valid fields of the request's body, without `writer_id`. ValidationError, FieldForbidden."""
+        given = cls(data=request.data)
+        given.is_valid(raise_exception=True)
+        fields = dict(given.validated_data)
+        if (writer_id := fields.pop("writer_id", None)) is not None:
+            require_own_id(request, "writer_id", writer_id)
+        return fields

@@ -4,11 +4,14 @@ import re
 from collections.abc import Callable, Sequence
 from typing import Any, TypeVar
 
+from django.http import QueryDict
 from drf_spectacular.drainage import set_override
 from rest_framework import serializers
 
 PAGE_SIZE_DEFAULT = 20
 PAGE_SIZE_MAX = 100
+# The views of a list of articles: with the `content` of each, or only with its `excerpt`.
+FULL, SHORT = VIEWS = ("full", "short")
 T = TypeVar("T")
 
 
@@ -40,6 +43,13 @@ class PageQuery(serializers.Serializer[Any]):
     page_size = serializers.IntegerField(min_value=1, max_value=PAGE_SIZE_MAX, default=PAGE_SIZE_DEFAULT)
 
 
+class ViewField(serializers.ChoiceField):
+    """How much of each item a list has."""
+
+    def __init__(self) -> None:
+        super().__init__(VIEWS, default=FULL, help_text="`short` leaves out the `content` of the items, and is faster.")
+
+
 def page(found: Sequence[T], size: int, position: Callable[[T], str]) -> tuple[Sequence[T], str | None]:
     """From `size` + 1 found items: those of the page, and the next cursor when there are more."""
     items = found[:size]
@@ -49,3 +59,21 @@ def page(found: Sequence[T], size: int, position: Callable[[T], str]) -> tuple[S
 def listed(items: Sequence[Any], next_cursor: str | None) -> dict[str, Any]:
     """The one shape of a list."""
     return {"items": items, "next_cursor": next_cursor}
+
+
+# For views that read their query by hand instead of with a `PageQuery`.
+
+
+def page_size(query: QueryDict) -> int:
+    """`page_size`, or its default. ValidationError."""
+    return int(PageQuery().run_validation(query.dict())["page_size"])
+
+
+def encode_cursor(position: str) -> str:
+    """A cursor is its position, as `page` returns it."""
+    return position
+
+
+def decode_cursor(query: QueryDict) -> str | None:
+    """The position in `cursor`; None for the first page."""
+    return query.get("cursor") or None

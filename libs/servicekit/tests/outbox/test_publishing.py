@@ -42,6 +42,17 @@ def test_the_row_holds_the_whole_event() -> None:
     assert str(uuid.UUID(event.id)) == event.id
 
 
+def test_the_topic_may_come_first_and_the_version_by_itself() -> None:
+    event = NewEvent(type=article.LIKED, source="s", subject="7", aggregate=article.LIKES, aggregateversion=3, data=liked().data)
+    with transaction.atomic():
+        publish("likes", event, time=TIME)
+        with pytest.raises(TypeError, match="one event"):
+            publish(event, event)
+    row = OutboxEvent.objects.get()
+    found = decode(bytes(row.value))
+    assert (row.topic, found.aggregate, found.aggregateversion) == ("likes", "article-likes", 3)
+
+
 def test_a_roll_back_gives_no_event() -> None:
     def fail() -> None:
         with transaction.atomic():

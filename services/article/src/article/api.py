@@ -10,10 +10,10 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 from servicekit.excerpts import excerpt
-from servicekit.fields import ID, IdField, IdsField, StringField, TextField, TimeField
-from servicekit.identity import caller_of, reader_of
+from servicekit.fields import ID, IdField, IdInputField, IdsField, StringField, TextField, TimeField
+from servicekit.identity import WriterInput, caller_of, reader_of, require_own_id
 from servicekit.outbox import idempotency
-from servicekit.pagination import CursorField, PageQuery, listed, page
+from servicekit.pagination import FULL, CursorField, PageQuery, ViewField, listed, page
 from servicekit.parsing import query_of
 from servicekit.problems import Conflict
 
@@ -58,20 +58,24 @@ class ArticleOutput(ArticleFields):
     hidden_reason = serializers.CharField(help_text="Why staff have hidden it; empty if it is public.")
 
 
-class ArticleItemOutput(ArticleFields):
+class ShortItemOutput(ArticleFields):
     excerpt = serializers.SerializerMethodField()
 
     def get_excerpt(self, article: Article) -> str:
         return excerpt(article.beginning)  # type: ignore[attr-defined]  # annotated by the selector
 
 
-class ArticleCreateInput(serializers.Serializer[Any]):
-    board_id = IdField()
+class ArticleItemOutput(ShortItemOutput):
+    content = serializers.CharField(required=False, help_text="Left out with `view=short`.")
+
+
+class ArticleCreateInput(WriterInput):
+    board_id = IdInputField()
     title = TextField(max_length=TITLE_MAX)
     content = TextField(max_length=CONTENT_MAX, allow_blank=True, trim_whitespace=False)
 
 
-class ArticleUpdateInput(serializers.Serializer[Any]):
+class ArticleUpdateInput(WriterInput):
     title = TextField(max_length=TITLE_MAX, required=False)
     content = TextField(max_length=CONTENT_MAX, allow_blank=True, trim_whitespace=False, required=False)
     version = serializers.IntegerField(
@@ -105,6 +109,7 @@ class LikesOutput(serializers.Serializer[Any]):
 
 
 class LikeOutput(LikesOutput):
+    user_id = IdField()
     liked = serializers.BooleanField()
 
 
@@ -124,6 +129,7 @@ class ArticlePageQuery(PageQuery):
 
 class ArticleListQuery(ArticlePageQuery):
     board_id = IdField(required=False, help_text="Omit it for all boards.")
+    view = ViewField()
 
 
 class StatesQuery(ArticlePageQuery):
@@ -153,19 +159,19 @@ class ArticlesView(APIView):
     @extend_schema(request=ArticleCreateInput, parameters=[idempotency.PARAMETER], responses={201: ArticleOutput})
     def post(self, request: Request) -> Response:
         """Write an article."""
-        given = ArticleCreateInput(data=request.data)
-        given.is_valid(raise_exception=True)
-        article = services.article_create(by=caller_of(request), request_key=idempotency.key_of(request), **given.validated_data)
+        given = ArticleCreateInput.read(request)
+        article = services.article_create(by=caller_of(request), request_key=idempotency.key_of(request), **given)
         return Response(ArticleOutput(article).data, status=status.HTTP_201_CREATED)
 
     @extend_schema(operation_id="articles_list", parameters=[ArticleListQuery], responses=ArticleListOutput)
     def get(self, request: Request) -> Response:
         """The articles of a board, or of all boards, newest first."""
         query = query_of(request, ArticleListQuery)
-        size = query["page_size"]
-        found = selectors.article_list(board_id=query.get("board_id"), before_id=query["cursor"], limit=size + 1)
+        size, whole = query["page_size"], query["view"] == FULL
+        found = selectors.article_list(board_id=query.get("board_id"), before_id=query["cursor"], limit=size + 1, whole=whole)
         items, next_cursor = page(found, size, lambda article: str(article.id))
-        return Response(ArticleListOutput(listed(items, next_cursor)).data)
+        output = ArticleItemOutput if whole else ShortItemOutput
+        return Response(listed(output(items, many=True).data, next_cursor))  # type: ignore[arg-type]  # a list, with `many`
 
 
 class StatesView(APIView):
@@ -193,10 +199,9 @@ class ArticleView(APIView):
     @extend_schema(request=ArticleUpdateInput, responses=ArticleOutput)
     def patch(self, request: Request, article_id: int) -> Response:
         """Change an article. For its author. 409 when `version` is given and is not the present one."""
-        given = ArticleUpdateInput(data=request.data)
-        given.is_valid(raise_exception=True)
+        given = ArticleUpdateInput.read(request)
         try:
-            article = services.article_update(article_id=article_id, by=caller_of(request), **given.validated_data)
+            article = services.article_update(article_id=article_id, by=caller_of(request), **given)
         except services.VersionChanged as changed:
             raise Conflict(str(changed), current=ArticleOutput(changed.article).data) from changed
         return Response(ArticleOutput(article).data)
@@ -245,7 +250,7 @@ class MyLikeView(APIView):
     @extend_schema(responses=LikeOutput)
     def get(self, request: Request, article_id: int) -> Response:
         article = selectors.article_read(article_id, reader_of(request))
-        return _like(article, liked=selectors.is_liked(article_id=article_id, user_id=caller_of(request).id))
+        return _like(request, article, liked=selectors.is_liked(article_id=article_id, user_id=caller_of(request).id))
 
     @extend_schema(request=None, responses=LikeOutput)
     def put(self, request: Request, article_id: int) -> Response:
@@ -259,8 +264,28 @@ class MyLikeView(APIView):
 
     @staticmethod
     def _set(request: Request, article_id: int, *, liked: bool) -> Response:
-        return _like(services.like_set(article_id=article_id, user_id=caller_of(request).id, liked=liked), liked=liked)
+        return _like(request, services.like_set(article_id=article_id, user_id=caller_of(request).id, liked=liked), liked=liked)
 
 
-def _like(article: Article, *, liked: bool) -> Response:
-    return Response({**LikesOutput(article).data, "liked": liked})
+class UserLikeView(MyLikeView):
+    """The same as `likes/me`, with the caller's id in the path. 403 for any other id."""
+
+    def initial(self, request: Request, *args: Any, **kwargs: Any) -> None:
+        super().initial(request, *args, **kwargs)
+        require_own_id(request, "user_id", kwargs["user_id"])
+
+    @extend_schema(responses=LikeOutput)
+    def get(self, request: Request, article_id: int, **path: int) -> Response:
+        return super().get(request, article_id)
+
+    @extend_schema(request=None, responses=LikeOutput)
+    def put(self, request: Request, article_id: int, **path: int) -> Response:
+        return super().put(request, article_id)
+
+    @extend_schema(responses={200: LikeOutput})
+    def delete(self, request: Request, article_id: int, **path: int) -> Response:
+        return super().delete(request, article_id)
+
+
+def _like(request: Request, article: Article, *, liked: bool) -> Response:
+    return Response({**LikesOutput(article).data, "user_id": str(caller_of(request).id), "liked": liked})

@@ -47,9 +47,9 @@ def article_page(*, before_id: int | None, limit: int) -> list[Article]:
     return list(_newest(_shown(), before_id, limit))
 
 
-def article_list(*, board_id: int | None, before_id: int | None, limit: int) -> list[Article]:
-    """As `article_page`, of one board when one is named. Of each content only what an excerpt needs, as `beginning`."""
-    found = _shown().defer("content").annotate(beginning=Substr("content", 1, READ_MAX))
+def article_list(*, board_id: int | None, before_id: int | None, limit: int, whole: bool = False) -> list[Article]:
+    """As `article_page`, of one board when one is named. `beginning` is what an excerpt needs; `whole` loads all the content."""
+    found = (_shown() if whole else _shown().defer("content")).annotate(beginning=Substr("content", 1, READ_MAX))
     return list(_newest(found if board_id is None else found.filter(board_id=board_id), before_id, limit))
 
 

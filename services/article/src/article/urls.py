@@ -16,5 +16,6 @@ urlpatterns = [
     path("v1/articles/<id:article_id>/hidden", api.HiddenView.as_view()),
     path("v1/articles/<id:article_id>/likes", api.LikesView.as_view()),
     path("v1/articles/<id:article_id>/likes/me", api.MyLikeView.as_view()),
+    path("v1/articles/<id:article_id>/likes/<id:user_id>", api.UserLikeView.as_view()),
     path("v1/outbox", OutboxView.as_view()),
 ]

@@ -7,8 +7,8 @@ from rest_framework import serializers, status
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
-from servicekit.fields import ID, IdField, IdsField, TextField, TimeField
-from servicekit.identity import caller_of
+from servicekit.fields import ID, IdField, IdInputField, IdsField, TextField, TimeField
+from servicekit.identity import WriterInput, caller_of
 from servicekit.outbox import idempotency
 from servicekit.pagination import CursorField, PageQuery, listed, page
 from servicekit.parsing import query_of
@@ -33,7 +33,7 @@ class CommentOutput(serializers.Serializer[Comment]):
     deleted = serializers.BooleanField()
 
 
-class CommentInput(serializers.Serializer[Any]):
+class CommentInput(WriterInput):
     # Code keeps its indentation.
     content = TextField(max_length=CONTENT_MAX, trim_whitespace=False)
 
@@ -45,8 +45,8 @@ class CommentUpdateInput(CommentInput):
 
 
 class CommentCreateInput(CommentInput):
-    article_id = IdField()
-    parent_id = IdField(required=False, allow_null=True, default=None)
+    article_id = IdInputField()
+    parent_id = IdInputField(required=False, allow_null=True, default=None)
 
 
 class CountOutput(serializers.Serializer[Any]):
@@ -102,11 +102,8 @@ class CommentsView(APIView):
     @extend_schema(request=CommentCreateInput, parameters=[idempotency.PARAMETER], responses={201: CommentOutput})
     def post(self, request: Request) -> Response:
         """Write a comment, or a reply to the one that `parent_id` names."""
-        given = CommentCreateInput(data=request.data)
-        given.is_valid(raise_exception=True)
-        comment = services.comment_create(
-            writer_id=caller_of(request).id, request_key=idempotency.key_of(request), **given.validated_data
-        )
+        given = CommentCreateInput.read(request)
+        comment = services.comment_create(writer_id=caller_of(request).id, request_key=idempotency.key_of(request), **given)
         return Response(CommentOutput(comment).data, status=status.HTTP_201_CREATED)
 
     @extend_schema(operation_id="comments_list", parameters=[CommentListQuery], responses=ThreadOutput)
@@ -152,10 +149,9 @@ class CommentView(APIView):
     @extend_schema(request=CommentUpdateInput, responses=CommentOutput)
     def patch(self, request: Request, comment_id: int) -> Response:
         """Change the text of a comment. For its author. 409 when `version` is given and is not the present one."""
-        given = CommentUpdateInput(data=request.data)
-        given.is_valid(raise_exception=True)
+        given = CommentUpdateInput.read(request)
         try:
-            comment = services.comment_update(comment_id=comment_id, by=caller_of(request), **given.validated_data)
+            comment = services.comment_update(comment_id=comment_id, by=caller_of(request), **given)
         except services.VersionChanged as changed:
             raise Conflict(str(changed), current=CommentOutput(changed.comment).data) from changed
         return Response(CommentOutput(comment).data)

@@ -12,7 +12,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 from servicekit.fields import ID, IdField, IdsField
-from servicekit.pagination import CursorField, PageQuery
+from servicekit.pagination import FULL, CursorField, PageQuery, ViewField
 from servicekit.parsing import query_of
 
 from read_view import selectors
@@ -34,6 +34,11 @@ class SummaryOutput(serializers.Serializer[Any]):
     board_id = IdField()
     title = serializers.CharField()
     excerpt = serializers.CharField()
+    content = serializers.CharField(
+        required=False,
+        allow_null=True,
+        help_text="Left out with `view=short`. Null when only the article service has it, and does not answer.",
+    )
     writer_id = IdField()
     writer_name = serializers.CharField(allow_null=True)
     created_at = serializers.CharField()
@@ -72,6 +77,7 @@ class ArticlePageQuery(PageQuery):
         default=1,
         help_text="The number of the page, counted from the cursor. Use cursors for further pages.",
     )
+    view = ViewField()
 
 
 class WriterQuery(ArticlePageQuery):
@@ -114,7 +120,7 @@ class ArticlesView(ReadingView):
     def get(self, request: Request) -> HttpResponse:
         query = query_of(request, ArticleListQuery)
         if "ids" in query:
-            return _respond(request, selectors.articles_by_id([str(one) for one in query["ids"]]))
+            return _respond(request, selectors.articles_by_id([str(one) for one in query["ids"]], whole=query["view"] == FULL))
         board_id, page = str(query["board_id"]) if "board_id" in query else None, _page(query)
         return _respond(request, selectors.article_list(board_id, page, page.behind.sort if page.behind else query["sort"]))
 
@@ -128,7 +134,7 @@ class WriterView(ReadingView):
 
 
 def _page(query: Mapping[str, Any]) -> selectors.Page:
-    return selectors.Page(query["page_size"], query["page"], query["cursor"])
+    return selectors.Page(query["page_size"], query["page"], query["cursor"], whole=query["view"] == FULL)
 
 
 class ArticleView(ReadingView):

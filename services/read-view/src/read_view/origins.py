@@ -18,6 +18,7 @@ from django.conf import settings
 from servicekit import crash_points
 from servicekit.consuming.store import Change, Document, ProjectionStore
 from servicekit.neighbours import Neighbours
+from servicekit.pagination import FULL, SHORT
 from servicekit.problems import Unavailable
 
 from read_view import projection
@@ -133,10 +134,11 @@ class Origins:
             self._absent = {}
         self._absent |= dict.fromkeys(article_ids, time.monotonic() + ABSENT_SECONDS)
 
-    def page(self, board_id: str | None, *, number: int, size: int, cursor: str | None) -> Page:
+    def page(self, board_id: str | None, *, number: int, size: int, cursor: str | None, whole: bool = False) -> Page:
         """A page as the article service lists it: the first one behind the cursor, or one further on. Unavailable."""
         url = f"{settings.ARTICLE_URL}/v1/articles"
-        query: dict[str, Any] = {"page_size": size} | ({"board_id": board_id} if board_id is not None else {})
+        query: dict[str, Any] = {"page_size": size, "view": FULL if whole else SHORT}
+        query |= {"board_id": board_id} if board_id is not None else {}
         with self._waiting():
             found = self._neighbours.get(url, **query, **({"cursor": cursor} if cursor is not None else {})) or NO_PAGE
             for _ in range(number - 1):

@@ -20,7 +20,7 @@ from servicekit.excerpts import excerpt
 # What is in a document has changed when this has: see `DocumentProjection`.
 SHAPE = 4
 ARTICLE, USER = "article", "user"
-# The whole text of an article has a part of its own, which lists do without.
+# The whole text of an article has a part of its own, which short lists do without.
 TEXT = "text"
 # Parts for the lists alone: the writer, whose list a deleted article has to leave, and when the newest comment was written.
 WRITER, LAST_COMMENT = "writer", "last_comment"
@@ -71,7 +71,7 @@ HANDLERS: dict[str, Handler] = {
 
 
 def take_content(document: Document | None, article: dict[str, Any]) -> Document:
-    """`article`: as its service describes it, in an event or an answer; in a list it has an excerpt in place of its text."""
+    """`article`: as its service describes it, in an event or an answer; in a short list it has only an excerpt of its text."""
     known = take(document, WRITER, {"version": 1, "writer_id": article["writer_id"]})
     is_same = article["version"] == version(known.get("content"))
     # The text of an older article may have been dropped: see `tasks.prune`.
@@ -79,7 +79,7 @@ def take_content(document: Document | None, article: dict[str, Any]) -> Document
         return known
     content = {"version": article["version"], **{name: article[name] for name in CONTENT_FIELDS}}
     others = {name: part for name, part in known.items() if name != TEXT}
-    if "excerpt" in article:
+    if "content" not in article:
         return {**others, "content": {**content, "excerpt": article["excerpt"]}}
     text = {"version": article["version"], "content": article["content"]}
     return {**others, "content": {**content, "excerpt": excerpt(article["content"])}, TEXT: text}

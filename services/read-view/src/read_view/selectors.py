@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import cache
-from typing import Any, Self
+from typing import Any, Self, TypeGuard
 
 from events.topics import ARTICLE_TOPIC, PARTITIONS
 from rest_framework import status
@@ -26,6 +26,8 @@ PROJECTION, ORIGIN = "projection", "origin"
 ARTICLE_PARTITIONS = [(ARTICLE_TOPIC, number) for number in range(PARTITIONS)]
 ALL_PARTITIONS = configured_projection().partitions
 WRITER = Reference("writer_id", USER)
+# An article that its origin no longer has, while the event of its deletion is on the way.
+GONE: Document = {"content": {"deleted": True}}
 # Newest first it is an article's id, as in the article service, so that either can go on. Times in milliseconds have 13 digits;
 # beyond 15 Valkey would round.
 POSITION = f"(({ACTIVE}|{LIKED})-[0-9]{{1,15}}-)?{ID}"
@@ -68,6 +70,8 @@ class Page:
     size: int
     number: int = 1
     behind: Position | None = None
+    # Whether the items have their `content`.
+    whole: bool = False
 
 
 @dataclass(frozen=True)
@@ -166,8 +170,7 @@ def _ask(found: Found, at_least: int) -> tuple[Found, str]:
             raise
         return found, PROJECTION
     if document is None and known is not None:
-        # Its event is on the way.
-        document = {"content": {"deleted": True}}
+        document = GONE
     writer = found.other
     if document is not None and writer is None and not projection.is_deleted(document):
         writer = _store().documents(USER, [document["content"]["writer_id"]])[0]
@@ -182,21 +185,22 @@ def _summary(found: Found, document: Document) -> dict[str, Any]:
 # Several.
 
 
-def articles_by_id(article_ids: Sequence[str]) -> Answer:
+def articles_by_id(article_ids: Sequence[str], *, whole: bool = False) -> Answer:
     """Those of them that are there, in this order, and the ids of those that were deleted."""
     with _needing_the_store():
-        look, source = _store().look(ARTICLE, article_ids, reference=WRITER), PROJECTION
+        look, source = _store().look(ARTICLE, article_ids, reference=WRITER, whole=whole), PROJECTION
         missing = [found.id for found in look.found if not projection.is_known(found.document)]
         if missing:
             try:
                 _origins().articles(missing)
                 # What they have is in the projection now.
-                look, source = _store().look(ARTICLE, article_ids, reference=WRITER), ORIGIN
+                look, source = _store().look(ARTICLE, article_ids, reference=WRITER, whole=whole), ORIGIN
             except Unavailable as error:
                 log.warning("some articles may be missing: %s", error)
-    items = _items(look.found)
+    found, source = _with_texts(look.found, source) if whole else (look.found, source)
+    items = _items(found, whole=whole)
     deleted = [
-        one.id for one in look.found if one.document and projection.is_known(one.document) and projection.is_deleted(one.document)
+        one.id for one in found if one.document and projection.is_known(one.document) and projection.is_deleted(one.document)
     ]
     return Answer({"items": items, "next_cursor": None, "total": len(items), "deleted": deleted}, _provenance(source, look))
 
@@ -231,14 +235,15 @@ def _look(index: str, page: Page) -> Look:
     ranking = Ranking(index, page.size + 1, skip=(page.number - 1) * page.size)
     if page.behind is not None:
         ranking = replace(ranking, before=page.behind.article_id, score=page.behind.score)
-    return _store().look(ARTICLE, ranking, reference=WRITER)
+    return _store().look(ARTICLE, ranking, reference=WRITER, whole=page.whole)
 
 
 def _answer_page(look: Look, page: Page, sort: str) -> Answer:
     shown = look.found[: page.size]
     next_cursor = Position(shown[-1].id, sort, shown[-1].score).cursor() if len(look.found) > page.size else None
-    body = {"items": _items(shown), "next_cursor": next_cursor, "sort": sort, "total": look.total}
-    return Answer(body, _provenance(PROJECTION, look))
+    shown, source = _with_texts(shown, PROJECTION) if page.whole else (shown, PROJECTION)
+    body = {"items": _items(shown, whole=page.whole), "next_cursor": next_cursor, "sort": sort, "total": look.total}
+    return Answer(body, _provenance(source, look))
 
 
 def _list_of_origin(board_id: str | None, look: Look, page: Page) -> Answer:
@@ -246,23 +251,41 @@ def _list_of_origin(board_id: str | None, look: Look, page: Page) -> Answer:
     if page.behind is not None and page.behind.sort != NEW:
         raise Unavailable(f"the next page of the order {page.behind.sort} is not known yet; try again soon")
     cursor = page.behind.cursor() if page.behind is not None else None
-    listed = _origins().page(board_id, number=page.number, size=page.size, cursor=cursor)
-    known = _store().look(ARTICLE, [article["id"] for article, _ in listed.items], reference=WRITER)
+    listed = _origins().page(board_id, number=page.number, size=page.size, cursor=cursor, whole=page.whole)
+    known = _store().look(ARTICLE, [article["id"] for article, _ in listed.items], reference=WRITER, whole=page.whole)
     writers = _store().documents(USER, [article["writer_id"] for article, _ in listed.items])
     found = [
         Found(one.id, projection.take_answers(one.document, article, comments), writer, one.event)
         for one, (article, comments), writer in zip(known.found, listed.items, writers, strict=True)
     ]
-    items = _items(found)
+    items = _items(_with_texts(found, ORIGIN)[0] if page.whole else found, whole=page.whole)
     total = max(look.total, (page.number - 1) * page.size + len(items) + (listed.next_cursor is not None))
     body = {"items": items, "next_cursor": listed.next_cursor, "sort": NEW, "total": total}
     return Answer(body, _provenance(ORIGIN, look))
 
 
-def _items(found: Sequence[Found]) -> list[dict[str, Any]]:
+def _with_texts(found: Sequence[Found], source: str) -> tuple[Sequence[Found], str]:
+    """The articles with the texts that the projection has dropped, by one question to the origin; and where they come from."""
+    missing = [one.id for one in found if _is_shown(one.document) and projection.text(one.document) is None]
+    if not missing:
+        return found, source
+    try:
+        with _needing_the_store():
+            asked = dict(zip(missing, _origins().articles(missing), strict=True))
+    except Unavailable as error:
+        log.warning("some articles are listed without their content: %s", error)
+        return found, source
+    return [replace(one, document=asked[one.id] or GONE) if one.id in asked else one for one in found], ORIGIN
+
+
+def _is_shown(document: Document | None) -> TypeGuard[Document]:
+    return document is not None and projection.is_known(document) and not projection.is_deleted(document)
+
+
+def _items(found: Sequence[Found], *, whole: bool) -> list[dict[str, Any]]:
     """One that was deleted while the page was put together is passed over."""
     return [
-        _summary(one, one.document)
+        _summary(one, one.document) | ({"content": projection.text(one.document)} if whole else {})
         for one in found
-        if one.document is not None and projection.is_known(one.document) and not projection.is_deleted(one.document)
+        if _is_shown(one.document)
     ]

@@ -85,6 +85,8 @@ SEPARATOR = "\x1e"
 DIGEST = hashlib.sha1(SCRIPT.encode(), usedforsecurity=False).hexdigest()
 # Many readers request the same while nothing changes: this many parsed results are cached.
 REMEMBERED = 64
+# Longer results are not cached: a page of whole texts can have megabytes.
+REMEMBERED_LENGTH = 1 << 18
 
 
 @dataclass(frozen=True)

@@ -291,7 +291,8 @@ class ProjectionStore:
             ask["ids"] = list(wanted)
         with _guarded():
             answer = self._reader.read(ask)
-        return looking.take_apart(answer, self._shape, ask["parts"], refers=reference is not None)
+        take_apart = looking.take_apart if len(answer) <= looking.REMEMBERED_LENGTH else looking.take_apart.__wrapped__
+        return take_apart(answer, self._shape, ask["parts"], refers=reference is not None)
 
     def documents(self, kind: str, aggregate_ids: Sequence[str]) -> list[Document | None]:
         """Whole documents."""

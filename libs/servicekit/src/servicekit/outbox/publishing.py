@@ -3,7 +3,7 @@
 import uuid
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any
 
@@ -24,7 +24,8 @@ class NewEvent:
     """An event from a service; the envelope's other fields are filled in here.
 
     `subject`: the id of the event's subject, and the record's key; events of one key stay in order. `aggregate`: the changed
-    object, and its new version. `topic` is required for types that are not described in `servicekit.envelope.KINDS`.
+    object, and its new version; or only the object, with the version in `aggregateversion`. `topic` is required for types that
+    are not described in `servicekit.envelope.KINDS`.
     """
 
     type: str
@@ -32,8 +33,9 @@ class NewEvent:
     data: dict[str, Any]
     topic: str | None = None
     source: str | None = None
-    aggregate: tuple[str, int] | None = None
+    aggregate: tuple[str, int] | str | None = None
     dataversion: int = 1
+    aggregateversion: int | None = None
 
 
 def now() -> datetime:
@@ -51,16 +53,21 @@ def unit_of_work() -> Iterator[None]:
     crash_points.reach("service.after-commit")
 
 
-def publish(event: NewEvent, *, time: datetime | None = None) -> None:
+def publish(event: NewEvent | str, *after_topic: NewEvent, time: datetime | None = None) -> None:
     """Write the event, as of now unless `time` says more. It is sent once the transaction has committed, never after a rollback.
 
+    `publish(topic, event)` is the same as an event with that `topic`.
     TransactionManagementError outside of a transaction; ValueError, BadEvent.
     """
+    if len(after_topic) != (1 if isinstance(event, str) else 0):
+        raise TypeError("publish takes one event: publish(event) or publish(topic, event)")
+    if isinstance(event, str):
+        event = replace(after_topic[0], topic=event)
     if not connection.in_atomic_block:
         raise TransactionManagementError(
             "an event is published in the transaction that changes the rows: inside of transaction.atomic() or unit_of_work()"
         )
-    aggregate, version = event.aggregate or (None, None)
+    aggregate, version = event.aggregate if isinstance(event.aggregate, tuple) else (event.aggregate, event.aggregateversion)
     envelope = Envelope(
         id=str(uuid.uuid4()),
         source=event.source or service_name(),

@@ -33,7 +33,7 @@ FLUSH_SECONDS = 30.0
 STOP_FLUSH_SECONDS = 1.0
 BACK_OFF_SECONDS = (0.1, 0.5, 1.0, 2.0)
 # How long sent events and idempotency keys are kept.
-KEEP = timedelta(days=1)
+KEEP = KEEP_SENT = timedelta(days=1)
 DELIVERY_TIMEOUT_MS = 10_000
 
 

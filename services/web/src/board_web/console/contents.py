@@ -113,7 +113,7 @@ def _answer(asked: Future[Texts]) -> Texts:
 
 
 def _ids(events: Sequence[Envelope], name: str) -> list[str]:
-    return sorted({event.data[name] for event in events if parse_id(event.data.get(name)) is not None})
+    return sorted({str(event.data[name]) for event in events if parse_id(event.data.get(name)) is not None})
 
 
 def _by_id(question: Callable[[list[str]], list[Json]], ids: list[str]) -> Texts:

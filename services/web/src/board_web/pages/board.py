@@ -21,6 +21,8 @@ from board_web.pages.upstream import Refused, ask
 log = logging.getLogger(__name__)
 Json = dict[str, Any]
 # The order that lists have when no other is named.
+# Lists show excerpts, so they do not ask for whole texts.
+SHORT_VIEW = {"view": "short"}
 NEWEST = "new"
 BOARDS_SECONDS = 60.0
 BOARDS_RETRY_SECONDS = 2.0
@@ -58,7 +60,7 @@ def articles(
     def newest() -> Json:
         if cursor is not None or page not in (None, 1):
             raise Unavailable("further pages need read-view")
-        found: Json = ask("GET", f"{settings.ARTICLE_URL}/v1/articles", query=query).body
+        found: Json = ask("GET", f"{settings.ARTICLE_URL}/v1/articles", query=query | SHORT_VIEW).body
         items = [item | {"event": None, "comment_count": 0} for item in found["items"]]
         return {"items": items, "next_cursor": None, "total": len(items), "sort": NEWEST, "lag_ms": 0}
 
@@ -67,7 +69,7 @@ def articles(
 
 def _listed(query: Json, path: str = "articles") -> Json:
     """Articles as read-view has them, and how far it is behind."""
-    answer = ask("GET", f"{settings.READ_VIEW_URL}/v1/{path}", query=query)
+    answer = ask("GET", f"{settings.READ_VIEW_URL}/v1/{path}", query=query | SHORT_VIEW)
     return {"lag_ms": int(answer.headers.get("X-Projection-Lag-Ms", 0)), **answer.body}
 
 
@@ -78,7 +80,7 @@ def articles_by(writer_id: int, *, page_size: int, cursor: str | None) -> Json:
 
 def articles_by_id(article_ids: list[str]) -> list[Json]:
     """Those of them that can be read, as lists show them."""
-    items: list[Json] = ask("GET", f"{settings.READ_VIEW_URL}/v1/articles", query={"ids": ",".join(article_ids)}).body["items"]
+    items: list[Json] = _listed({"ids": ",".join(article_ids)})["items"]
     return items
 
 
