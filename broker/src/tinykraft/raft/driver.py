@@ -87,23 +87,24 @@ class RaftDriver(Requests):
         settings: QuorumSettings | None = None,
     ) -> None:
         """`on_peer_lost` gets the id of a node whose connection ended; `snapshot` returns the records of the committed state."""
-        self.settings = settings or QuorumSettings.of(config)
-        self.clock = world.clock
-        self.addresses = dict(voters)
-        self.log = partition
-        self.quorum_log = QuorumLog(partition, SnapshotStore(world.storage, partition.directory))
-        self.core = RaftCore(
+        settings = settings or QuorumSettings.of(config)
+        quorum_log = QuorumLog(partition, SnapshotStore(world.storage, partition.directory))
+        core = RaftCore(
             config.node_id,
             tuple(voters),
             store.read(),
-            self.quorum_log,
+            quorum_log,
             randomness=world.randomness,
-            timing=self.settings.timing,
-            committed=self.quorum_log.newest.end_offset,
+            timing=settings.timing,
+            committed=quorum_log.newest.end_offset,
         )
-        super().__init__(Wire(cluster_id, config.node_id, voters, self.settings.listener_name))
+        wire = Wire(cluster_id, config.node_id, voters, settings.listener_name)
+        peers = Peers(config.node_id, voters, world.network, world.clock, on_peer_lost)
+        super().__init__(
+            core, wire, quorum_log, peers, clock=world.clock, settings=settings, addresses=voters, on_observed=self.pump
+        )
+        self.log = partition
         self._store = store
-        self.peers = Peers(config.node_id, voters, world.network, world.clock, on_peer_lost)
         # Reads of committed metadata that failed in a row, and when the next is due.
         self._failed_reads = self._next_read_ms = 0
         self._publication = Publication(config.node_id, self.quorum_log)

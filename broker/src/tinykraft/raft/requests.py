@@ -1,10 +1,10 @@
-"""Requests of other nodes to this replica of the quorum: the half of the driver that handlers of the controller listener call.
+"""Requests of other nodes to this replica of the quorum: what the handlers of the controller listener call.
 
 Every `handle_*` responds by `context.respond`, at once or later. A request from another cluster is rejected
 (INCONSISTENT_CLUSTER_ID), and so is one for another voter (INVALID_VOTER_KEY) or from a non-voter (INCONSISTENT_VOTER_SET).
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Protocol
 
 from tinykraft_wire.client.exchange import Outcome, RequestFailed
@@ -47,23 +47,31 @@ class QuorumRequestContext(Protocol):
 
 
 class Requests:
-    """See the module."""
+    """See the module. `on_observed` is called when the core has seen a request, and so may have effects to perform."""
 
-    core: RaftCore
-    clock: Clock
-    peers: Peers
-    settings: QuorumSettings
-    quorum_log: QuorumLog
-    addresses: dict[int, tuple[str, int]]
-
-    def __init__(self, wire_: Wire) -> None:
+    def __init__(
+        self,
+        core: RaftCore,
+        wire_: Wire,
+        quorum_log: QuorumLog,
+        peers: Peers,
+        *,
+        clock: Clock,
+        settings: QuorumSettings,
+        addresses: Mapping[int, tuple[str, int]],
+        on_observed: Callable[[], None],
+    ) -> None:
+        self.core = core
         self.wire = wire_
+        self.quorum_log = quorum_log
+        self.peers = peers
+        self.clock = clock
+        self.settings = settings
+        self.addresses = dict(addresses)
+        self._on_observed = on_observed
         self._tokens = 0
         # Requests that were not answered yet.
         self._asked: dict[int, tuple[Any, QuorumRequestContext]] = {}
-
-    def pump(self) -> None:
-        raise NotImplementedError
 
     # The quorum's own.
 
@@ -103,7 +111,7 @@ class Requests:
         else:
             assert isinstance(asked, Fetch)
             self.core.observe_fetch(token, asked, now)
-        self.pump()
+        self._on_observed()
 
     def reply(self, token: int, answer: AnyAnswer, records: Sequence[Buffer]) -> None:
         """The core has answered."""
