@@ -5,12 +5,10 @@ delays nobody else. Leaves out: the records of an answer, which are not read her
 """
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
 
+from tinykraft.log.open_files import OpenFiles
 from tinykraft.storage.port import File
-
-if TYPE_CHECKING:
-    from tinykraft.log.open_files import OpenFiles
 
 # A worker reads at least this much around what is missing: a search in an index needs what is near.
 AROUND_BYTES = 1 << 18
@@ -30,7 +28,7 @@ class CachedReads:
 
     __slots__ = ("_files", "_read")
 
-    def __init__(self, files: "OpenFiles") -> None:
+    def __init__(self, files: OpenFiles) -> None:
         self._files = files
         # What a worker has read since `run` was called, by path, length and position; with the error when the disk failed.
         self._read: dict[tuple[str, int, int], OSError | None] = {}

@@ -10,16 +10,13 @@ import posixpath
 from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
 from itertools import pairwise
-from typing import TYPE_CHECKING
 
-from tinykraft.log.failure import LogDirFailure, is_of_directory
+from tinykraft.log.failure import is_of_directory
 from tinykraft.log.file_names import LEADER_EPOCHS, PARTITION_METADATA, SNAPSHOT, segment_path
+from tinykraft.log.leader_epochs import LeaderEpochs
 from tinykraft.log.open_files import LogFile, OpenFiles
 from tinykraft.log.segment import Segment
 from tinykraft.storage.port import File
-
-if TYPE_CHECKING:
-    from tinykraft.log.partition_log import PartitionLog
 
 # How many segments one round of fsyncs covers: each needs up to three descriptors until it is done.
 SEGMENTS_PER_FLUSH = 8
@@ -27,25 +24,34 @@ OnDurable = Callable[[OSError | None], None]
 
 
 class Durability:
-    """See the module. `on_failure` hears of an fsync that failed, `on_cut` of a recovery point that went back."""
+    """See the module. `segments`, `epochs` and `end_offset()` are the log's, which keeps them current.
+
+    `on_error` hears of a write or an fsync that failed, `on_cut` of a recovery point that went back.
+    """
 
     def __init__(
         self,
-        log: "PartitionLog",
         files: OpenFiles,
-        recovery_point: int,
-        on_failure: Callable[[LogDirFailure], None],
-        on_cut: Callable[[], None],
+        directory: str,
+        segments: Sequence[Segment],
+        epochs: LeaderEpochs,
+        end_offset: Callable[[], int],
         *,
+        recovery_point: int,
         clean: bool,
+        on_error: Callable[[OSError], None],
+        on_cut: Callable[[], None],
     ) -> None:
-        self._log = log
         self._files = files
         self._storage = files.storage
-        self._on_failure = on_failure
+        self._directory = directory
+        self._segments = segments
+        self._epochs = epochs
+        self._end_offset = end_offset
+        self._on_error = on_error
         self._on_cut = on_cut
         # What of the log survives the death of the machine.
-        self.persisted_end_offset = log.log_end_offset if clean else min(recovery_point, log.log_end_offset)
+        self.persisted_end_offset = self._end_offset() if clean else min(recovery_point, self._end_offset())
         # Kept in recovery-point-offset-checkpoint.
         self.recovery_point = self.persisted_end_offset
         self._flushing = False
@@ -54,12 +60,12 @@ class Durability:
         # Who waits for the fsync after the one in flight; the callers have one call under way each.
         self._waiting: list[OnDurable] = []
         # Sealed segments whose index files were not fsynced yet, oldest first.
-        self._loose_indexes = [segment for segment in log.segments[:-1] if not segment.indexes_durable]
+        self._loose_indexes = [segment for segment in self._segments[:-1] if not segment.indexes_durable]
         # Whether the checkpoint of the epochs on disk says the same as `epochs`, and how often it was written.
-        self._epochs_durable = clean and not log.epochs.dirty
+        self._epochs_durable = clean and not self._epochs.dirty
         self._epochs_written = 0
         # Whether the names of the directory and its small files are durable. A clean stop leaves out a log that is empty.
-        self._names_durable = clean and log.log_end_offset > 0
+        self._names_durable = clean and self._end_offset() > 0
         # The oldest segment, by its base offset, that may be longer on a disk that loses its power: cut, and not fsynced since.
         self._shortened = None if clean else self._cut_in_an_earlier_life()
         # How often something was cut off since the start, and how many of these cuts are durable.
@@ -68,7 +74,7 @@ class Durability:
 
     def _cut_in_an_earlier_life(self) -> int | None:
         """A segment that ends at the recovery point may have been cut there, and nobody knows of an fsync."""
-        ends = [*(segment.base_offset for segment in self._log.segments), self._log.log_end_offset]
+        ends = [*(segment.base_offset for segment in self._segments), self._end_offset()]
         return next((base for base, end in pairwise(ends) if end == self.recovery_point), None)
 
     # What the log does.
@@ -85,7 +91,7 @@ class Durability:
     def cut_back(self, end_offset: int) -> None:
         """The log ends earlier now. What a start would trust must be taken back before anything else stands there."""
         self.cuts += 1
-        base = self._log.active.base_offset
+        base = self._segments[-1].base_offset
         self._shortened = base if self._shortened is None else min(base, self._shortened)
         self.persisted_end_offset = min(self.persisted_end_offset, end_offset)
         self._flush_target = min(self._flush_target, end_offset)
@@ -102,12 +108,12 @@ class Durability:
         self._epochs_durable = False
         self._epochs_written += 1
         try:
-            path = f"{self._log.directory}/{LEADER_EPOCHS}"
-            self._storage.write_atomically(path, self._log.epochs.render(), durable=False)
+            path = f"{self._directory}/{LEADER_EPOCHS}"
+            self._storage.write_atomically(path, self._epochs.render(), durable=False)
         except OSError as error:
-            self._log.fail(error)
+            self._on_error(error)
             return False
-        self._log.epochs.dirty = False
+        self._epochs.dirty = False
         return True
 
     # Flushing.
@@ -115,7 +121,7 @@ class Durability:
     @property
     def needs_flush(self) -> bool:
         """Whether something of the log would not survive the death of the machine, or is not noted as such."""
-        return self.recovery_point < self._log.log_end_offset or self._durable_cuts < self.cuts
+        return self.recovery_point < self._end_offset() or self._durable_cuts < self.cuts
 
     def flush_soon(self, done: OnDurable) -> None:
         """fsync on the worker what was appended before this call."""
@@ -131,7 +137,7 @@ class Durability:
         waiting, self._waiting = self._waiting, []
         segments = self._unflushed()
         rest = segments[SEGMENTS_PER_FLUSH:]
-        self._flush_target = rest[0].base_offset if rest else self._log.log_end_offset
+        self._flush_target = rest[0].base_offset if rest else self._end_offset()
         epochs_written, cuts = self._epochs_written, self.cuts
         indexed: list[Segment] = []
 
@@ -143,7 +149,7 @@ class Durability:
             self._files.flush_turns.end()
             if error is not None:
                 if is_of_directory(error):
-                    self._on_failure(LogDirFailure(self._log.directory, error))
+                    self._on_error(error)
             elif not self.closed:
                 self._durable_cuts = cuts
                 if cuts == self.cuts:
@@ -169,8 +175,7 @@ class Durability:
         indexed += self._written_indexes()
         files = [segment.log for segment in segments[:SEGMENTS_PER_FLUSH]]
         files += [index.file for segment in indexed for index in (segment.offset_index, segment.time_index)]
-        directory = self._log.directory
-        directories = [directory] if self._names_durable else [directory, posixpath.dirname(directory)]
+        directories = [self._directory] if self._names_durable else [self._directory, posixpath.dirname(self._directory)]
         self._storage.fsync_soon(self._opened(files, small), finished, directories, lane=self._files.lane)
 
     def _opened(self, files: Sequence[LogFile], small: Sequence[str]) -> Iterator[File]:
@@ -183,9 +188,9 @@ class Durability:
             finally:
                 file.close()
 
-    def _unflushed(self) -> list[Segment]:
+    def _unflushed(self) -> Sequence[Segment]:
         """Segments with bytes that were not fsynced, or that are longer on the disk than here."""
-        segments = self._log.segments
+        segments = self._segments
         start = self.persisted_end_offset if self._shortened is None else min(self.persisted_end_offset, self._shortened)
         first = max(bisect_right(segments, start, key=lambda segment: segment.base_offset) - 1, 0)
         return segments[first:]
@@ -193,11 +198,11 @@ class Durability:
     def _small_files(self) -> list[str]:
         """The checkpoint of the epochs and the topic id, as far as they have to be fsynced."""
         names = []
-        if not self._epochs_durable and (not self._log.epochs.dirty or self.save_epochs()):
+        if not self._epochs_durable and (not self._epochs.dirty or self.save_epochs()):
             names.append(LEADER_EPOCHS)
         if not self._names_durable:
             names.append(PARTITION_METADATA)
-        paths = [f"{self._log.directory}/{name}" for name in names]
+        paths = [f"{self._directory}/{name}" for name in names]
         return [path for path in paths if self._storage.exists(path)]
 
     def _written_indexes(self) -> list[Segment]:
@@ -207,7 +212,7 @@ class Durability:
             try:
                 segment.flush_indexes()
             except OSError as error:
-                self._log.fail(error)
+                self._on_error(error)
                 break
             found.append(segment)
         return found
@@ -217,7 +222,7 @@ class Durability:
         for segment in indexed:
             segment.indexes_durable = True
         self._loose_indexes = [segment for segment in self._loose_indexes if not segment.indexes_durable]
-        if epochs_written == self._epochs_written and not self._log.epochs.dirty:
+        if epochs_written == self._epochs_written and not self._epochs.dirty:
             self._epochs_durable = True
         self._names_durable = True
         self.persisted_end_offset = max(self.persisted_end_offset, self._flush_target)
@@ -231,39 +236,40 @@ class Durability:
         """Whoever waits for an fsync is answered by the one in flight; nothing is noted any more."""
         self.closed = True
 
-    def write_out(self) -> list[str]:
-        """Write everything for a clean stop; the files and directories that must be fsynced before it is one. OSError."""
-        log = self._log
-        paths = self._written_out()
-        self.persisted_end_offset = self.recovery_point = log.log_end_offset
-        return [*paths, log.directory] if paths else []
+    def write_out(self, write_snapshot: Callable[[], None], *, has_producers: bool) -> list[str]:
+        """Write everything for a clean stop; the files and directories that must be fsynced before it is one. OSError.
 
-    def _written_out(self) -> list[str]:
-        log = self._log
-        if not log.log_end_offset and not self.cuts:
+        `write_snapshot` is called when the snapshot of the producers is missing or may be outdated.
+        """
+        paths = self._written_out(write_snapshot, has_producers=has_producers)
+        self.persisted_end_offset = self.recovery_point = self._end_offset()
+        return [*paths, self._directory] if paths else []
+
+    def _written_out(self, write_snapshot: Callable[[], None], *, has_producers: bool) -> list[str]:
+        if not self._end_offset() and not self.cuts:
             return []  # An empty log is made again.
-        log.active.seal()
+        self._segments[-1].seal()
         paths = []
         # A log that got nothing since it was durable has its snapshot, and no records in an epoch that the file lacks.
         changed = self.cuts > 0 or self.needs_flush
-        snapshot = segment_path(log.directory, log.log_end_offset, SNAPSHOT)
+        snapshot = segment_path(self._directory, self._end_offset(), SNAPSHOT)
         if changed or not self._storage.exists(snapshot):
-            log.write_snapshot()
-            paths += [snapshot] if len(log.producers) else []
-        if self._shortened is not None or self.persisted_end_offset < log.log_end_offset:
+            write_snapshot()
+            paths += [snapshot] if has_producers else []
+        if self._shortened is not None or self.persisted_end_offset < self._end_offset():
             paths += [segment.log.path for segment in self._unflushed()]
-        for segment in [*self._loose_indexes, log.active]:
+        for segment in [*self._loose_indexes, self._segments[-1]]:
             if not segment.indexes_durable:
                 segment.flush_indexes()
                 # Opening makes the file of an index that has no entry yet.
                 paths += [index.file.get().path for index in (segment.offset_index, segment.time_index)]
-        topic_id = f"{log.directory}/{PARTITION_METADATA}"
+        topic_id = f"{self._directory}/{PARTITION_METADATA}"
         if not self._names_durable and self._storage.exists(topic_id):
             paths.append(topic_id)
         if changed:
-            epochs = f"{log.directory}/{LEADER_EPOCHS}"
-            self._storage.write_atomically(epochs, log.epochs.render(), durable=False)
+            epochs = f"{self._directory}/{LEADER_EPOCHS}"
+            self._storage.write_atomically(epochs, self._epochs.render(), durable=False)
             paths.append(epochs)
-        elif log.epochs.dirty:
+        elif self._epochs.dirty:
             self.save_epochs()  # Of epochs without records: whether they survive does not matter.
         return paths

@@ -9,8 +9,8 @@ process may open is shared with its connections (`Storage.open_files_max`).
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from typing import Protocol
 
-from tinykraft.log.cached_reads import CachedReads
 from tinykraft.storage.port import Buffer, File, Lane, Storage
 
 # How many logs of a lane have an fsync under way. More would not make the disk faster.
@@ -55,6 +55,12 @@ class FlushTurns:
             self._giving = False
 
 
+class Reads(Protocol):
+    """Another way to read open files than to wait for the disk (`cached_reads`)."""
+
+    def pread(self, file: File, length: int, position: int) -> bytes: ...
+
+
 class OpenFiles:
     """The files that are open now, at most `limit`, and the fsyncs of their logs, all in one lane."""
 
@@ -67,7 +73,7 @@ class OpenFiles:
         # Stays open for now: its descriptor is being duplicated.
         self.kept: LogFile | None = None
         # Set while nothing may wait for the disk.
-        self.cached_reads: CachedReads | None = None
+        self.cached_reads: Reads | None = None
 
     def __len__(self) -> int:
         return len(self._open)

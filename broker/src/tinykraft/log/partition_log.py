@@ -3,8 +3,9 @@
 Invariants: segments are consecutive, the last one is active; `log_start_offset <= log_end_offset`; an append either happened
 whole or not at all. An append is done when write(2) returned; only `flush_soon` and a clean close make it durable. Below
 the recovery point the log, its indexes and its leader epochs are durable, and a start after a crash trusts them unseen.
-Leaves out: what goes at its front (`retention`), who may append and what is visible (`replication`), which logs exist
-(`log_manager`).
+Only this class adds and removes segments and moves the offsets. Its parts see the list of segments, not the log: `reader` finds
+batches, `retention` says which segments are due, `durability` fsyncs them.
+Leaves out: who may append and what is visible (`replication`), which logs exist (`log_manager`).
 Source: ``UnifiedLog``, ``LocalLog``.
 """
 
@@ -29,10 +30,10 @@ from tinykraft.log.file_names import DELETED, SNAPSHOT, SWAP, segment_path
 from tinykraft.log.file_slice import Batches, FileSlice
 from tinykraft.log.index import RELATIVE_OFFSET_MAX
 from tinykraft.log.leader_epochs import UNDEFINED_EPOCH
-from tinykraft.log.log_config import LogConfig, compacts
+from tinykraft.log.log_config import LogConfig, compacts, deletes
 from tinykraft.log.open_files import OpenFiles
 from tinykraft.log.reader import LogReader, Search
-from tinykraft.log.recovery import LogLoader, drop_snapshot, load_producers
+from tinykraft.log.recovery import LogLoader, drop_snapshot, drop_snapshots_before, load_producers
 from tinykraft.log.retention import Retention
 from tinykraft.log.segment import Segment
 from tinykraft.log.validation import ValidationRules, leader_batches, only_batch, validate_client_batch
@@ -91,18 +92,31 @@ class PartitionLog:
             compacted=self.rules.keys_required,
             now_ms=now_ms,
         ).load()
+        # The parts hold `segments` and `epochs` too, so both are changed in place and never replaced.
         self.segments, self.producers, self.epochs = loaded.segments, loaded.producers, loaded.epochs
         self.cut_bytes = loaded.cut_bytes
         self.log_end_offset = max(loaded.end_offset, self.segments[-1].base_offset)
         self.log_start_offset = min(max(start_offset, self.segments[0].base_offset), self.log_end_offset)
         # Compaction has seen all keys before it (`cleaning`).
         self.first_dirty_offset = self.log_start_offset
-        self.durability = Durability(self, files, recovery_point, on_failure, on_cut, clean=clean)
+        self.durability = Durability(
+            files,
+            directory,
+            self.segments,
+            self.epochs,
+            lambda: self.log_end_offset,
+            recovery_point=recovery_point,
+            clean=clean,
+            on_error=self.fail,
+            on_cut=on_cut,
+        )
         # Corrects the checkpoints on disk when they say more than is true of this log. OSError refuses the append.
         self.before_append: Callable[[], None] | None = None
         self._segments_removed = 0
-        self._reader = LogReader(self)
-        self._retention = Retention(self, files.storage)
+        self._reader = LogReader(self.segments, self.slice_failed)
+        self._retention = Retention(self.segments)
+        # Whether the start of a compacted log waits for an fsync.
+        self._superseding = False
 
     def configure(self, config: LogConfig) -> None:
         """Obey other settings from now on."""
@@ -315,7 +329,7 @@ class PartitionLog:
         try:
             for segment in reversed(self.segments):
                 self.remove(segment)
-            self.segments = [
+            self.segments[:] = [
                 Segment(
                     self._files,
                     self.directory,
@@ -391,12 +405,74 @@ class PartitionLog:
     # The start.
 
     def advance_start(self, offset: int) -> bool:
-        """Let the log begin at `offset`; False when it does not begin there now (`retention`)."""
-        return self._retention.advance_start(offset)
+        """The log begins at `offset` from now on; segments that end before it are removed. False when it did already.
+
+        What lies beyond the end of the log is as far as it goes. A compacted log begins there some time later, and answers False.
+        KafkaError when the disk refuses it.
+        """
+        if min(offset, self.log_end_offset) <= self.log_start_offset:
+            return False
+        if not deletes(self.config):
+            self._supersede(offset)
+            return False
+        try:
+            self._drop_before(offset)
+        except OSError as error:
+            raise self.refusal(error) from error
+        return True
+
+    def _drop_before(self, offset: int) -> None:
+        """OSError."""
+        self.log_start_offset = offset = min(offset, self.log_end_offset)
+        gone = self._retention.count_before(offset)
+        for segment in self.segments[:gone]:
+            self.remove_later(segment)
+        del self.segments[:gone]
+        drop_snapshots_before(self._storage, self.directory, self.segments[0].base_offset)
+        self.begin_at(offset)
+
+    def _supersede(self, offset: int) -> None:
+        """Move the start of a compacted log. What lay before it was written again behind it: that must be durable first.
+
+        The next segment begins at the same time, so that the rest of this one goes when the start is moved again.
+        """
+
+        def durable(error: OSError | None) -> None:
+            self._superseding = False
+            if error is not None or self.durability.closed:
+                return
+            try:
+                self._drop_before(offset)
+                if self.active.base_offset < self.log_start_offset:
+                    self.roll(self.active.created_ms)
+            except OSError as refused:
+                self.fail(refused)
+
+        if not self._superseding:
+            self._superseding = True
+            self.flush_soon(durable)
 
     def apply_retention(self, now_ms: int, high_watermark: int) -> int:
-        """Drop whole old segments by time and size, only below the high watermark; how many went. `now_ms` is wall time."""
-        return self._retention.apply(now_ms, high_watermark)
+        """Drop whole old segments by time and size, only below the high watermark; how many went. `now_ms` is wall time.
+
+        A topic that is only compacted loses nothing.
+        """
+        if not deletes(self.config):
+            return 0
+        dropped = 0
+        try:
+            while self._retention.first_is_due(self.config, now_ms, high_watermark, self.log_end_offset):
+                if len(self.segments) == 1:
+                    self.roll(now_ms)
+                self.remove_later(self.segments[0])
+                drop_snapshot(self._storage, self.directory, self.segments[0].base_offset)
+                del self.segments[0]
+                dropped += 1
+        except OSError as error:
+            self.fail(error)
+        if dropped:
+            self.begin_at(max(self.log_start_offset, self.segments[0].base_offset))
+        return dropped
 
     def begin_at(self, offset: int) -> None:
         """The log has no record before `offset` any more, and no segment without one behind it."""
@@ -416,8 +492,10 @@ class PartitionLog:
         with the next three. `skip_empty` is for consumers; followers need empty batches for their producer state.
         """
         try:
-            start = self._reader.skip_empty(offset, upper_offset) if skip_empty else offset
-            return self._reader.slice(start, max_bytes, upper_offset, at_least_one=at_least_one)
+            # Only compaction empties batches, and never those of the active segment.
+            if skip_empty and offset < (self.active.base_offset if compacts(self.config) else self.first_dirty_offset):
+                offset = self._reader.skip_empty(offset, upper_offset)
+            return self._reader.slice(offset, max_bytes, upper_offset, self.log_end_offset, at_least_one=at_least_one)
         except OSError as error:
             raise self._unreadable(error) from error
 
@@ -441,14 +519,14 @@ class PartitionLog:
     def offset_for_timestamp(self, timestamp: int, upper_offset: int) -> Search:
         """The first record that is not older than `timestamp`; None when there is none below `upper_offset`."""
         try:
-            return self._reader.offset_for_timestamp(timestamp, upper_offset)
+            return self._reader.offset_for_timestamp(timestamp, range(self.log_start_offset, upper_offset))
         except OSError as error:
             raise self._unreadable(error) from error
 
     def max_timestamp_offset(self, upper_offset: int) -> Search:
         """The first record with the largest timestamp; None when it is not below `upper_offset`."""
         try:
-            return self._reader.max_timestamp_offset(upper_offset)
+            return self._reader.max_timestamp_offset(range(self.log_start_offset, upper_offset))
         except OSError as error:
             raise self._unreadable(error) from error
 
@@ -485,7 +563,7 @@ class PartitionLog:
     def write_out(self) -> list[str]:
         """Write everything for a clean stop, the producers in a snapshot; what must be fsynced before it is one. OSError."""
         self.durability.close()
-        return self.durability.write_out()
+        return self.durability.write_out(self.write_snapshot, has_producers=len(self.producers) > 0)
 
     def close(self, *, clean: bool) -> None:
         """On a clean stop everything is durable. OSError says what could not be."""

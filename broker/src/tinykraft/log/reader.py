@@ -6,10 +6,10 @@ Source: ``LocalLog.read``, ``UnifiedLog.fetchOffsetByTimestamp``.
 """
 
 from bisect import bisect_right
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import islice
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from tinykraft_wire.record.batch import BatchHeader
 from tinykraft_wire.record.records import iter_records
@@ -17,12 +17,8 @@ from tinykraft_wire.record.records import iter_records
 from tinykraft.clock.slices import Steps
 from tinykraft.log.decoding import paced
 from tinykraft.log.file_slice import Batches, FileSlice
-from tinykraft.log.log_config import compacts
 from tinykraft.log.scan import scan_headers
 from tinykraft.log.segment import Segment
-
-if TYPE_CHECKING:
-    from tinykraft.log.partition_log import PartitionLog
 
 # How many ends of slices are remembered.
 ENDS_MAX = 16
@@ -43,10 +39,15 @@ Search = Steps[TimestampOffset | None]
 
 
 class LogReader:
-    """See the module. Every method may raise OSError."""
+    """See the module. Every method may raise OSError.
 
-    def __init__(self, log: "PartitionLog") -> None:
-        self._log = log
+    `segments` is the list that the log keeps current. `on_slice_failed(segment, position, error)` hears of a slice that the disk
+    failed to read later.
+    """
+
+    def __init__(self, segments: Sequence[Segment], on_slice_failed: Callable[[Segment, int, OSError], None]) -> None:
+        self._segments = segments
+        self._on_slice_failed = on_slice_failed
         # Where slices ended: the offset there -> (segment, position).
         self._ends: dict[int, tuple[Segment, int]] = {}
 
@@ -54,7 +55,7 @@ class LogReader:
         """Segments were cut or removed."""
         self._ends.clear()
 
-    def slice(self, offset: int, max_bytes: int, upper_offset: int, *, at_least_one: bool) -> Batches | None:
+    def slice(self, offset: int, max_bytes: int, upper_offset: int, log_end_offset: int, *, at_least_one: bool) -> Batches | None:
         """Whole batches from the one that holds `offset`, below `upper_offset`: at most `max_bytes`, but `at_least_one`.
 
         A batch that the disk may fail to read is read here, alone.
@@ -65,7 +66,7 @@ class LogReader:
         if found is None:
             return None
         segment, position = found
-        end, next_offset = self._end(segment, upper_offset)
+        end, next_offset = self._end(segment, upper_offset, log_end_offset)
         limit = min(end, position + max(0, max_bytes))
         if segment.is_suspect(position, limit):
             limit = max(position, segment.suspect.start)
@@ -81,16 +82,13 @@ class LogReader:
         self._remember_end(next_offset, segment, end)
         if segment.is_suspect(position, end):
             return segment.read_suspect(position, end)
-        return FileSlice(segment.log, position, end - position, partial(self._log.slice_failed, segment))
+        return FileSlice(segment.log, position, end - position, partial(self._on_slice_failed, segment))
 
     def skip_empty(self, offset: int, upper_offset: int) -> int:
         """Where a consumer's read from `offset` begins: after the batches that compaction has emptied, or at the last of them.
 
         A slice ends with its segment, and kafkajs and kafka-go never get past a response that has batches but no records.
         """
-        log = self._log
-        if offset >= (log.active.base_offset if compacts(log.config) else log.first_dirty_offset):
-            return offset
         for header in islice(self._headers_from(offset), SKIPPED_MAX):
             if header.base_offset >= upper_offset:
                 break
@@ -103,29 +101,29 @@ class LogReader:
         """The headers from that of the batch that holds `offset` to the end of the log."""
         if found := self._begin(offset):
             first, position = found
-            for segment in islice(self._log.segments, self._log.segments.index(first), None):
+            for segment in islice(self._segments, self._segments.index(first), None):
                 yield from (header for _, header in scan_headers(segment.log, position if segment is first else 0, segment.size))
 
     def _begin(self, offset: int) -> tuple[Segment, int] | None:
         """Where the batch that holds `offset` begins."""
         known = self._ends.get(offset)
-        if known is not None and (known[1] < known[0].size or known[0] is self._log.active):
+        if known is not None and (known[1] < known[0].size or known[0] is self._segments[-1]):
             return known
-        number = max(bisect_right(self._log.segments, offset, key=lambda segment: segment.base_offset) - 1, 0)
-        while number < len(self._log.segments):
-            found = self._log.segments[number].position_of(offset)
+        number = max(bisect_right(self._segments, offset, key=lambda segment: segment.base_offset) - 1, 0)
+        while number < len(self._segments):
+            found = self._segments[number].position_of(offset)
             if found is not None:
-                return self._log.segments[number], found[0]
+                return self._segments[number], found[0]
             # Offsets may be missing at a segment's end; the next one continues.
             number += 1
         return None
 
-    def _end(self, segment: Segment, upper_offset: int) -> tuple[int, int]:
+    def _end(self, segment: Segment, upper_offset: int, log_end_offset: int) -> tuple[int, int]:
         """Where in a segment the batches below `upper_offset` end, and the offset there."""
-        segments = self._log.segments
+        segments = self._segments
         if segment is segments[-1]:
-            if upper_offset >= self._log.log_end_offset:
-                return segment.size, self._log.log_end_offset
+            if upper_offset >= log_end_offset:
+                return segment.size, log_end_offset
         else:
             following = segments[bisect_right(segments, segment.base_offset, key=lambda one: one.base_offset)]
             if following.base_offset <= upper_offset:
@@ -141,16 +139,16 @@ class LogReader:
         if len(self._ends) > ENDS_MAX:
             del self._ends[next(iter(self._ends))]
 
-    def offset_for_timestamp(self, timestamp: int, upper_offset: int) -> Search:
-        """The first record that is not older than `timestamp`; None when there is none below `upper_offset`."""
-        segments = (segment for segment in self._log.segments if segment.largest_timestamp() >= timestamp)
-        return search(segments, timestamp, range(self._log.log_start_offset, upper_offset))
+    def offset_for_timestamp(self, timestamp: int, offsets: range) -> Search:
+        """The first record that is not older than `timestamp`; None when there is none among `offsets`."""
+        segments = (segment for segment in self._segments if segment.largest_timestamp() >= timestamp)
+        return search(segments, timestamp, offsets)
 
-    def max_timestamp_offset(self, upper_offset: int) -> Search:
-        """The first record with the largest timestamp; None when it is not below `upper_offset`."""
-        best = max(self._log.segments, key=lambda segment: (segment.max_timestamp, -segment.base_offset))
+    def max_timestamp_offset(self, offsets: range) -> Search:
+        """The first record with the largest timestamp; None when it is not among `offsets`."""
+        best = max(self._segments, key=lambda segment: (segment.max_timestamp, -segment.base_offset))
         segments = [best] if best.max_timestamp >= 0 else []
-        return search(segments, best.max_timestamp, range(self._log.log_start_offset, upper_offset))
+        return search(segments, best.max_timestamp, offsets)
 
 
 def search(segments: Iterable[Segment], timestamp: int, offsets: range) -> Search:
