@@ -348,7 +348,7 @@ def test_a_replica_manager_has_a_fetcher_for_each_leader() -> None:
         made.append((leader_id, host, port))
         return Fetcher(leader_id)
 
-    node.replicas._make_fetcher = make
+    node.replicas._fetchers._make_fetcher = make
 
     def register(broker_id: int, host: str) -> None:
         endpoint = BrokerEndpoint(name="PLAINTEXT", host=host, port=9092, security_protocol=0)

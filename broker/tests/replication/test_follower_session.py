@@ -125,7 +125,7 @@ def test_a_quiet_follower_that_has_died_falls_behind(cluster: Cluster) -> None:
 def test_a_follower_that_fetches_others_only_falls_behind(cluster: Cluster) -> None:
     """As Apache Kafka's does when a partition has failed there."""
     follower = cluster[2].replicas
-    follower._stop_fetching(follower.find("t", 0))
+    follower._fetchers.remove(follower.find("t", 0))
     rounds(cluster, 3)
     append(cluster)
     rounds(cluster, 3 * LAG_MAX_MS // 500)

@@ -1,23 +1,27 @@
 """The partitions with changes that a follower has not received yet, so that the cost of a fetch depends on changes only.
 
 Quiet until marked: a partition that is not in `unread` is quiet for this follower. It is in the ISR, has everything, and knows
-the high watermark and the start of the log. `changed` ends that, and `served` alone begins it, after a fetch that read nothing. A
-quiet follower counts as caught up at each of its fetches, though none of them looks at the partition.
+the high watermark and the start of the log. `changed` ends that, and `Partition.served` alone begins it, after a fetch that read
+nothing. A quiet follower counts as caught up at each of its fetches, though none of them looks at the partition.
 Leaves out: the requests themselves (`server.fetch_readers`), the ISR (`leader_state`).
 """
 
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING
+from typing import NamedTuple
 
-from tinykraft_wire.protocol.types import UUID, ZERO_UUID
-
-if TYPE_CHECKING:
-    from tinykraft.replication.partition import Partition
+from tinykraft_wire.protocol.types import UUID
 
 # How a fetch names a partition: topic id, topic name, number. The id is zero for clients that speak names, the name empty for
 # those that speak ids.
 PartitionKey = tuple[UUID, str, int]
 LONG_AGO_MS = -(2**62)
+
+
+class PartitionKeys(NamedTuple):
+    """Both ways to name one partition."""
+
+    by_id: PartitionKey
+    by_name: PartitionKey
 
 
 class FollowerSession:
@@ -38,30 +42,13 @@ class FollowerSession:
         """A fetch names these partitions: it may ask for something else than before."""
         self.unread |= dict.fromkeys(keys)
 
-    def served(self, partition: "Partition", offset: int, told: tuple[int, int]) -> None:
-        """A fetch from `offset` on read nothing. `told`: the high watermark and log start that the follower knows."""
-        leader = partition.leader
-        if leader is None or self.replica_id not in leader.followers:
-            return
-        # Quiet or not, the fetch that waits is woken by what is appended from now on.
-        partition.sessions[self.replica_id] = self
-        has_all = offset == partition.log.log_end_offset and told == (partition.high_watermark, partition.log.log_start_offset)
-        if has_all and self.replica_id in leader.isr:
-            leader.followers[self.replica_id].quiet = self
-            self.unread.pop(self._key(partition), None)
-
-    def forgot(self, partition: "Partition") -> None:
-        """The follower no longer fetches this partition: that it fetches others says nothing of it."""
-        follower = partition.leader.followers.get(self.replica_id) if partition.leader is not None else None
-        if follower is not None and follower.quiet is self:
-            follower.end_quiet()
-
-    def changed(self, partition: "Partition") -> None:
+    def changed(self, keys: PartitionKeys) -> None:
         """The partition has a change for the follower."""
-        self.unread[self._key(partition)] = None
+        self.unread[keys.by_id if self._by_id else keys.by_name] = None
 
-    def _key(self, partition: "Partition") -> PartitionKey:
-        return (partition.topic_id, "", partition.index) if self._by_id else (ZERO_UUID, partition.topic, partition.index)
+    def caught_up(self, keys: PartitionKeys) -> None:
+        """The partition is quiet for the follower."""
+        self.unread.pop(keys.by_id if self._by_id else keys.by_name, None)
 
     # The fetch that waits.
 

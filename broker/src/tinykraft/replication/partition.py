@@ -1,7 +1,7 @@
 """One partition on this node: its role, what consumers may read, and the requests that wait for it.
 
 Invariants: high watermark <= log end offset, and it never goes back while a replica lives; a role holds for one leader
-epoch, and requests of another one are refused; waiters are woken at most once per turn of the loop (`ReplicaManager`).
+epoch, and requests of another one are refused; waiters are woken at most once per turn of the loop (`purgatory`).
 Leaves out: how the ISR follows from the followers' fetches (`leader_state`), how a follower gets its records (`fetcher`).
 Source: ``Partition``, ``UnifiedLog``.
 """
@@ -12,11 +12,12 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.types import ZERO_UUID
 
 from tinykraft.log.file_slice import Batches
 from tinykraft.log.partition_log import AppendInfo, PartitionLog
 from tinykraft.metadata.image import PartitionImage
-from tinykraft.replication.follower_session import FollowerSession
+from tinykraft.replication.follower_session import FollowerSession, PartitionKeys
 from tinykraft.replication.leader_state import PartitionLeader
 from tinykraft.replication.waiting import ProduceWaiters
 from tinykraft.storage.port import Buffer
@@ -70,6 +71,7 @@ class Partition:
         self.topic = topic
         self.topic_id = topic_id
         self.index = index
+        self._keys = PartitionKeys(by_id=(topic_id, "", index), by_name=(ZERO_UUID, topic, index))
         self.log = log
         self.limits = limits
         self.image: PartitionImage | None = None
@@ -92,7 +94,25 @@ class Partition:
     def mark(self) -> None:
         """The high watermark or log start has changed, which followers must learn."""
         for session in self.sessions.values():
-            session.changed(self)
+            session.changed(self._keys)
+
+    def served(self, session: FollowerSession, offset: int, told: tuple[int, int]) -> None:
+        """A follower's fetch from `offset` on read nothing. `told`: the high watermark and log start that it knows."""
+        leader, replica_id = self.leader, session.replica_id
+        if leader is None or replica_id not in leader.followers:
+            return
+        # Quiet or not, the fetch that waits is woken by what is appended from now on.
+        self.sessions[replica_id] = session
+        has_all = offset == self.log.log_end_offset and told == (self.high_watermark, self.log.log_start_offset)
+        if has_all and replica_id in leader.isr:
+            leader.followers[replica_id].quiet = session
+            session.caught_up(self._keys)
+
+    def forgotten_by(self, session: FollowerSession) -> None:
+        """A follower no longer fetches this partition: that it fetches others says nothing of it."""
+        follower = self.leader.followers.get(session.replica_id) if self.leader is not None else None
+        if follower is not None and follower.quiet is session:
+            follower.end_quiet()
 
     def take_consumers(self) -> dict[Waiter, None]:
         """Take the fetches that wait for records of this partition."""

@@ -149,7 +149,7 @@ class FollowerReader:
         for topic in request.forgotten_topics_data:
             name = replicas.name_of(topic.topic_id) if by_id else topic.topic
             for partition in filter(None, (replicas.partitions.get((name or "", index)) for index in topic.partitions)):
-                session.forgot(partition)
+                partition.forgotten_by(session)
         self._asked = asked
         self._replicas = replicas
         self._session = session
@@ -187,7 +187,7 @@ class FollowerReader:
     def looked(self, found: Sequence[Found]) -> None:
         for one in found:
             if one.partition is not None and not (one.error or one.size or one.diverging):
-                self._session.served(one.partition, one.wanted.fetch_offset, one.wanted.told)
+                one.partition.served(self._session, one.wanted.fetch_offset, one.wanted.told)
 
     def wait(self, found: Sequence[Found], lacking: int, look: Callable[[], None], answer: Callable[[], None]) -> None:
         self._session.wait(look, answer)

@@ -1,0 +1,62 @@
+"""The fetchers of this node: one for each leader that it follows and can reach. Source: ``ReplicaFetcherManager``."""
+
+from collections.abc import Callable, Iterable
+
+from tinykraft.config import BrokerConfig
+from tinykraft.metadata.image import MetadataImage
+from tinykraft.replication.fetcher import ReplicaFetcher
+from tinykraft.replication.partition import Partition
+
+MakeFetcher = Callable[[int, str, int], ReplicaFetcher]
+
+
+class Fetchers:
+    """See the module. `make_fetcher(leader, host, port)` opens nothing yet."""
+
+    def __init__(self, config: BrokerConfig, make_fetcher: MakeFetcher) -> None:
+        self._config = config
+        self._make_fetcher = make_fetcher
+        self._fetchers: dict[int, ReplicaFetcher] = {}
+        self._addresses: dict[int, tuple[str, int]] = {}
+
+    def update(self, partitions: Iterable[Partition], image: MetadataImage) -> None:
+        """Put each followed partition with its leader's fetcher. Close those that are not needed, or whose leader has moved."""
+        wanted: dict[int, list[Partition]] = {}
+        for partition in partitions:
+            if not partition.is_leader and partition.image is not None and partition.image.leader >= 0:
+                wanted.setdefault(partition.image.leader, []).append(partition)
+        for leader_id, address in list(self._addresses.items()):
+            if leader_id not in wanted or self._address(leader_id, image) != address:
+                self._fetchers.pop(leader_id).close()
+                del self._addresses[leader_id]
+        for leader_id, followed in sorted(wanted.items()):
+            self.follow(leader_id, followed, image)
+
+    def follow(self, leader_id: int, partitions: Iterable[Partition], image: MetadataImage) -> None:
+        """Fetch these partitions too, if the leader's address is known."""
+        fetcher = self._fetchers.get(leader_id) or self._open(leader_id, image)
+        if fetcher is not None:
+            fetcher.follow(partitions)
+
+    def remove(self, partition: Partition) -> None:
+        for fetcher in self._fetchers.values():
+            fetcher.remove(partition)
+
+    def close(self) -> None:
+        for fetcher in self._fetchers.values():
+            fetcher.close()
+        self._fetchers.clear()
+        self._addresses.clear()
+
+    def _address(self, leader_id: int, image: MetadataImage) -> tuple[str, int] | None:
+        known = image.brokers.get(leader_id)
+        endpoint = known.endpoint(self._config.inter_broker_listener_name) if known is not None else None
+        return (endpoint.host, endpoint.port) if endpoint is not None else None
+
+    def _open(self, leader_id: int, image: MetadataImage) -> ReplicaFetcher | None:
+        address = self._address(leader_id, image)
+        if address is None:
+            return None
+        self._addresses[leader_id] = address
+        self._fetchers[leader_id] = self._make_fetcher(leader_id, *address)
+        return self._fetchers[leader_id]

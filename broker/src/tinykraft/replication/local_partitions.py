@@ -1,0 +1,220 @@
+"""The partitions that have a replica on this node: opens and deletes them as the metadata says, and gives each its role.
+
+Many new partitions are opened in slices, so that heartbeats continue. Leaves out: what a role means (`partition`), the files
+(`hosting`), requests (`manager`). Source: ``ReplicaManager.applyDelta``.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+
+from tinykraft.clock.port import Clock
+from tinykraft.clock.slices import Slices
+from tinykraft.config import BrokerConfig, TopicConfig
+from tinykraft.log.log_manager import LogManager
+from tinykraft.metadata.image import BROKER_RESOURCE, TOPIC_RESOURCE, MetadataImage, PartitionImage, TopicImage
+from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
+from tinykraft.replication.fetchers import Fetchers
+from tinykraft.replication.figures import PartitionFigures
+from tinykraft.replication.hosting import Hosting, Key
+from tinykraft.replication.leader_state import NO_BROKER_EPOCH
+from tinykraft.replication.partition import Limits, Partition
+from tinykraft.replication.purgatory import Purgatory
+
+
+class LocalPartitions:
+    """See the module."""
+
+    def __init__(
+        self,
+        config: BrokerConfig,
+        clock: Clock,
+        logs: LogManager,
+        *,
+        slices: Slices,
+        fetchers: Fetchers,
+        purgatory: Purgatory,
+        figures: PartitionFigures,
+    ) -> None:
+        self._config = config
+        self._clock = clock
+        self._logs = logs
+        self._slices = slices
+        self._fetchers = fetchers
+        self._purgatory = purgatory
+        self._figures = figures
+        self._hosting = Hosting(logs, slices)
+        self.partitions: dict[Key, Partition] = {}
+        self.topic_configs: dict[str, TopicConfig] = {}
+        self.image = MetadataImage()
+        self._dynamic: Mapping[str, str] = {}
+        # New partitions whose turn has not come yet.
+        self._later: dict[Key, None] = {}
+        self._begun = False
+        self._stopped = False
+
+    def stop(self) -> None:
+        """Stop fetching and opening, and finish deleting."""
+        self._stopped = True
+        self._fetchers.close()
+        self._later.clear()
+        self._hosting.finish()
+
+    # Metadata.
+
+    def apply(self, before: MetadataImage, after: MetadataImage) -> None:
+        """Follow a new image: logs for new partitions, none for deleted topics, roles and settings for all.
+
+        The first one is all that was agreed on before this node started: what else is on its disk is set aside.
+        """
+        self.image = after
+        dynamic = dynamic_broker_settings(after, self._config.node_id)
+        for name, topic in before.topics.items():
+            kept = after.topics.get(name)
+            if kept is None or kept.topic_id != topic.topic_id:
+                self._forget(topic)
+        for name, topic in after.topics.items():
+            changed = after.config(TOPIC_RESOURCE, name) != before.config(TOPIC_RESOURCE, name)
+            if topic is not before.topics.get(name) or changed or dynamic != self._dynamic:
+                self._update(topic, after, dynamic)
+        self._dynamic = dynamic
+        for replica_id in before.brokers.keys() - after.brokers.keys():
+            self._purgatory.sessions.pop(replica_id, None)
+        self._fetchers.update(self.partitions.values(), after)
+        if not self._begun:
+            self._begun = True
+            self._logs.set_strays_aside({(topic.name, index) for topic in after.topics.values() for index in topic.partitions})
+
+    def _update(self, topic: TopicImage, image: MetadataImage, dynamic: Mapping[str, str]) -> None:
+        config = TopicConfig.from_overrides(self._config, image.config(TOPIC_RESOURCE, topic.name), dynamic)
+        self.topic_configs[topic.name] = config
+        for index, state in topic.partitions.items():
+            is_new = self._config.node_id in state.replicas and (topic.name, index) not in self.partitions
+            if is_new and not self._may_open(topic.name):
+                self._open_later([(topic.name, index)])
+            else:
+                self._update_partition(topic, index, config)
+
+    def _update_partition(self, topic: TopicImage, index: int, config: TopicConfig) -> None:
+        state = topic.partitions[index]
+        partition = self.partitions.get((topic.name, index))
+        if partition is None:
+            if self._config.node_id not in state.replicas:
+                return
+            partition = self._open(topic, index, config)
+            if partition is None:
+                return
+        if partition.log.config is not config:
+            partition.log.configure(config)
+            partition.limits.min_insync_replicas = config.min_insync_replicas
+        if state is not partition.image:
+            self._change_role(partition, state)
+
+    def _may_open(self, topic: str) -> bool:
+        """Whether this turn has time for it. Nothing waits at the start, and no group coordinator for its partition."""
+        return self._slices.take_step() or not self._begun or topic == CONSUMER_OFFSETS
+
+    def _open_later(self, keys: Iterable[Key]) -> None:
+        is_under_way = bool(self._later)
+        self._later |= dict.fromkeys(keys)
+        if not is_under_way:
+            self._slices.add(self._open_rest())
+
+    def _open_rest(self) -> Iterator[None]:
+        """The partitions whose turn had not come yet."""
+        while self._later:
+            name, index = key = next(iter(self._later))
+            del self._later[key]
+            self._update_partition(self.image.topics[name], index, self.topic_configs[name])
+            partition = self.partitions.get(key)
+            if partition is not None and partition.image is not None and not partition.is_leader:
+                self._fetchers.follow(partition.image.leader, [partition], self.image)
+            yield
+
+    def _open(self, topic: TopicImage, index: int, config: TopicConfig) -> Partition | None:
+        """None when its log cannot be opened now."""
+        key = (topic.name, index)
+        opened = self._hosting.open(topic, index, config)
+        if opened is None:
+            return None
+        partition = self.partitions[key] = Partition(
+            topic.name,
+            topic.topic_id,
+            index,
+            opened,
+            self._config.node_id,
+            limits=Limits(config.min_insync_replicas, self._config.replica_lag_time_max_ms),
+            eligible=self._is_eligible,
+            high_watermark=self._logs.high_watermarks.get(key, 0),
+        )
+        return partition
+
+    def _change_role(self, partition: Partition, state: PartitionImage) -> None:
+        before = partition.image
+        epoch_changed = before is None or before.leader_epoch != state.leader_epoch
+        if state.leader == self._config.node_id:
+            self._fetchers.remove(partition)
+            partition.lead(state, self._clock.monotonic_ms())
+            if before is not None:
+                self._figures.led(before, state)
+            self._purgatory.progressed(partition)
+            self._purgatory.hurry_followers(partition)
+        else:
+            partition.follow(state)
+            if epoch_changed:
+                self._fetchers.remove(partition)
+        if epoch_changed and before is not None:
+            self._purgatory.leader_changed(partition)
+
+    def _forget(self, topic: TopicImage) -> None:
+        config = self.topic_configs.pop(topic.name, None)
+        delay = config.file_delete_delay_ms if config is not None else 0
+        for index in topic.partitions:
+            key = (topic.name, index)
+            self._later.pop(key, None)
+            partition = self.partitions.pop(key, None)
+            if partition is not None:
+                self._fetchers.remove(partition)
+                partition.close()
+                # Not now: a woken request may need partitions of the new image that this node has not opened yet.
+                self._purgatory.leader_changed(partition)
+            if partition is not None or key in self._hosting.refused:
+                self._hosting.delete(key, delay)
+
+    def _is_eligible(self, broker_id: int, broker_epoch: int) -> bool:
+        """Whether the metadata lets a replica into an ISR (KIP-841, KIP-903); -1: it does not say its epoch."""
+        known = self.image.brokers.get(broker_id)
+        if known is None or known.fenced or known.in_controlled_shutdown:
+            return False
+        return broker_epoch in (NO_BROKER_EPOCH, known.epoch)
+
+    # Partitions that are not open.
+
+    def take_offline(self, key: Key) -> None:
+        """What is known of a follower's log does not fit with its files: open it again, as soon as that is possible."""
+        partition = self.partitions.pop(key)
+        self._fetchers.remove(partition)
+        partition.close()
+        self._logs.close_torn(key, partition.high_watermark)
+        self._hosting.refused[key] = 0
+
+    def why_missing(self, topic: str, index: int) -> KafkaError:
+        """The error for a request that names a partition which is not in `partitions`."""
+        if (topic, index) in self._hosting.refused:
+            return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, f"failed to open {topic}-{index}")
+        known = self.image.topics.get(topic)
+        elsewhere = known is not None and index in known.partitions
+        return KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER if elsewhere else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+
+    def checkpoint_high_watermarks(self) -> None:
+        """Partitions that could not be opened keep their entries, and are tried again."""
+        refused = self._hosting.refused
+        if refused and not self._stopped:
+            self._open_later(refused)
+        kept = {key: self._logs.high_watermarks[key] for key in refused if key in self._logs.high_watermarks}
+        self._logs.write_high_watermarks(kept | {key: partition.high_watermark for key, partition in self.partitions.items()})
+
+
+def dynamic_broker_settings(image: MetadataImage, node_id: int) -> Mapping[str, str]:
+    """Broker settings changed at run time: those of all brokers, and over them those of this one."""
+    return {**image.config(BROKER_RESOURCE, ""), **image.config(BROKER_RESOURCE, str(node_id))}

@@ -1,0 +1,100 @@
+"""Wakes the requests that wait for partitions, and ends those that have waited too long.
+
+A request that waits is an entry of its partition (`waiting`) or of its follower's session. Appends and high watermarks wake
+fetches once per turn of the loop, however many there were. One timer serves the time-outs of Produce and DeleteRecords.
+Source: ``DelayedOperationPurgatory``.
+"""
+
+from tinykraft.clock.port import Clock, Timer
+from tinykraft.replication.follower_session import FollowerSession
+from tinykraft.replication.partition import Partition
+from tinykraft.replication.waiting import SWEEP_MS, OnAnswer, ProduceWaiters
+
+
+class Purgatory:
+    """See the module."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        # The latest session of each broker that follows here.
+        self.sessions: dict[int, FollowerSession] = {}
+        # Whom to wake at the end of this turn: consumers, followers.
+        self._woken_consumers: dict[Partition, None] = {}
+        self._woken_followers: dict[Partition, None] = {}
+        # Partitions with requests that wait for their replicas.
+        self._waited_for: dict[Partition, None] = {}
+        self._sweep_timer: Timer | None = None
+
+    def stop(self) -> None:
+        if self._sweep_timer is not None:
+            self._sweep_timer.cancel()
+
+    # What has happened to a partition.
+
+    def appended(self, partition: Partition) -> None:
+        """Its log has grown: followers can fetch more, and without followers the records are committed."""
+        partition.mark()
+        if partition.sessions:
+            self._wake_soon(self._woken_followers, partition)
+        if partition.leader is not None and len(partition.sessions) < len(partition.leader.followers):
+            self.hurry_followers(partition)
+        self.progressed(partition)
+
+    def progressed(self, partition: Partition) -> None:
+        """The high watermark may have moved, or the ISR changed."""
+        partition.answer_produces()
+        if partition.consumers:
+            self._wake_soon(self._woken_consumers, partition)
+
+    def leader_changed(self, partition: Partition) -> None:
+        """It has another leader epoch, or is deleted: all fetches that wait for it have to learn that."""
+        self._wake_soon(self._woken_consumers, partition)
+        self._wake_soon(self._woken_followers, partition)
+
+    # Waking.
+
+    def hurry_followers(self, partition: Partition) -> None:
+        """Answer the fetches of followers that wait without asking for this partition: by now they may know that they should."""
+        for replica_id in partition.leader.followers if partition.leader is not None else ():
+            session = self.sessions.get(replica_id)
+            answer = session.hurry() if session is not None and replica_id not in partition.sessions else None
+            if answer is not None:
+                self._clock.call_soon(answer)
+
+    def _wake_soon(self, woken: dict[Partition, None], partition: Partition) -> None:
+        if not self._woken_consumers and not self._woken_followers:
+            self._clock.call_soon(self._wake_all)
+        woken[partition] = None
+
+    def _wake_all(self) -> None:
+        consumers, self._woken_consumers = self._woken_consumers, {}
+        followers, self._woken_followers = self._woken_followers, {}
+        for session in {session: None for partition in followers for session in partition.sessions.values()}:
+            session.wake()
+        for waiter in {waiter: None for partition in consumers for waiter in partition.take_consumers()}:
+            waiter()
+
+    # Time-outs.
+
+    def wait(self, partition: Partition, waiters: ProduceWaiters, offset: int, timeout_ms: int, answer: OnAnswer) -> None:
+        """Add a request to `waiters`, which are those of `partition`, for `timeout_ms` at most."""
+        waiters.add(offset, self._clock.monotonic_ms() + timeout_ms, answer)
+        self._waited_for[partition] = None
+        if self._sweep_timer is None:
+            self._schedule_sweep()
+
+    def _schedule_sweep(self) -> None:
+        self._sweep_timer = self._clock.call_at(self._clock.monotonic_ms() + SWEEP_MS, self._sweep)
+
+    def _sweep(self) -> None:
+        """Answer requests that have timed out. A replica they wait for may have died."""
+        now = self._clock.monotonic_ms()
+        for partition in list(self._waited_for):
+            partition.produces.expire(now)
+            partition.answer_deletions()
+            partition.deletions.expire(now)
+            if not partition.produces and not partition.deletions:
+                del self._waited_for[partition]
+        self._sweep_timer = None
+        if self._waited_for:
+            self._schedule_sweep()
