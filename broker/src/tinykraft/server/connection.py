@@ -1,99 +1,77 @@
-"""One client connection: bytes in, frames, requests run, responses out in the order of the requests.
+"""One client connection: decides when its requests run, when its responses are sent, and when reading pauses.
 
-Produces run as they arrive, even while earlier ones still wait for replicas; any other request waits until everything before it
-is answered. Frames are parsed straight from a scratch buffer that all connections share; a frame that does not fit gets a
-buffer of its own. These buffers, and copies of frames that wait, count against a node-wide budget: while it is used up, nothing
-more of large frames is read. A malformed request closes the connection with a logged reason. Bounds: `queued.max.requests` per
-connection, the budget, `WRITE_STALL_MS`, `FRAME_MS`, `connections.max.idle.ms`.
+Bytes become frames (`frames`), a frame becomes a request (`requests`), its handler runs, and the response waits for its turn
+(`responses`). Produces run as they arrive, even while earlier ones still wait for replicas; any other request waits until
+everything before it is answered. A malformed request closes the connection with a logged reason. Bounds: `queued.max.requests`
+per connection, the budget of all, `WRITE_STALL_MS`, `FRAME_MS`, `connections.max.idle.ms`.
 """
 
 import asyncio
 import logging
-import struct
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from types import GeneratorType
-from typing import TYPE_CHECKING
+from typing import Protocol
 
-from tinykraft_wire.protocol import codec
 from tinykraft_wire.protocol.api_keys import ApiKey
 from tinykraft_wire.protocol.codec import MalformedMessage
-from tinykraft_wire.protocol.headers import decode_request_header, encode_response_header, peek_api
+from tinykraft_wire.protocol.headers import peek_api
 from tinykraft_wire.protocol.message import Response
-from tinykraft_wire.protocol.messages.fetch import FetchRequest
 from tinykraft_wire.protocol.types import Buffer
 
+from tinykraft.clock.port import Clock
 from tinykraft.clock.slices import Steps
+from tinykraft.config import BrokerConfig
 from tinykraft.log.file_slice import FileSlice
-from tinykraft.metrics import ApiFigures
-from tinykraft.server.api_table import BY_KEY, NODES
-from tinykraft.server.request_budget import Share
-from tinykraft.server.services import NO_RESPONSE, CloseConnection, Reply, RequestContext, closing_reason
+from tinykraft.metrics import RequestFigures
+from tinykraft.network.port import Network
+from tinykraft.server import frames, requests
+from tinykraft.server.api_table import NODES
+from tinykraft.server.frames import FrameReader
+from tinykraft.server.request_budget import Budget, Share
+from tinykraft.server.requests import FETCH_FOLLOWER, read_request
+from tinykraft.server.responses import ResponseQueue, Slot, framed
+from tinykraft.server.services import NO_RESPONSE, BrokerServices, CloseConnection, Reply, RequestContext, closing_reason
 from tinykraft.server.transfer import Transfer
 
-if TYPE_CHECKING:
-    from tinykraft.server.acceptor import Acceptor
-
 log = logging.getLogger("tinykraft.connection")
-LENGTH = struct.Struct(">i")
-LENGTH_BYTES = 4
-# A frame has at least an API key, a version and a correlation id.
-FRAME_BYTES_MIN = 8
 # Close the connection of a client that has not read its responses for this long, or has not finished a frame. A response with
 # parts of files holds no memory, so its client has `connections.max.idle.ms`.
 WRITE_STALL_MS = 60_000
 FRAME_MS = 60_000
-# The first size of a large frame's buffer, which doubles whenever it is full: a client can claim any length. It holds whatever
-# part of the frame the scratch buffer brings.
-FRAME_ROOM_BYTES = 1024 * 1024
-# Frames up to this size need no room in the budget, so that small requests are served even when it is used up.
-SMALL_FRAME_BYTES = 64 * 1024
-# A copy of a frame that waits takes at least so much, with the objects around it.
-WAITING_BYTES_MIN = 256
-# The minimum rate of a large frame while others wait for its room: at this rate 1 MB arrives within `FRAME_MS`.
-SLOW_BYTES_PER_MS = 16
-SLOW_AFTER_MS = 5_000
-# Kafka counts the two kinds of Fetch apart.
-FETCH_CONSUMER, FETCH_FOLLOWER = "FetchConsumer", "FetchFollower"
-# Requests other than Produce are objects many times their size; none needs more than this.
-OTHER_REQUEST_BYTES_MAX = 8 * 1024 * 1024
 
 
-class Slot:
-    """The place of one request in the order of responses."""
+class Server(Protocol):
+    """What all connections of a node share, and who hears that one has opened or closed (`acceptor`)."""
 
-    __slots__ = ("api_key", "arrived_ms", "context", "figures", "frame_bytes", "parts", "queued_ms")
+    config: BrokerConfig
+    clock: Clock
+    network: Network
+    services: BrokerServices
+    budget: Budget
+    scratch: memoryview
+    requests: RequestFigures
 
-    def __init__(self, api_key: int, figures: ApiFigures, frame_bytes: int, arrived_ms: int, queued_ms: int) -> None:
-        self.api_key = api_key
-        # Metrics of the request, recorded with its response: its size, when it arrived, how long it waited for earlier requests.
-        self.figures = figures
-        self.frame_bytes = frame_bytes
-        self.arrived_ms = arrived_ms
-        self.queued_ms = queued_ms
-        # None until the request is answered; empty when there is no response to send.
-        self.parts: Sequence[Buffer | FileSlice] | None = None
-        # Set only while the request waits, so that no reference cycle is left for the garbage collector.
-        self.context: RequestContext | None = None
+    def opened(self, connection: "Connection") -> None: ...
+
+    def closed(self, connection: "Connection") -> None: ...
+
+    def log_closing(self, host: str, listener: str, reason: str) -> None: ...
 
 
 class Connection(asyncio.BufferedProtocol):
     """See the module."""
 
-    def __init__(self, acceptor: "Acceptor", listener_name: str, listener_kind: str) -> None:
+    def __init__(self, acceptor: Server, listener_name: str, listener_kind: str) -> None:
         self._acceptor = acceptor
         self.listener_name = listener_name
         self._listener_kind = listener_kind
         self._transport: asyncio.Transport | None = None
         self.client_host = "?"
-        # The start of a frame whose length is not known yet.
-        self._head = b""
-        # A frame that needs a buffer of its own, and how much of it has arrived.
-        self._frame: memoryview | None = None
-        self._frame_bytes = 0
-        self._filled = 0
-        self._share: Share | None = None
-        self._slots: deque[Slot] = deque()
+        self._frames = FrameReader(
+            acceptor.scratch, acceptor.budget, acceptor.clock, acceptor.config.socket_request_max_bytes, self._throttle
+        )
+        self._slots = ResponseQueue()
         # Complete frames that wait for earlier ones, each with its share of the budget and its time of arrival.
         self._waiting: deque[tuple[Buffer, Share | None, int]] = deque()
         self._write_paused = False
@@ -109,7 +87,6 @@ class Connection(asyncio.BufferedProtocol):
         self._peer_id: int | None = None
         self._is_node = False
         self.opened_ms = self.last_active_ms = acceptor.clock.monotonic_ms()
-        self.frame_since_ms: int | None = None
         self.stalled_since_ms: int | None = None
 
     # The transport's side.
@@ -125,34 +102,22 @@ class Connection(asyncio.BufferedProtocol):
         self._transport = None
         self._end_transfer()
         self._release()
-        slots, self._slots = self._slots, deque()
-        for slot in slots:
-            context, slot.context = slot.context, None
-            if context is not None and context.abandon is not None:
-                context.abandon()
+        slots, self._slots = self._slots, ResponseQueue()
+        slots.abandon()
         self._acceptor.closed(self)
         if self._peer_id is not None:
             self._acceptor.services.on_peer_lost(self._peer_id)
 
     def get_buffer(self, sizehint: int) -> memoryview:
-        if self._frame is not None:
-            return self._frame[self._filled :]
-        # While there is no room for large frames, read only as much of one as a small frame may have.
-        return self._acceptor.scratch[:SMALL_FRAME_BYTES] if self._acceptor.budget.is_full else self._acceptor.scratch
+        return self._frames.buffer()
 
     def buffer_updated(self, nbytes: int) -> None:
         self.last_active_ms = self._acceptor.clock.monotonic_ms()
         try:
-            if self._frame is None:
-                self._take(self._acceptor.scratch[:nbytes])
-                return
-            self._filled += nbytes
-            if self._filled == self._frame_bytes:
-                frame, share = self._frame, self._share
-                self._frame, self.frame_since_ms, self._share = None, None, None
-                self._arrived(frame, share, in_scratch=False)
-            elif self._filled == len(self._frame):
-                self._ask_for_room()
+            if self._frames.partial is None:
+                self._take(nbytes)
+            elif complete := self._frames.fill(nbytes):
+                self._arrived(*complete, in_scratch=False)
         except (MalformedMessage, CloseConnection) as error:
             self.abort(str(error))
 
@@ -169,99 +134,31 @@ class Connection(asyncio.BufferedProtocol):
         self.stalled_since_ms = None
         self._advance()
 
-    # Frames.
+    # Requests.
 
-    def _take(self, data: memoryview) -> None:
-        """Cut the received bytes into frames; the rest begins the next one."""
-        if self._head:
-            data = memoryview(self._head + bytes(data))
-            self._head = b""
-        position = 0
+    def _take(self, nbytes: int) -> None:
+        """Run the frames of one read, then send the responses that are ready."""
         self._cutting = True
         try:
-            while len(data) - position >= LENGTH_BYTES:
-                length = self._checked_length(data, position)
-                start = position + LENGTH_BYTES
-                if len(data) - start < length:
-                    self._begin_frame(data[start:], length)
-                    return
-                self._arrived(data[start : start + length], None, in_scratch=True)
+            for frame in self._frames.cut(nbytes):
+                self._arrived(frame, None, in_scratch=True)
                 if self._transport is None:
                     return
-                position = start + length
-            self._head = bytes(data[position:])
         finally:
             self._cutting = False
             if self._slots and self._slots[0].parts is not None:
                 self._flush()
-
-    def _checked_length(self, data: memoryview, position: int) -> int:
-        (length,) = LENGTH.unpack_from(data, position)
-        largest = self._acceptor.config.socket_request_max_bytes
-        if not FRAME_BYTES_MIN <= length <= largest:
-            raise MalformedMessage(
-                f"invalid request size {length}; socket.request.max.bytes allows {FRAME_BYTES_MIN} to {largest}"
-            )
-        return int(length)
-
-    def _begin_frame(self, part: memoryview, length: int) -> None:
-        """Allocate a buffer for a frame that has arrived in part."""
-        self._frame, self._frame_bytes, self._filled = part, length, len(part)
-        self.frame_since_ms = self._acceptor.clock.monotonic_ms()
-        if length > SMALL_FRAME_BYTES:
-            self._share = Share(self._acceptor.budget, self._on_room)
-        self._ask_for_room()
-        if self._share is not None and self._share.is_waiting:
-            self._frame = memoryview(bytes(part))
-
-    def _ask_for_room(self) -> None:
-        """Make the frame's buffer larger, or stop reading until the budget has room; small frames need none."""
-        if self._share is None or self._share.grow(self._room_wanted):
-            self._enlarge()
-        else:
-            self._throttle()
-
-    @property
-    def _room_wanted(self) -> int:
-        """Twice as much as has arrived: claiming a large length costs the sender nothing."""
-        return min(self._frame_bytes, max(FRAME_ROOM_BYTES, 2 * self._filled))
-
-    def _enlarge(self) -> None:
-        assert self._frame is not None
-        buffer = memoryview(bytearray(self._room_wanted))
-        buffer[: self._filled] = self._frame
-        self._frame = buffer
-
-    def _on_room(self) -> None:
-        self._enlarge()
-        self._throttle()
-
-    def _release(self) -> None:
-        """Drop all received frames that have not run."""
-        shares = [self._share, *(share for _, share, _ in self._waiting)]
-        self._share = self._frame = None
-        self._waiting.clear()
-        for share in shares:
-            if share is not None:
-                share.give_back()
-
-    # Requests.
 
     def _arrived(self, frame: memoryview, share: Share | None, *, in_scratch: bool) -> None:
         """Run a complete frame now, or keep it until earlier ones are answered."""
         if self._waiting or not self._may_run(frame):
             kept: Buffer = frame
             if in_scratch:
-                kept, share = bytes(frame), self._share_of_copy(frame)
+                kept, share = bytes(frame), self._frames.share_of_copy(frame)
             self._waiting.append((kept, share, self.last_active_ms))
             self._throttle()
             return
         self._run_and_give_back(frame, share, self.last_active_ms, 0)
-
-    def _share_of_copy(self, frame: Buffer) -> Share:
-        share = Share(self._acceptor.budget, self._on_room)
-        share.hold(max(len(frame), WAITING_BYTES_MIN))
-        return share
 
     def _may_run(self, frame: Buffer) -> bool:
         if (
@@ -289,32 +186,20 @@ class Connection(asyncio.BufferedProtocol):
             raise CloseConnection("an internal error while reading a request") from error
         finally:
             if self._in_steps:
-                self._steps_share = share or self._share_of_copy(frame)
+                self._steps_share = share or self._frames.share_of_copy(frame)
             elif share is not None:
                 share.give_back()
 
     def _run(self, frame: Buffer, arrived_ms: int, queued_ms: int) -> None:
-        key, version, correlation_id = peek_api(frame)
-        api = BY_KEY.get(key)
-        if api is None or self._listener_kind not in api.listeners:
-            raise MalformedMessage(f"API key {key} is not served on listener {self.listener_name}")
-        if key != ApiKey.PRODUCE and len(frame) > OTHER_REQUEST_BYTES_MAX:
-            raise MalformedMessage(f"a request of API key {key} has {len(frame)} bytes, more than {OTHER_REQUEST_BYTES_MAX}")
-        supported = api.first <= version <= api.last
-        if not supported and key != ApiKey.API_VERSIONS:
-            raise MalformedMessage(
-                f"version {version} of {api.key.name} is not supported; supported are {api.first} to {api.last}"
-            )
-        header, position = decode_request_header(frame, api.flexible_from if supported else None)
-        answered_as = version if supported else 0
-        flexible = api.flexible_from is not None and answered_as >= api.flexible_from
-        head = encode_response_header(correlation_id, key, flexible=flexible)
+        api, version, client_id, request, counted_as, response_header, response_version = read_request(
+            frame, self.listener_name, self._listener_kind
+        )
 
         def respond(response: Response) -> None:
             if self._transport is None:
                 return
             try:
-                parts = _framed(head, codec.encode(response, answered_as))
+                parts = framed(response_header, response, response_version)
             except Exception as error:
                 # A bug; a missing response would block the whole connection.
                 log.exception("failed to write %s", type(response).__name__)
@@ -322,17 +207,10 @@ class Connection(asyncio.BufferedProtocol):
                 return
             self._answer(slot, parts)
 
-        context = RequestContext(
-            version, header.client_id, self.client_host, self.listener_name, respond, is_peer=self._peer_found
-        )
-        # Bytes after the message are ignored, as in Kafka: librdkafka sends some after a Metadata request for all topics.
-        request = codec.decode_prefix(api.request, version, frame, position)[0] if supported else api.request()
-        counted_as = api.title
-        if isinstance(request, FetchRequest):
-            counted_as = FETCH_FOLLOWER if _is_follower(request) else FETCH_CONSUMER
+        context = RequestContext(version, client_id, self.client_host, self.listener_name, respond, is_peer=self._peer_found)
         if api.listeners == NODES or counted_as == FETCH_FOLLOWER:
             self._is_node = True
-        slot = Slot(key, self._acceptor.requests[counted_as], len(frame), arrived_ms, queued_ms)
+        slot = Slot(api.key, self._acceptor.requests[counted_as], len(frame), arrived_ms, queued_ms)
         self._slots.append(slot)
         self._handle(api.handler, request, context, slot)
 
@@ -384,12 +262,7 @@ class Connection(asyncio.BufferedProtocol):
         gathers = self._cutting and self._slots and self._slots[-1].api_key == ApiKey.PRODUCE
         if self._transport is None or (gathers and len(self._slots) < self._acceptor.config.queued_max_requests):
             return
-        ready: list[Buffer | FileSlice] = []
-        now = self._acceptor.clock.monotonic_ms()
-        while self._slots and self._slots[0].parts is not None:
-            slot = self._slots.popleft()
-            ready += slot.parts or []
-            slot.figures.observe(slot.queued_ms, now - slot.arrived_ms, slot.frame_bytes)
+        ready = self._slots.take_ready(self._acceptor.clock.monotonic_ms())
         if FileSlice in map(type, ready):
             self.transfer = Transfer(ready, self._transport, self._acceptor.network, self._acceptor.clock, self._transferred)
             self.transfer.advance()
@@ -434,16 +307,22 @@ class Connection(asyncio.BufferedProtocol):
             transport.pause_reading()
         elif not transport.is_reading():
             transport.resume_reading()
-            if self.frame_since_ms is not None:
+            if self._frames.since_ms is not None:
                 # While reading was paused, the client could not make progress.
-                self.frame_since_ms = self._acceptor.clock.monotonic_ms()
+                self._frames.since_ms = self._acceptor.clock.monotonic_ms()
 
     # Endings.
 
     @property
     def is_held(self) -> bool:
         """Whether reading is paused."""
-        return bool(self._waiting or self._write_paused or self._in_steps or (self._share and self._share.is_waiting))
+        share = self._frames.share
+        return bool(self._waiting or self._write_paused or self._in_steps or (share and share.is_waiting))
+
+    @property
+    def frame_since_ms(self) -> int | None:
+        """Since when the client sends a frame that is not complete."""
+        return self._frames.since_ms
 
     @property
     def awaits_answer(self) -> bool:
@@ -453,8 +332,7 @@ class Connection(asyncio.BufferedProtocol):
     def held_bytes(self) -> int:
         """Memory of the responses that the client has not read yet. Parts of files need none."""
         buffered = self._transport.get_write_buffer_size() if self._transport is not None else 0
-        parts = (part for slot in self._slots for part in slot.parts or ())
-        return buffered + sum(len(part) for part in parts if not isinstance(part, FileSlice))
+        return buffered + self._slots.held_bytes
 
     @property
     def is_peer(self) -> bool:
@@ -463,10 +341,15 @@ class Connection(asyncio.BufferedProtocol):
 
     def is_slow(self, now_ms: int) -> bool:
         """Whether it holds room in the budget for a frame that arrives too slowly."""
-        if self._share is None or self.is_held or self.frame_since_ms is None:
-            return False
-        took_ms = now_ms - self.frame_since_ms
-        return took_ms > SLOW_AFTER_MS and self._filled < took_ms * SLOW_BYTES_PER_MS
+        return not self.is_held and self._frames.is_slow(now_ms)
+
+    def _release(self) -> None:
+        """Drop all received frames that have not run."""
+        shares = [share for _, share, _ in self._waiting if share is not None]
+        self._waiting.clear()
+        self._frames.close()
+        for share in shares:
+            share.give_back()
 
     def abort(self, reason: str) -> None:
         """Close the connection at once and log why."""
@@ -484,11 +367,8 @@ class Connection(asyncio.BufferedProtocol):
             self._transport.close()
 
 
-def _framed(head: bytes, parts: list[Buffer]) -> list[Buffer]:
-    """A response with its length and header in front."""
-    return [LENGTH.pack(len(head) + codec.encoded_size(parts)) + head + parts[0], *parts[1:]]
-
-
-def _is_follower(request: FetchRequest) -> bool:
-    """Whether a replica fetches, not a consumer."""
-    return max(request.replica_id, request.replica_state.replica_id) >= 0
+# Aliases for programs that import them from here.
+LENGTH, LENGTH_BYTES, FRAME_BYTES_MIN = frames.LENGTH, frames.LENGTH_BYTES, frames.FRAME_BYTES_MIN
+FRAME_ROOM_BYTES, SMALL_FRAME_BYTES = frames.FRAME_ROOM_BYTES, frames.SMALL_FRAME_BYTES
+WAITING_BYTES_MIN, SLOW_BYTES_PER_MS, SLOW_AFTER_MS = frames.WAITING_BYTES_MIN, frames.SLOW_BYTES_PER_MS, frames.SLOW_AFTER_MS
+FETCH_CONSUMER, OTHER_REQUEST_BYTES_MAX = requests.FETCH_CONSUMER, requests.OTHER_REQUEST_BYTES_MAX

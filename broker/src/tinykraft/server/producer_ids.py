@@ -8,7 +8,7 @@ from collections.abc import Callable
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.allocate_producer_ids import AllocateProducerIdsRequest, AllocateProducerIdsResponse
 
-from tinykraft.server.services import Controller
+from tinykraft.replication.isr_updates import ControllerChannel
 
 NO_PRODUCER_ID = -1
 # Producers that wait for the next block.
@@ -18,7 +18,7 @@ WAITING_MAX = 10_000
 class ProducerIds:
     """Every id is assigned only once in the life of the cluster."""
 
-    def __init__(self, controller: Controller, node_id: int, own_epoch: Callable[[], int]) -> None:
+    def __init__(self, controller: ControllerChannel, node_id: int, own_epoch: Callable[[], int]) -> None:
         self._controller = controller
         self._node_id = node_id
         self._own_epoch = own_epoch

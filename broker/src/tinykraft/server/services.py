@@ -3,7 +3,7 @@
 import logging
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from tinykraft_wire.protocol.codec import MalformedMessage
 from tinykraft_wire.protocol.errors import KafkaError
@@ -20,9 +20,7 @@ from tinykraft.metadata.publisher import MetadataPublisher
 from tinykraft.raft.driver import RaftDriver
 from tinykraft.replication.manager import ReplicaManager
 from tinykraft.server.fetch_sessions import FetchSessions
-
-if TYPE_CHECKING:
-    from tinykraft.server.producer_ids import ProducerIds
+from tinykraft.server.producer_ids import ProducerIds
 
 log = logging.getLogger("tinykraft.connection")
 OnDone = Callable[[Any], None]
@@ -59,7 +57,7 @@ class BrokerServices:
     controller: Controller
     local_controller: LocalController
     quorum: RaftDriver
-    producer_ids: "ProducerIds"
+    producer_ids: ProducerIds
     fetch_sessions: FetchSessions
     # Runs the steps of requests that decode records.
     decoders: WorkPool

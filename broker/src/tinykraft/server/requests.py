@@ -1,0 +1,58 @@
+"""Reads a frame as a request: whether its listener serves that API and version, its header, and its body.
+
+Every request passes here before its handler sees it. Leaves out: when it runs (`connection`). Source: ``RequestContext``.
+"""
+
+from typing import NamedTuple
+
+from tinykraft_wire.protocol import codec
+from tinykraft_wire.protocol.api_keys import ApiKey
+from tinykraft_wire.protocol.codec import MalformedMessage
+from tinykraft_wire.protocol.headers import decode_request_header, encode_response_header, peek_api
+from tinykraft_wire.protocol.message import Request
+from tinykraft_wire.protocol.messages.fetch import FetchRequest
+from tinykraft_wire.protocol.types import Buffer
+
+from tinykraft.server.api_table import BY_KEY, Api
+
+# Kafka counts the two kinds of Fetch apart.
+FETCH_CONSUMER, FETCH_FOLLOWER = "FetchConsumer", "FetchFollower"
+# Requests other than Produce are objects many times their size; none needs more than this.
+OTHER_REQUEST_BYTES_MAX = 8 * 1024 * 1024
+
+
+class Received(NamedTuple):
+    """A request, and how its response is to be written."""
+
+    api: Api
+    version: int
+    client_id: str | None
+    body: Request
+    # Its name in the metrics.
+    counted_as: str
+    response_header: bytes
+    response_version: int
+
+
+def read_request(frame: Buffer, listener_name: str, listener_kind: str) -> Received:
+    """MalformedMessage when it is no request that this listener serves. ApiVersions is answered in any version (KIP-511)."""
+    key, version, correlation_id = peek_api(frame)
+    api = BY_KEY.get(key)
+    if api is None or listener_kind not in api.listeners:
+        raise MalformedMessage(f"API key {key} is not served on listener {listener_name}")
+    if key != ApiKey.PRODUCE and len(frame) > OTHER_REQUEST_BYTES_MAX:
+        raise MalformedMessage(f"a request of API key {key} has {len(frame)} bytes, more than {OTHER_REQUEST_BYTES_MAX}")
+    supported = api.first <= version <= api.last
+    if not supported and key != ApiKey.API_VERSIONS:
+        raise MalformedMessage(f"version {version} of {api.key.name} is not supported; supported are {api.first} to {api.last}")
+    header, position = decode_request_header(frame, api.flexible_from if supported else None)
+    answered_as = version if supported else 0
+    flexible = api.flexible_from is not None and answered_as >= api.flexible_from
+    head = encode_response_header(correlation_id, key, flexible=flexible)
+    # Bytes after the message are ignored, as in Kafka: librdkafka sends some after a Metadata request for all topics.
+    body = codec.decode_prefix(api.request, version, frame, position)[0] if supported else api.request()
+    counted_as = api.title
+    if isinstance(body, FetchRequest):
+        is_follower = max(body.replica_id, body.replica_state.replica_id) >= 0
+        counted_as = FETCH_FOLLOWER if is_follower else FETCH_CONSUMER
+    return Received(api, version, header.client_id, body, counted_as, head, answered_as)
