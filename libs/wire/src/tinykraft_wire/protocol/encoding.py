@@ -3,7 +3,7 @@
 import struct
 from typing import Any
 
-from tinykraft_wire.protocol.compiler import FIXED, STRING_BYTES_MAX, Source, fixed_struct
+from tinykraft_wire.protocol.codegen import FIXED, STRING_BYTES_MAX, Source, fixed_struct
 from tinykraft_wire.protocol.message import Struct
 from tinykraft_wire.protocol.types import NEVER, Field
 
