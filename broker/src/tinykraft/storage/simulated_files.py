@@ -2,13 +2,27 @@
 
 import errno
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from tinykraft.storage.port import Buffer
 from tinykraft.storage.simulated_nodes import Inode
 
-if TYPE_CHECKING:
-    from tinykraft.storage.simulated import SimulatedStorage
+
+class Disk(Protocol):
+    """What open files and locks need of `SimulatedStorage`."""
+
+    life: int
+    used_bytes: int
+    descriptors: int
+    locks: dict[str, "SimulatedLock"]
+
+    def operate(self) -> None: ...
+
+    def write(self, inode: Inode, data: bytes, path: str) -> None: ...
+
+    def read_from(self, inode: Inode, start: int, end: int, path: str) -> bytes: ...
+
+    def check_fsync(self, path: str) -> None: ...
 
 
 class SimulatedFile:
@@ -16,7 +30,7 @@ class SimulatedFile:
 
     __slots__ = ("_life", "_storage", "inode", "path")
 
-    def __init__(self, storage: "SimulatedStorage", path: str, inode: Inode) -> None:
+    def __init__(self, storage: Disk, path: str, inode: Inode) -> None:
         self._storage = storage
         self._life = storage.life
         self.path = path
@@ -73,7 +87,7 @@ class SimulatedFile:
 class SimulatedLock:
     """A claim that a crash releases."""
 
-    def __init__(self, storage: "SimulatedStorage", file: SimulatedFile) -> None:
+    def __init__(self, storage: Disk, file: SimulatedFile) -> None:
         self._storage = storage
         self._file = file
 
