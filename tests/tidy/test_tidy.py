@@ -1,22 +1,22 @@
-"""Style as tests: sizes, headers, and who may touch the outside world.
+"""Style as tests: headers, the size of functions, import cycles, and who may touch the outside world.
 
-The lists of exceptions start empty and may only shrink.
+A file has one job, however long it is: its header names that job, and no part of it is in a file that imports it back.
+The list of exceptions starts empty and may only shrink.
 """
 
 import ast
+import os
 from collections.abc import Iterator
+from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
 
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-FILE_LINES_MAX = 500
 FUNCTION_LINES_MAX = 60
 BROKER_PACKAGES = ("broker/src/tinykraft", "libs/wire/src/tinykraft_wire")
 SOURCE_DIRECTORIES = ("broker", "libs", "services", "demo", "simulation", "playground", "bench", "tools", "tests")
 
-# Files over FILE_LINES_MAX lines: none.
-LONG_FILES: frozenset[str] = frozenset()
 # Functions over FUNCTION_LINES_MAX lines: none.
 LONG_FUNCTIONS: frozenset[str] = frozenset()
 
@@ -68,11 +68,6 @@ def test_the_walk_finds_the_sources() -> None:
     assert len(sources()) > 60
 
 
-def test_no_file_is_too_long() -> None:
-    long_files = {relative(path) for path in sources() if len(path.read_text().splitlines()) > FILE_LINES_MAX}
-    assert long_files == LONG_FILES
-
-
 def test_no_function_is_longer_than_a_screen() -> None:
     long_functions = set()
     for path in sources():
@@ -91,6 +86,83 @@ def test_every_module_says_what_it_owns() -> None:
         if ast.get_docstring(ast.parse(path.read_text())) is None:
             silent.append(relative(path))
     assert silent == []
+
+
+def test_no_files_import_each_other() -> None:
+    imports = import_graph(sources(), ROOT)
+    # Imports are followed within a member, between members, and in a Django project.
+    assert ROOT / "broker/src/tinykraft/server/connection.py" in imports[ROOT / "broker/src/tinykraft/server/acceptor.py"]
+    assert ROOT / "libs/wire/src/tinykraft_wire/protocol/errors.py" in imports[ROOT / "broker/src/tinykraft/raft/core.py"]
+    assert any(path.is_relative_to(ROOT / "services") for found in imports.values() for path in found)
+    cycle = " -> ".join(relative(path) for path in import_cycle(imports))
+    assert not cycle, f"{cycle}: join these files, or give one of them what it needs instead of the other"
+
+
+@pytest.mark.parametrize(
+    "back",
+    [
+        "import shop.a",
+        "from shop import a",
+        "from shop.a import name",
+        "from .. import a",
+        "from ..a import name",
+        "if TYPE_CHECKING:\n    from shop.a import name",
+        "def later():\n    from shop.a import name",
+    ],
+)
+@pytest.mark.parametrize("directory", ["member/src", "services/shop"])
+def test_a_cycle_is_found_however_it_is_written(tmp_path: Path, directory: str, back: str) -> None:
+    package = tmp_path / directory / "shop"
+    (package / "inner").mkdir(parents=True)
+    texts = {"__init__.py": "", "a.py": "from shop import b", "b.py": "import os, shop.inner.c", "inner/c.py": ""}
+    for name, text in texts.items():
+        (package / name).write_text(text)
+    paths = [package / name for name in texts]
+    assert import_cycle(import_graph(paths, tmp_path)) == []
+    (package / "inner/c.py").write_text(back)
+    assert {path.name for path in import_cycle(import_graph(paths, tmp_path))} == {"a.py", "b.py", "c.py"}
+
+
+def import_cycle(imports: dict[Path, set[Path]]) -> list[Path]:
+    """Files of which each imports the next, the first one again at the end; empty when there are none."""
+    try:
+        TopologicalSorter(imports).prepare()
+    except CycleError as error:
+        return error.args[1][::-1]
+    return []
+
+
+def import_graph(paths: list[Path], top: Path) -> dict[Path, set[Path]]:
+    """Which of these files each of them imports, anywhere in its text. Of files with the same name, it means the nearest."""
+    parts = {path: module_parts(path, top) for path in paths}
+    by_name: dict[str, list[Path]] = {}
+    for path in paths:
+        by_name.setdefault(".".join(parts[path]).removesuffix(".__init__"), []).append(path)
+    graph: dict[Path, set[Path]] = {path: set() for path in paths}
+    for path in paths:
+        for module, name in imports_of(ast.parse(path.read_text()), parts[path][:-1]):
+            # `from a import b` means the file of `a.b` if there is one.
+            if found := by_name.get(f"{module}.{name}") or by_name.get(module):
+                graph[path].add(max(found, key=lambda other: len(os.path.commonpath([path, other]))))
+        graph[path].discard(path)
+    return graph
+
+
+def module_parts(path: Path, top: Path) -> tuple[str, ...]:
+    """The dotted name of a file, from its outermost package on."""
+    packages = [parent for parent in path.parents if parent.is_relative_to(top) and (parent / "__init__.py").exists()]
+    return path.relative_to(packages[-1].parent if packages else path.parent).with_suffix("").parts
+
+
+def imports_of(tree: ast.Module, package: tuple[str, ...]) -> Iterator[tuple[str, str]]:
+    """The absolute module and the name of each `from module import name`; the name is empty for `import module`."""
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Import):
+            yield from ((alias.name, "") for alias in node.names)
+        elif isinstance(node, ast.ImportFrom):
+            base = package[: len(package) + 1 - node.level] if node.level else ()
+            module = ".".join(filter(None, (*base, node.module)))
+            yield from ((module, alias.name) for alias in node.names)
 
 
 @pytest.mark.parametrize("path", broker_sources(), ids=relative)
