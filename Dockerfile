@@ -4,7 +4,7 @@ ENV PYTHONUNBUFFERED=1 MALLOC_ARENA_MAX=2 MALLOC_MMAP_THRESHOLD_=1048576 PYTHOND
     PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_NO_CACHE_DIR=1 \
     VIRTUAL_ENV=/opt/venv PATH=/opt/venv/bin:$PATH
 WORKDIR /app
-COPY LICENSE constraints.txt ./
+COPY LICENSE constraints.txt setup.py ./
 # setuptools builds the members; pinned as all else.
 RUN python3 -m venv /opt/venv && pip install --quiet -c constraints.txt setuptools && \
     useradd --uid 1000 --no-create-home board

@@ -1,6 +1,10 @@
-"""The command line behind `./board`: parsing and dispatch; each command is a module of its own, loaded when it is used."""
+"""The command line behind `board`: parsing and dispatch; each command is a module of its own, loaded when it is used.
+
+Until then nothing of a third party is imported, so that `./board --help` works before anything is installed.
+"""
 
 import argparse
+import contextlib
 import importlib
 import os
 import sys
@@ -10,6 +14,7 @@ from lessons.drills import DRILLS
 from lessons.text import LANGUAGES
 
 from demo.errors import DemoError
+from demo.installation import PROGRAM, default_data, tinykraft
 from demo.layout import (
     BROKER_PORT_OFFSET,
     BROKERS,
@@ -18,10 +23,9 @@ from demo.layout import (
     PORT_BASE_MIN,
     VALKEY_PORT_OFFSET,
 )
-from demo.services import ROOT
-from demo.terminal import Terminal
+from demo.services import IN_CHECKOUT, ROOT
 
-DEFAULT_DATA = Path(os.environ.get("BOARD_DATA") or ROOT / "data")
+DEFAULT_DATA = default_data()
 LOAD_SECONDS_DEFAULT, LOAD_RATE_DEFAULT = 30.0, 50.0
 VERIFY_TIMEOUT_SECONDS_DEFAULT = 60.0
 PORT_BASE_HELP = (
@@ -60,19 +64,19 @@ def positive(text: str) -> float:
 
 
 def build_parser() -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(prog="./board", description="The board: a demo of an event-driven system on its own broker.")
+    parser = argparse.ArgumentParser(prog=PROGRAM, description="The board: a demo of an event-driven system on its own broker.")
     commands = parser.add_subparsers(dest="command", required=True, metavar="COMMAND")
 
     def add(name: str, help_text: str, *, data: bool = True) -> argparse.ArgumentParser:
         command = commands.add_parser(name, help=help_text, description=help_text)
         if data:
             command.add_argument(
-                "--data", type=directory, default=DEFAULT_DATA, metavar="DIR", help="where the data is (default: data)"
+                "--data", type=directory, default=DEFAULT_DATA, metavar="DIR", help="where the data is (default: %(default)s)"
             )
         return command
 
     up = add("up", "Start the brokers, Valkey and all services; Ctrl-C ends all of them.")
-    up.add_argument("--detach", action="store_true", help="return when everything is ready; end it with ./board down")
+    up.add_argument("--detach", action="store_true", help=f"return when everything is ready; end it with {PROGRAM} down")
     up.add_argument("--port-base", type=port_base, default=PORT_BASE, metavar="N", help=PORT_BASE_HELP)
     up.add_argument("--brokers", type=int, choices=(1, BROKERS), default=BROKERS, help=f"brokers of its own (default {BROKERS})")
     add("down", "End the board that runs on the data directory.")
@@ -104,17 +108,18 @@ def build_parser() -> argparse.ArgumentParser:
     _complete_drill(
         add("drill", "Ask the running cluster a question: break it, measure, and restore everything. Without NAME: the list.")
     )
-    add("compose", "Update the services' part of docker-compose.yml from their pyproject.toml.", data=False)
+    needs = "" if IN_CHECKOUT else " Needs a checkout."
+    add("compose", f"Update the services' part of docker-compose.yml from their pyproject.toml.{needs}", data=False)
     for name, help_text in (
-        ("test", "Run the tests; ./board test --help shows the suites."),
-        ("simulate", "Run simulated clusters under faults, seed after seed; ./board simulate --help shows the options."),
+        ("test", f"Run the tests; {PROGRAM} test --help shows the suites."),
+        ("simulate", f"Run simulated clusters under faults, seed after seed; {PROGRAM} simulate --help shows the options."),
         ("bench", "Compare the broker with Apache Kafka, or measure `pages` or `console`; --help shows the options."),
         ("check", "Lint, types, layers."),
         ("pictures", "Take a picture of every page of the running board."),
         ("page", "Build the page that has three brokers in it: no server, no installation; --open shows it."),
     ):
-        commands.add_parser(name, help=help_text, add_help=False)
-    commands.add_parser("broker", help="The broker's own command line (./board broker --help).")
+        commands.add_parser(name, help=help_text + needs, description=help_text, add_help=name == "check")
+    commands.add_parser("broker", help=f"The broker's own command line ({PROGRAM} broker --help).")
     return parser
 
 
@@ -140,18 +145,32 @@ SCRIPTS = {
 
 def main(argv: list[str] | None = None) -> int:
     words = sys.argv[1:] if argv is None else argv
-    if words and words[0] in SCRIPTS:  # which know their arguments themselves
-        os.execv(sys.executable, [sys.executable, str(ROOT / SCRIPTS[words[0]]), *words[1:]])
-    arguments = build_parser().parse_args(words)
-    if "data" in arguments:
-        arguments.data = arguments.data.expanduser().resolve()
     try:
-        return int(importlib.import_module(f"demo.commands.{arguments.command}").run(arguments))
+        return _run([*words[1:], "--help"] if words[:1] == ["help"] else words)
     except DemoError as error:
-        Terminal(stderr=True).say(f"board: {error}")
+        with contextlib.suppress(OSError):  # a closed terminal
+            sys.stderr.write(f"board: {error}\n")
         return 1
     except KeyboardInterrupt:
         return 130
+
+
+def _run(words: list[str]) -> int:
+    name = words[0] if words else ""
+    if not IN_CHECKOUT and name in {*SCRIPTS, "compose"}:
+        raise DemoError(
+            f"{name} needs a checkout, and this is an installed board; git clone the repository, and run ./board {name} in it"
+        )
+    # These know their arguments themselves.
+    if name in SCRIPTS and (name != "check" or len(words) == 1):  # check has none: the parser answers its --help
+        os.environ.pop("BOARD_COMMAND", None)  # they belong to the checkout, and say ./board
+        os.execv(sys.executable, [sys.executable, str(ROOT / SCRIPTS[name]), *words[1:]])
+    if name == "broker":
+        os.execv(tinykraft(), [tinykraft(), *words[1:]])
+    arguments = build_parser().parse_args(words)
+    if "data" in arguments:
+        arguments.data = arguments.data.expanduser().resolve()
+    return int(importlib.import_module(f"demo.commands.{arguments.command}").run(arguments))
 
 
 if __name__ == "__main__":

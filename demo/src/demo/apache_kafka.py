@@ -14,6 +14,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from demo.errors import DemoError
+from demo.installation import PROGRAM
 
 FILE = "apache-kafka.json"
 HOME = "KAFKA_HOME"
@@ -88,7 +89,7 @@ def installed() -> ApacheKafka:
     if not home:
         raise DemoError(
             f"unpack Apache Kafka 4.3 or newer (https://kafka.apache.org/downloads), and name its directory in {HOME}, "
-            f"as in {HOME}=/opt/kafka_2.13-4.3.1 ./board drill move-to-kafka"
+            f"as in {HOME}=/opt/kafka_2.13-4.3.1 {PROGRAM} drill move-to-kafka"
         )
     if not any(_is_new_enough(jar.name) for jar in Path(home).glob(JARS)):
         raise DemoError(f"{home} is not an unpacked Apache Kafka 4.3 or newer: its {JARS} is missing, or older")

@@ -10,7 +10,7 @@ import os
 NAMES = frozenset(
     {
         # Where programs, files and words are.
-        *("PATH", "HOME", "TMPDIR", "TEMP", "TMP"),
+        *("PATH", "HOME", "TMPDIR", "TEMP", "TMP", "PYTHONUSERBASE"),
         *("LANG", "LANGUAGE", "TZ", "PYTHONUTF8"),
         # Where the shared libraries of this Python are, when it was built or installed outside of the system's places.
         *("LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH", "DYLD_FALLBACK_LIBRARY_PATH", "NIX_LD", "NIX_LD_LIBRARY_PATH"),

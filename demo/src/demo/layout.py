@@ -11,7 +11,8 @@ from urllib.parse import quote
 
 from demo import apache_kafka
 from demo.inherited import inherited
-from demo.services import DIRECTORY, SERVICES, Service
+from demo.installation import PROGRAM, tinykraft
+from demo.services import SERVICES, Service
 
 HOST = "127.0.0.1"
 PORT_BASE = 8000
@@ -194,6 +195,7 @@ class Layout:
             settings["DATABASE_URL"] = f"sqlite:///{quote(str(self.data / service.name / 'db.sqlite3'))}"
         if service.keys:
             settings |= {name: str(path) for name, path in self.private_key_files.items()}
+            settings["BOARD_COMMAND"] = PROGRAM
             settings["BOARD_CONTROL_URL"] = f"http://{HOST}:{self.control_port}"
             settings["BOARD_CONTROL_TOKEN_FILE"] = str(self.control_token_file)
         # Others reach a board behind a proxy: its console is for staff, unless BOARD_CONSOLE says more.
@@ -204,7 +206,7 @@ class Layout:
         return (sys.executable, "manage.py", *arguments)
 
     def service_directory(self, service: Service) -> Path:
-        return DIRECTORY / service.name
+        return service.directory
 
     def processes(self) -> list[ProcessSpec]:
         """All processes: first those that the services depend on, then the workers and the web processes."""
@@ -245,7 +247,7 @@ class Layout:
         if self.cluster_id_file.exists():
             env["CLUSTER_ID"] = self.cluster_id_file.read_text().strip()
         metrics = f"{HOST}:{self.metrics_port(broker_id)}"
-        command = (str(Path(sys.executable).with_name("tinykraft")), "start", "--metrics", metrics, *arguments)
+        command = (tinykraft(), "start", "--metrics", metrics, *arguments)
         return ProcessSpec(name, command, self.data, env, stage=0, port=port, metrics_url=f"http://{metrics}/metrics")
 
     def _valkey(self) -> ProcessSpec:

@@ -6,6 +6,7 @@ import tempfile
 
 from demo import apache_kafka
 from demo.errors import DemoError
+from demo.installation import PROGRAM
 from demo.layout import BROKERS, HOST, PORT_BASE, Layout
 from demo.prepare import CLUSTER_FILE
 from demo.services import SERVICES
@@ -64,7 +65,7 @@ def check_brokers(layout: Layout) -> None:
         if made_with != layout.brokers and first.is_dir():
             raise DemoError(
                 f"the data in {layout.data} is of a board with {made_with} broker{'s' * (made_with > 1)}; run it as such with "
-                f"./board up --brokers {made_with}, or begin another board with --data DIR (nothing is taken over or removed)"
+                f"{PROGRAM} up --brokers {made_with}, or begin another board with --data DIR (nothing is taken over or removed)"
             )
 
 
@@ -86,5 +87,5 @@ def check_ports(layout: Layout) -> None:
                 other = PORT_BASE + 10000 if layout.port_base == PORT_BASE else PORT_BASE
                 raise DemoError(
                     f"{owner} needs port {port}, which is not available: {error.strerror}; "
-                    f"stop the process that uses it, or choose other ports: ./board up --port-base {other}"
+                    f"stop the process that uses it, or choose other ports: {PROGRAM} up --port-base {other}"
                 ) from error

@@ -1,16 +1,24 @@
 """The list of services: every directory of services/ whose pyproject.toml has a table `[tool.board]`.
 
 The launcher, the tests, the checks and docker-compose.yml all use it, so that a new service only needs a new directory.
+Without a checkout, the services are those that are installed. Imports only the standard library: `./board --help` needs it.
 """
 
 import itertools
+import sys
 import tomllib
-from dataclasses import dataclass
+from collections.abc import Iterable
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-ROOT = Path(__file__).resolve().parents[3]
+PACKAGE = Path(__file__).resolve().parent
+# The checkout; it means nothing unless IN_CHECKOUT.
+ROOT = PACKAGE.parent.parent.parent
+IN_CHECKOUT = PACKAGE == ROOT / "demo/src/demo"
 DIRECTORY = ROOT / "services"
+# The manifests that wheels carry, below a directory of `sys.path`; setup.py puts them there, each beside its manage.py.
+INSTALLED = "board_services/*/service.toml"
 # Offsets from the port base. Valkey has one in the middle.
 PORTS = (0, 1, 2, 3, 4, 5, 7, 8, 9)
 
@@ -40,6 +48,8 @@ class Service:
     topics: tuple[str, ...] = ()
     # The consumer group of its projection.
     group: str | None = None
+    # Where its manage.py is.
+    directory: Path = field(default=Path(), compare=False)
 
     @property
     def jobs_topic(self) -> str:
@@ -53,8 +63,18 @@ class Service:
 
 
 def load(directory: Path) -> dict[str, Service]:
-    """All services by name, in the order of their ports. BadManifest."""
-    found = sorted((read(path) for path in sorted(directory.glob("*/pyproject.toml"))), key=lambda service: service.port)
+    """All services of a checkout's directory by name, in the order of their ports. BadManifest."""
+    return _by_port(sorted(directory.glob("*/pyproject.toml")))
+
+
+def installed() -> dict[str, Service]:
+    """As `load`, the services that are installed. Of two with one name the first on `sys.path` counts, as for a module."""
+    manifests = {path.parent.name: path for entry in reversed(sys.path) for path in Path(entry).absolute().glob(INSTALLED)}
+    return _by_port(manifests.values())
+
+
+def _by_port(manifests: Iterable[Path]) -> dict[str, Service]:
+    found = sorted(map(read, manifests), key=lambda service: service.port)
     for one, next_one in itertools.pairwise(found):
         if one.port == next_one.port:
             free = ", ".join(str(port) for port in PORTS if port not in {service.port for service in found})
@@ -63,22 +83,24 @@ def load(directory: Path) -> dict[str, Service]:
 
 
 def read(path: Path) -> Service:
-    """The service of one pyproject.toml."""
+    """The service of one pyproject.toml, or of its copy in a wheel, which also names the package."""
     manifest = tomllib.loads(path.read_text("utf-8"))
     table: dict[str, Any] = manifest.get("tool", {}).get("board", {})
     types = {"port": int, "database": bool, "jobs": bool, "keys": bool, "topics": list, "group": str}
-    for field, value in table.items():
-        if type(value) is not types.get(field):
-            raise BadManifest(f"{path}: [tool.board] {field} = {value!r} is not allowed; fields are {', '.join(types)}")
+    for key, value in table.items():
+        if type(value) is not types.get(key):
+            raise BadManifest(f"{path}: [tool.board] {key} = {value!r} is not allowed; fields are {', '.join(types)}")
     if table.get("port") not in PORTS:
         raise BadManifest(f"{path}: [tool.board] needs a port, one of {', '.join(map(str, PORTS))}")
-    packages = [settings.parent.name for settings in path.parent.glob("src/*/settings.py")]
+    in_source = [settings.parent.name for settings in path.parent.glob("src/*/settings.py")]
+    packages = [manifest["package"]] if "package" in manifest else in_source
     if len(packages) != 1:
         raise BadManifest(f"{path.parent}: there must be one package with settings, src/PACKAGE/settings.py")
     topics = tuple(table.pop("topics", ()))
-    return Service(path.parent.name, packages[0], manifest["project"]["description"], topics=topics, **table)
+    description = manifest["project"]["description"]
+    return Service(path.parent.name, packages[0], description, topics=topics, directory=path.parent, **table)
 
 
-SERVICES = load(DIRECTORY)
+SERVICES = load(DIRECTORY) if IN_CHECKOUT else installed()
 TOPICS = tuple(topic for service in SERVICES.values() for topic in service.topics)
 GROUPS = tuple(service.group for service in SERVICES.values() if service.group)

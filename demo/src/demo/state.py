@@ -9,6 +9,7 @@ from pathlib import Path
 
 from demo import lock
 from demo.errors import DemoError
+from demo.installation import PROGRAM
 from demo.layout import BROKERS, PORT_BASE, Layout
 
 
@@ -66,5 +67,5 @@ def require_running(data: Path) -> tuple[Layout, State]:
     except OSError as error:
         raise DemoError(f"the data directory {data} cannot be read: {error.strerror}") from error
     if state is None:
-        raise DemoError(f"no board is running on {data}; start it with ./board up")
+        raise DemoError(f"no board is running on {data}; start it with {PROGRAM} up")
     return Layout(data, state.port_base, state.external_broker, state.brokers), state

@@ -17,6 +17,7 @@ from demo.child import Child
 from demo.control import Control
 from demo.drills import journal, turn
 from demo.errors import DemoError
+from demo.installation import PROGRAM
 from demo.layout import STOP_TIMEOUT_SECONDS, Layout
 from demo.preconditions import check_apache_kafka, check_brokers, check_data_directory, check_ports
 from demo.services import SERVICES
@@ -221,7 +222,7 @@ class Supervisor:
             self._state_is_written = True
         except OSError as error:
             if self._state_is_written:  # said once, not at every change
-                self.say(f"cannot write {self.layout.state_file}, ./board status is out of date: {error.strerror}")
+                self.say(f"cannot write {self.layout.state_file}, {PROGRAM} status is out of date: {error.strerror}")
             self._state_is_written = False
 
 
@@ -237,7 +238,7 @@ def take_lock(layout: Layout) -> lock.Lock:
 
 def already_running(layout: Layout, pid: int) -> DemoError:
     return DemoError(
-        f"a board already runs on {layout.data} (process {pid}); end it with ./board down, "
+        f"a board already runs on {layout.data} (process {pid}); end it with {PROGRAM} down, "
         "or use another data directory with --data DIR"
     )
 

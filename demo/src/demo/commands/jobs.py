@@ -5,6 +5,7 @@ import re
 import subprocess
 
 from demo.errors import DemoError
+from demo.installation import PROGRAM
 from demo.services import SERVICES
 from demo.state import require_running
 from demo.terminal import Terminal
@@ -29,7 +30,7 @@ def run(arguments: argparse.Namespace) -> int:
         if done.returncode != 0:
             raise DemoError(f"{service.name}: {_why(done.stderr)}")
         terminal.say(f"{service.name}: {done.stdout.strip()}")
-    terminal.say("./board status shows what they have found")
+    terminal.say(f"{PROGRAM} status shows what they have found")
     return 0
 
 
@@ -37,4 +38,4 @@ def _why(errors: str) -> str:
     """The last line without class names; the message of a Kafka client is in the middle of it."""
     last = (errors.strip().splitlines() or ["it ended without output"])[-1].removeprefix("CommandError: ")
     found = re.search(r'KafkaError\{.*?str="(.*?)"\}', last)
-    return f"no broker took the jobs: {found.group(1)}; see ./board status" if found else last
+    return f"no broker took the jobs: {found.group(1)}; see {PROGRAM} status" if found else last

@@ -19,6 +19,7 @@ from rich.progress import Progress, TextColumn, TimeElapsedColumn
 
 from demo.api import Board, Json, NoAnswer, Refused
 from demo.errors import DemoError
+from demo.installation import PROGRAM
 from demo.layout import Layout
 from demo.ledger import Entry, Ledger
 from demo.people import ensure_board, log_in
@@ -119,7 +120,7 @@ def run(arguments: argparse.Namespace) -> int:
         ledger.close()
     except OSError as error:
         raise DemoError(
-            f"the ledger could not be written: {error}; it lacks the last writes, so remove {ledger.path} before ./board verify"
+            f"the ledger could not be written: {error}; it lacks the last writes, so remove {ledger.path} before {PROGRAM} verify"
         ) from error
     return 0 if figures.refused == 0 and figures.unseen == 0 else 1
 

@@ -16,6 +16,7 @@ from typing import Any
 from demo.api import Board, NoAnswer, Refused
 from demo.errors import DemoError
 from demo.groups import wait_for_groups
+from demo.installation import PROGRAM
 from demo.layout import Layout
 from demo.people import log_in
 from demo.seeding import Life, live
@@ -56,7 +57,7 @@ def run(arguments: argparse.Namespace) -> int:
         board.close()
     count = f"{len(people)} people, {len(life.articles)} posts, {len(life.comments)} comments, {life.likes} likes"
     if not shown:
-        raise DemoError(f"{count} are written, but not shown within {SHOWN_TIMEOUT_SECONDS:.0f} s; see ./board status")
+        raise DemoError(f"{count} are written, but not shown within {SHOWN_TIMEOUT_SECONDS:.0f} s; see {PROGRAM} status")
     terminal.say(f"seeded {count} in {time.monotonic() - began:.1f} s")
     return 0
 

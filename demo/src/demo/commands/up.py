@@ -29,6 +29,8 @@ END_TIMEOUT_SECONDS = 15.0
 
 
 def run(arguments: argparse.Namespace) -> int:
+    if not SERVICES:
+        raise DemoError("no service is installed; install the whole board: pip install PATH/OF/THE/CHECKOUT")
     layout = Layout(arguments.data, arguments.port_base, external_broker(), arguments.brokers, valkey_maxmemory())
     terminal = Terminal()
     if arguments.detach:

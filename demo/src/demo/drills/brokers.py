@@ -11,6 +11,7 @@ from demo.drills.drill import SHORT_SECONDS, TOPIC, Drill, Outcome
 from demo.drills.posting import Posting
 from demo.drills.view import has_left
 from demo.errors import DemoError
+from demo.installation import PROGRAM
 
 GROUP = "read-view"
 # A killed leader stays away until another one has taken over, or this long.
@@ -52,7 +53,7 @@ def _is_taken_over(drill: Drill, topic: str, writing: Posting | DirectWriting) -
     """Kill the leader of a partition; whether another broker leads it and takes records while the first is away."""
     # Without something acknowledged before the death, nothing could be lost by it.
     if not writing.wait_for_next(SESSION_SECONDS):
-        raise DemoError(f"nothing arrived within {SESSION_SECONDS:.0f} s, before anything was broken; see ./board status")
+        raise DemoError(f"nothing arrived within {SESSION_SECONDS:.0f} s, before anything was broken; see {PROGRAM} status")
     victim, place = drill.leader(topic), (topic, PARTITION)
     with drill.killed(victim):
         began = time.monotonic()

@@ -14,6 +14,7 @@ from demo.drills.people import People
 from demo.drills.process_log import ProcessLog
 from demo.drills.tail import Place, Record, Tail
 from demo.errors import DemoError
+from demo.installation import PROGRAM
 
 GROUP, OTHER_GROUP = "popular", "read-view"
 WORKER = f"{GROUP} worker"
@@ -77,7 +78,7 @@ def _wait_for_offsets(log: ProcessLog, places: Collection[Place]) -> Mapping[Pla
     deadline = time.monotonic() + BACK_SECONDS
     while not set(places) <= (found := log.first_offsets()).keys():
         if time.monotonic() > deadline:
-            raise DemoError(f"{GROUP} did not get its partitions back within {BACK_SECONDS:.0f} s; see ./board groups")
+            raise DemoError(f"{GROUP} did not get its partitions back within {BACK_SECONDS:.0f} s; see {PROGRAM} groups")
         time.sleep(POLL_SECONDS)
     return found
 
@@ -95,7 +96,7 @@ def popular_is_killed(drill: Drill) -> Outcome:
     with drill.tail_from(ends) as tail:
         read = _post_into(people, tail, places)
         if _wait_until_read(drill, list(read.values())) < len(read):
-            raise DemoError(f"{GROUP} did not read new posts, before anything was killed; see ./board groups")
+            raise DemoError(f"{GROUP} did not read new posts, before anything was killed; see {PROGRAM} groups")
         with drill.held(WORKER, signal.SIGKILL):
             log = drill.log_of(WORKER)
             missed = _post_into(people, tail, places)

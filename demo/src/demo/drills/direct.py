@@ -8,6 +8,7 @@ from confluent_kafka import KafkaError, Message, Producer
 from demo.drills import texts
 from demo.drills.tail import Tail
 from demo.errors import DemoError
+from demo.installation import PROGRAM
 
 POLL_SECONDS = 0.01
 INTERVAL_SECONDS = 0.05
@@ -66,7 +67,7 @@ def has_enough_replicas(bootstrap_servers: str, topic: str) -> bool:
             if error is None or error.code() == KafkaError.NOT_ENOUGH_REPLICAS:
                 return error is None
         time.sleep(INTERVAL_SECONDS)
-    raise DemoError(f"{topic} neither took nor refused a record within {TIMEOUT_SECONDS:.0f} s; see ./board status")
+    raise DemoError(f"{topic} neither took nor refused a record within {TIMEOUT_SECONDS:.0f} s; see {PROGRAM} status")
 
 
 class DirectWriting:
@@ -103,7 +104,7 @@ class DirectWriting:
         self._thread.join()
         with Tail(self._bootstrap_servers, {(self._topic, PARTITION): self._start}) as tail:
             if not tail.read_to_the_end(timeout_seconds):
-                raise DemoError(f"{self._topic}-{PARTITION} cannot be read within {timeout_seconds:.0f} s; see ./board status")
+                raise DemoError(f"{self._topic}-{PARTITION} cannot be read within {timeout_seconds:.0f} s; see {PROGRAM} status")
         return len(self._accepted - {one.value for one in tail.records})
 
     def _write(self) -> None:

@@ -24,6 +24,7 @@ from demo.drills.tail import Place, Tail
 from demo.drills.turn import Turn
 from demo.drills.view import ClusterView
 from demo.errors import DemoError
+from demo.installation import PROGRAM
 from demo.layout import BROKERS, Layout
 from demo.state import ProcessState, running_state
 from demo.terminal import Terminal
@@ -123,7 +124,7 @@ class Drill:
         """DemoError when it does not run."""
         pid = self.process(name).pid
         if pid is None:
-            raise DemoError(f"{name} is not running; see ./board status")
+            raise DemoError(f"{name} is not running; see {PROGRAM} status")
         return pid
 
     def end(self, name: str, number: signal.Signals) -> None:
@@ -172,7 +173,7 @@ class Drill:
         deadline = time.monotonic() + BACK_SECONDS
         while not so(self.process(name)):
             if time.monotonic() > deadline:
-                raise DemoError(f"{name} is not {what} after {BACK_SECONDS:.0f} s; see ./board status")
+                raise DemoError(f"{name} is not {what} after {BACK_SECONDS:.0f} s; see {PROGRAM} status")
             time.sleep(POLL_SECONDS)
 
     # The cluster.

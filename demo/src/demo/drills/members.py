@@ -13,6 +13,7 @@ from tinykraft_cluster.values import Cluster
 from demo.drills import playground, texts
 from demo.drills.drill import SHORT_SECONDS, Drill, Facts, Outcome
 from demo.errors import DemoError
+from demo.installation import PROGRAM
 from demo.prepare import PARTITIONS
 
 GROUP = "four-consumers"
@@ -133,7 +134,7 @@ def _write(bootstrap_servers: str, topic: str) -> set[bytes]:
     for number, value in enumerate(written):
         producer.produce(topic, value, partition=number % PARTITIONS)
     if producer.flush(SHORT_SECONDS):
-        raise DemoError(f"the records did not reach {topic} within {SHORT_SECONDS:.0f} s; see ./board status")
+        raise DemoError(f"the records did not reach {topic} within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
     return written
 
 

@@ -3,7 +3,6 @@
 import os
 import re
 import subprocess
-import sys
 import time
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
@@ -18,6 +17,7 @@ from demo.apache_kafka import ApacheKafka
 from demo.drills import texts
 from demo.drills.drill import BACK_SECONDS, TOPIC, Drill, Outcome
 from demo.errors import DemoError
+from demo.installation import PROGRAM, tinykraft
 
 # A JVM starts slowly on a busy machine.
 MOVE_SECONDS = 180.0
@@ -39,7 +39,7 @@ def move_to_kafka(drill: Drill) -> Outcome:
 def move_back(drill: Drill) -> Outcome:
     kafka = apache_kafka.chosen(drill.layout.data)
     if kafka is None or not kafka.brokers:
-        raise DemoError("no broker of this board is Apache Kafka; ./board drill move-to-kafka moves them there")
+        raise DemoError(f"no broker of this board is Apache Kafka; {PROGRAM} drill move-to-kafka moves them there")
 
     def move_next(left: Sequence[int]) -> None:
         _move(drill, left[0], replace(kafka, brokers=tuple(left[1:])), texts.BACK_FROM_KAFKA)
@@ -101,14 +101,14 @@ def _move(drill: Drill, broker_id: int, kafka: ApacheKafka, text: Text) -> None:
 
 def check(drill: Drill, *options: str) -> list[int]:
     """The order in which `tinykraft migrate check` would take the brokers; DemoError with what stands in the way."""
-    command = (str(Path(sys.executable).with_name("tinykraft")), "migrate", "check", *options)
+    command = (tinykraft(), "migrate", "check", *options)
     command += ("--bootstrap-server", drill.layout.bootstrap_servers)
     deadline = time.monotonic() + CHECK_SECONDS
     while True:
         try:
             done = subprocess.run(command, capture_output=True, text=True, timeout=BACK_SECONDS, check=False)
         except subprocess.TimeoutExpired as error:
-            raise DemoError(f"the brokers did not answer within {BACK_SECONDS:.0f} s; see ./board status") from error
+            raise DemoError(f"the brokers did not answer within {BACK_SECONDS:.0f} s; see {PROGRAM} status") from error
         order = ORDER.search(done.stdout)
         if done.returncode == 0:
             return [int(one) for one in order[1].split(",")] if order is not None else []

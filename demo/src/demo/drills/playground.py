@@ -10,6 +10,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from lessons.drill import SINGLE, STRICT
 
 from demo.errors import DemoError
+from demo.installation import PROGRAM
 from demo.layout import BROKERS
 from demo.prepare import PARTITIONS
 
@@ -53,5 +54,5 @@ def _wait_for_leaders(admin: AdminClient, name: str) -> None:
         if partitions and all(one.leader >= 0 for one in partitions):
             return
         if time.monotonic() > deadline:
-            raise DemoError(f"some partitions of {name} have no leader after {TIMEOUT_SECONDS:.0f} s; see ./board status")
+            raise DemoError(f"some partitions of {name} have no leader after {TIMEOUT_SECONDS:.0f} s; see {PROGRAM} status")
         time.sleep(POLL_SECONDS)

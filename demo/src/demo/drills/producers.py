@@ -15,6 +15,7 @@ from demo.drills.direct import Writer
 from demo.drills.drill import POLL_SECONDS, SHORT_SECONDS, Drill, Outcome
 from demo.drills.view import has_left
 from demo.errors import DemoError
+from demo.installation import PROGRAM
 from demo.layout import HOST
 
 # A follower that hangs leaves the ISR when its session expires, after about nine seconds.
@@ -78,7 +79,7 @@ def three_copies(drill: Drill) -> Outcome:
     topic = playground.ensure(drill.layout.bootstrap_servers, drill.replicas)
     text = f"record {uuid.uuid4()}"
     if Writer(drill.layout.bootstrap_servers, topic, 0).write(text.encode()) is None:
-        raise DemoError(f"{topic} did not take a record within {SHORT_SECONDS:.0f} s; see ./board status")
+        raise DemoError(f"{topic} did not take a record within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
     drill.tell(texts.RECORD_WRITTEN, value=text, topic=topic)
     directories = {one: drill.layout.data / drill.layout.broker_name(one) / f"{topic}-0" for one in drill.layout.broker_ids}
     having: dict[int, Path] = {}

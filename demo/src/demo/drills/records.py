@@ -14,6 +14,7 @@ from demo.drills.drill import SHORT_SECONDS, TOPIC, Drill, Outcome
 from demo.drills.people import TITLE
 from demo.drills.tail import Record, Tail
 from demo.errors import DemoError
+from demo.installation import PROGRAM
 from demo.services import GROUPS
 
 COMMENT_TOPIC = "comment-topic"
@@ -52,7 +53,7 @@ def way_of_learning(*, called: bool, reads_database: bool, has_read_event: bool)
     if called or reads_database:
         return CALLED if called else READ_DATABASE
     if not has_read_event:
-        raise DemoError(f"{READER} did not learn of the post within {SHORT_SECONDS:.0f} s; see ./board groups")
+        raise DemoError(f"{READER} did not learn of the post within {SHORT_SECONDS:.0f} s; see {PROGRAM} groups")
     return READ_EVENT
 
 

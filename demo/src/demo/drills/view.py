@@ -24,6 +24,7 @@ from tinykraft_cluster.values import Cluster
 
 from demo.drills import playground, texts
 from demo.errors import DemoError
+from demo.installation import PROGRAM
 from demo.services import GROUPS, TOPICS
 
 POLL_SECONDS = 0.1
@@ -100,7 +101,7 @@ class ClusterView:
         """The same; DemoError when it does not happen in time."""
         found = self.becomes(until, timeout_seconds)
         if found is None:
-            raise DemoError(f"after {timeout_seconds:.0f} s it is not so that {what}; see ./board status and the logs")
+            raise DemoError(f"after {timeout_seconds:.0f} s it is not so that {what}; see {PROGRAM} status and the logs")
         return found
 
     def ends(self, *topics: str) -> dict[Place, int]:
@@ -123,7 +124,7 @@ class ClusterView:
         deadline = time.monotonic() + KNOWN_SECONDS
         while (found := find(self.look())) is None:
             if time.monotonic() > deadline:
-                raise DemoError(f"{what} cannot be read; see ./board status")
+                raise DemoError(f"{what} cannot be read; see {PROGRAM} status")
             time.sleep(POLL_SECONDS)
         return found
 
@@ -137,7 +138,7 @@ class ClusterView:
                 self._tell(texts.LAG, lag=lag)
                 shown = lag
             if time.monotonic() > deadline:
-                raise DemoError(f"after {timeout_seconds:.0f} s the groups have not caught up; look at ./board groups")
+                raise DemoError(f"after {timeout_seconds:.0f} s the groups have not caught up; look at {PROGRAM} groups")
             time.sleep(POLL_SECONDS)
 
 
