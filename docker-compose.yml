@@ -1,12 +1,24 @@
 # The board in containers: docker compose up --build --wait
+# Then: docker compose run --rm board seed, or groups, verify, load, jobs, token NAME, staff NAME.
 # Three brokers, PostgreSQL, Valkey, and the services with a web and a worker process each, some with periodic jobs as well.
 # Addresses as with ./board up.
 # Every partition has a replica on each broker and two of them have to be in sync: the board goes on without any one broker.
 # Other ports on this machine: BROKER_PORT, BROKER_2_PORT, BROKER_3_PORT, WEB_PORT, ARTICLE_PORT and so on; for the brokers' metrics
 # BROKER_METRICS_PORT, BROKER_2_METRICS_PORT, BROKER_3_METRICS_PORT.
+# The pages for other machines as well: WEB_ADDRESS=0.0.0.0. The console is then for staff alone.
 # Apache Kafka as the brokers, and nothing else changed: BROKER_IMAGE=apache/kafka:4.3.1 docker compose up --build --wait
 
 name: board
+
+# Docker's default driver never rotates a log, and the logs share the disk with all data.
+x-logging: &logging
+  driver: local
+  options: { max-size: 10m, max-file: "3" }
+
+# Of every container whose image is built here. To Docker, board/web means docker.io/board/web, which is not ours.
+x-ours: &ours
+  pull_policy: never
+  logging: *logging
 
 x-service-environment: &service-environment
   KAFKA_BOOTSTRAP_SERVERS: broker-1:19092,broker-2:19092,broker-3:19092
@@ -21,7 +33,9 @@ x-service-environment: &service-environment
   BOARD_COMPARE_SECONDS: ${BOARD_COMPARE_SECONDS:-600}
   # For the commands that pages show: where this machine reaches the brokers.
   BOARD_COMPOSE_BROKERS: 127.0.0.1:${BROKER_PORT:-9092},127.0.0.1:${BROKER_2_PORT:-9093},127.0.0.1:${BROKER_3_PORT:-9094}
-  BOARD_CONSOLE: ${BOARD_CONSOLE:-staff}
+  # Unless BOARD_CONSOLE says who reads the console, everybody does while this is a loopback address, and otherwise staff.
+  BOARD_COMPOSE_ADDRESS: ${WEB_ADDRESS:-127.0.0.1}
+  BOARD_CONSOLE: ${BOARD_CONSOLE:-}
   BOARD_ZONE: ${BOARD_ZONE:-Asia/Seoul}
   LOG_LEVEL: ${LOG_LEVEL:-INFO}
 
@@ -45,15 +59,17 @@ x-health: &health
 
 # Every service is one image in several containers: what runs once before it, then its web process, worker and periodic jobs.
 x-keys: &keys
+  <<: *ours
   command: [keys]
 
 x-migrate: &migrate
+  <<: *ours
   command: [migrate, --no-input]
 
 x-web: &web
+  <<: *ours
   command: [web, --host, 0.0.0.0, --port, "8000"]
   restart: unless-stopped
-  volumes: [public-keys:/keys/public:ro]
   healthcheck:
     <<: *health
     test:
@@ -64,9 +80,9 @@ x-web: &web
         exec 3<>/dev/tcp/127.0.0.1/8000 && printf 'GET /readyz HTTP/1.0\r\nHost: localhost\r\n\r\n' >&3 && grep -q '^HTTP/1.. 200' <&3
 
 x-worker: &worker
+  <<: *ours
   command: [worker, --health-host, 0.0.0.0, --health-port, "8010"]
   restart: unless-stopped
-  volumes: [public-keys:/keys/public:ro]
   stop_grace_period: 15s
   healthcheck:
     <<: *health
@@ -104,6 +120,8 @@ x-broker-environment: &broker-environment
 
 x-broker: &broker
   image: ${BROKER_IMAGE:-board/broker}
+  extends: { file: docker-compose.pull.yml, service: "broker${BROKER_IMAGE:+-from-a-registry}" }
+  logging: *logging
   restart: unless-stopped
   stop_grace_period: 15s
   healthcheck:
@@ -143,17 +161,21 @@ services:
 
   postgres:
     image: postgres:17
+    logging: *logging
     restart: unless-stopped
     environment:
       POSTGRES_USER: board
+      # The image demands one. `databases` removes it before any service starts: the superuser connects by the socket alone.
       POSTGRES_PASSWORD: board
-    volumes: [postgres:/var/lib/postgresql/data]
+    volumes: [postgres:/var/lib/postgresql/data, postgres-socket:/run/postgresql]
     healthcheck:
       <<: *health
       test: [CMD, pg_isready, --host, 127.0.0.1, --username, board, --dbname, postgres]
 
   valkey:
-    image: valkey/valkey:8.1
+    <<: *ours
+    build: { context: ., target: valkey }
+    image: board/valkey
     restart: unless-stopped
     command: [valkey-server, --appendonly, "yes", --appendfsync, everysec, --maxmemory, "${BOARD_VALKEY_MAXMEMORY:-1gb}", --maxmemory-policy, noeviction, --save, "", --protected-mode, "no"]
     volumes: [valkey:/data]
@@ -164,6 +186,7 @@ services:
   # Below: written by `./board compose` from the table [tool.board] of each service's pyproject.toml.
 
   topics:
+    <<: *ours
     build: { context: ., target: broker }
     image: board/broker
     depends_on: { broker-1: *healthy, broker-2: *healthy, broker-3: *healthy }
@@ -201,15 +224,32 @@ services:
 
   databases:
     image: postgres:17
-    environment: { PGHOST: postgres, PGUSER: board, PGPASSWORD: board, PGDATABASE: postgres }
+    logging: *logging
+    environment: { PGHOST: /run/postgresql, PGUSER: board, PGDATABASE: postgres }
+    volumes: [postgres-socket:/run/postgresql, web-password:/passwords/web, article-password:/passwords/article, comment-password:/passwords/comment]
     depends_on: { postgres: *healthy }
     entrypoint: [sh, -ec]
     command:
       - |
+        umask 077
         for name in web article comment; do
-          psql --no-align --tuples-only --command "SELECT datname FROM pg_database" | grep --quiet --line-regexp "$$name" ||
-            createdb "$$name"
+          file=/passwords/$$name/pgpass
+          [ -s $$file ] || echo "*:*:*:$$name:$$(od -An -N24 -tx1 -w24 /dev/urandom | tr -d ' ')" >$$file
+          chown 1000 $$file
+          psql --quiet --set ON_ERROR_STOP=1 --set name=$$name --set password="$$(cut -d: -f5 $$file)" <<'SQL'
+            SELECT format('CREATE ROLE %I', :'name') WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'name') \gexec
+            ALTER ROLE :"name" LOGIN PASSWORD :'password';
+            SELECT format('CREATE DATABASE %I', :'name') WHERE NOT EXISTS (SELECT FROM pg_database WHERE datname = :'name') \gexec
+            ALTER DATABASE :"name" OWNER TO :"name";
+            \connect :name
+            SELECT format('ALTER TABLE %I OWNER TO %I', tablename, :'name') FROM pg_tables
+              WHERE schemaname = 'public' AND tableowner <> :'name' \gexec
+        SQL
         done
+        psql --quiet --set ON_ERROR_STOP=1 <<'SQL'
+          SELECT format('REVOKE ALL ON DATABASE %I FROM PUBLIC', datname) FROM pg_database \gexec
+          ALTER ROLE board PASSWORD NULL;
+        SQL
 
   web-keys:
     <<: *keys
@@ -217,29 +257,30 @@ services:
     image: board/web
     environment: &web-environment
       <<: [*service-environment, *private-keys]
-      DATABASE_URL: postgresql://board:board@postgres:5432/web
-    volumes: [public-keys:/keys/public, private-keys:/keys/private]
+      DATABASE_URL: postgresql://web@postgres:5432/web
+      PGPASSFILE: /passwords/web/pgpass
+    volumes: [public-keys:/keys/public, private-keys:/keys/private, web-password:/passwords/web:ro, ledger:/data/ledger]
 
   web-migrate:
     <<: *migrate
     image: board/web
     environment: *web-environment
-    volumes: [public-keys:/keys/public, private-keys:/keys/private]
+    volumes: [public-keys:/keys/public, private-keys:/keys/private, web-password:/passwords/web:ro]
     depends_on: { web-keys: *completed, databases: *completed }
 
   web:
     <<: *web
     image: board/web
     environment: *web-environment
-    volumes: [public-keys:/keys/public, private-keys:/keys/private]
+    volumes: [public-keys:/keys/public, private-keys:/keys/private, web-password:/passwords/web:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, web-migrate: *completed }
-    ports: ["127.0.0.1:${WEB_PORT:-8000}:8000"]
+    ports: ["${WEB_ADDRESS:-127.0.0.1}:${WEB_PORT:-8000}:8000"]
 
   web-worker:
     <<: *worker
     image: board/web
     environment: *web-environment
-    volumes: [public-keys:/keys/public, private-keys:/keys/private]
+    volumes: [public-keys:/keys/public, private-keys:/keys/private, web-password:/passwords/web:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, web-migrate: *completed }
 
   article-migrate:
@@ -248,13 +289,16 @@ services:
     image: board/article
     environment: &article-environment
       <<: *service-environment
-      DATABASE_URL: postgresql://board:board@postgres:5432/article
+      DATABASE_URL: postgresql://article@postgres:5432/article
+      PGPASSFILE: /passwords/article/pgpass
+    volumes: [public-keys:/keys/public:ro, article-password:/passwords/article:ro]
     depends_on: { databases: *completed }
 
   article:
     <<: *web
     image: board/article
     environment: *article-environment
+    volumes: [public-keys:/keys/public:ro, article-password:/passwords/article:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, article-migrate: *completed }
     ports: ["127.0.0.1:${ARTICLE_PORT:-8001}:8000"]
 
@@ -262,6 +306,7 @@ services:
     <<: *worker
     image: board/article
     environment: *article-environment
+    volumes: [public-keys:/keys/public:ro, article-password:/passwords/article:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, article-migrate: *completed }
 
   comment-migrate:
@@ -270,13 +315,16 @@ services:
     image: board/comment
     environment: &comment-environment
       <<: *service-environment
-      DATABASE_URL: postgresql://board:board@postgres:5432/comment
+      DATABASE_URL: postgresql://comment@postgres:5432/comment
+      PGPASSFILE: /passwords/comment/pgpass
+    volumes: [public-keys:/keys/public:ro, comment-password:/passwords/comment:ro]
     depends_on: { databases: *completed }
 
   comment:
     <<: *web
     image: board/comment
     environment: *comment-environment
+    volumes: [public-keys:/keys/public:ro, comment-password:/passwords/comment:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, comment-migrate: *completed }
     ports: ["127.0.0.1:${COMMENT_PORT:-8002}:8000"]
 
@@ -284,6 +332,7 @@ services:
     <<: *worker
     image: board/comment
     environment: *comment-environment
+    volumes: [public-keys:/keys/public:ro, comment-password:/passwords/comment:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, comment-migrate: *completed }
 
   popular:
@@ -292,6 +341,7 @@ services:
     image: board/popular
     environment: &popular-environment
       <<: *service-environment
+    volumes: [public-keys:/keys/public:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy }
     ports: ["127.0.0.1:${POPULAR_PORT:-8003}:8000"]
 
@@ -299,12 +349,14 @@ services:
     <<: *worker
     image: board/popular
     environment: *popular-environment
+    volumes: [public-keys:/keys/public:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, popular: *started }
 
   popular-jobs:
     <<: *jobs
     image: board/popular
     environment: *popular-environment
+    volumes: [public-keys:/keys/public:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, popular: *started }
 
   read-view:
@@ -313,6 +365,7 @@ services:
     image: board/read-view
     environment: &read-view-environment
       <<: *service-environment
+    volumes: [public-keys:/keys/public:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy }
     ports: ["127.0.0.1:${READ_VIEW_PORT:-8004}:8000"]
 
@@ -320,21 +373,42 @@ services:
     <<: *worker
     image: board/read-view
     environment: *read-view-environment
+    volumes: [public-keys:/keys/public:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, read-view: *started }
 
   read-view-jobs:
     <<: *jobs
     image: board/read-view
     environment: *read-view-environment
+    volumes: [public-keys:/keys/public:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, read-view: *started }
 
-  # Above: written by `./board compose`.
+  board:
+    <<: *ours
+    image: board/web
+    profiles: [commands]
+    entrypoint: [python3, -m, demo]
+    command: [--help]
+    init: true
+    environment:
+      <<: [*service-environment, *private-keys]
+      BOARD_IN_COMPOSE: "1"
+      BOARD_COMMAND: docker compose run --rm board
+      BOARD_DATA: /data
+    volumes: [ledger:/data/ledger, public-keys:/keys/public:ro, private-keys:/keys/private:ro, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro]
 
 volumes:
+  web-password:
+  article-password:
+  comment-password:
+  # Above: written by `./board compose`.
   broker-1:
   broker-2:
   broker-3:
   public-keys:
   private-keys:
   postgres:
+  postgres-socket:
   valkey:
+  # What `load` was promised, for `verify`.
+  ledger:

@@ -6,15 +6,21 @@ import shlex
 import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from pathlib import Path
 
 import pytest
 from demo.services import ROOT, SERVICES
+from running_board import RunningBoard
 from tinykraft.testing.ports import free_ports
 
 BROKER_PORTS = ("BROKER_PORT", "BROKER_2_PORT", "BROKER_3_PORT")
 METRICS_PORTS = ("BROKER_METRICS_PORT", "BROKER_2_METRICS_PORT", "BROKER_3_METRICS_PORT")
 PORTS = (*BROKER_PORTS, *METRICS_PORTS, *(f"{service.variable}_PORT" for service in SERVICES.values()))
-# Building installs every dependency once for each image.
+ONCE = {"topics", "databases", *(f"{service.name}-migrate" for service in SERVICES.values() if service.database), "web-keys"}
+BROKERS = ("broker-1", "broker-2", "broker-3")
+JOBS = tuple(f"{service.name}-jobs" for service in SERVICES.values() if service.jobs)
+RUNNING = {*BROKERS, "postgres", "valkey", *SERVICES, *(f"{name}-worker" for name in SERVICES), *JOBS}
+# A first build downloads every dependency.
 COMMAND_TIMEOUT_SECONDS = 1500
 
 
@@ -24,9 +30,11 @@ class Project:
 
     name: str = field(default_factory=lambda: f"board-test-{os.getpid()}")
     ports: dict[str, int] = field(default_factory=lambda: dict(zip(PORTS, free_ports(len(PORTS)), strict=True)))
+    # The checkout that has the file.
+    root: Path = ROOT
 
     def command(self, *arguments: str) -> list[str]:
-        return ["docker", "compose", "--project-name", self.name, "--file", str(ROOT / "docker-compose.yml"), *arguments]
+        return ["docker", "compose", "--project-name", self.name, "--file", str(self.root / "docker-compose.yml"), *arguments]
 
     @property
     def environment(self) -> dict[str, str]:
@@ -34,10 +42,26 @@ class Project:
 
     def run(self, *arguments: str) -> str:
         """What it said; AssertionError with that and the containers' last words when it failed."""
-        done = self._call(self.command(*arguments))
+        done = self.attempt(*arguments)
         logs = "" if done.returncode == 0 else self._call(self.command("logs", "--tail", "30", "--no-color")).stdout
         assert done.returncode == 0, f"docker compose {shlex.join(arguments)}:\n{done.stdout}{done.stderr}\n{logs}"
         return done.stdout
+
+    def attempt(self, *arguments: str) -> "subprocess.CompletedProcess[str]":
+        """As `run`, however it ends."""
+        return self._call(self.command(*arguments))
+
+    def board(self, *arguments: str) -> str:
+        """What one of the board's commands said."""
+        return self.run("run", "--rm", "--no-TTY", "board", *arguments)
+
+    def inside(self, container: str, *command: str) -> str:
+        """What a command said in a running container."""
+        return self.run("exec", "--no-TTY", container, *command).strip()
+
+    def addresses(self) -> RunningBoard:
+        urls = {name: f"http://127.0.0.1:{self.ports[f'{service.variable}_PORT']}" for name, service in SERVICES.items()}
+        return RunningBoard(urls, ",".join(f"127.0.0.1:{self.ports[name]}" for name in BROKER_PORTS))
 
     def _call(self, command: list[str]) -> "subprocess.CompletedProcess[str]":
         return subprocess.run(
@@ -77,7 +101,7 @@ def volumes() -> set[str]:
     return set(done.stdout.split())
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def project(engine: None) -> Iterator[Project]:
     """Built and up."""
     project = Project()

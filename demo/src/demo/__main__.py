@@ -13,6 +13,7 @@ from pathlib import Path
 from lessons.drills import DRILLS
 from lessons.text import LANGUAGES
 
+from demo.containers import require_offered
 from demo.errors import DemoError
 from demo.installation import PROGRAM, default_data, tinykraft
 from demo.layout import (
@@ -168,6 +169,7 @@ def _run(words: list[str]) -> int:
     if name == "broker":
         os.execv(tinykraft(), [tinykraft(), *words[1:]])
     arguments = build_parser().parse_args(words)
+    require_offered(arguments.command)
     if "data" in arguments:
         arguments.data = arguments.data.expanduser().resolve()
     return int(importlib.import_module(f"demo.commands.{arguments.command}").run(arguments))

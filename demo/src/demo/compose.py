@@ -5,6 +5,7 @@ Everything outside the two marks in that file is written by hand: brokers, datab
 
 from collections.abc import Iterable, Iterator
 
+from demo.containers import MARK, PASSWORDS, database_env
 from demo.services import GROUPS, ROOT, SERVICES, TOPICS, Service
 
 FILE = ROOT / "docker-compose.yml"
@@ -15,6 +16,7 @@ END = "  # Above: written by `./board compose`.\n"
 # few for three replicas: hence the retries.
 TOPICS_ONCE = """
   topics:
+    <<: *ours
     build: { context: ., target: broker }
     image: board/broker
     depends_on: { broker-1: *healthy, broker-2: *healthy, broker-3: *healthy }
@@ -50,18 +52,55 @@ TOPICS_ONCE = """
           create --topic $$topic --partitions 1 --config retention.ms=86400000
         done
 """
-DATABASES_ONCE = """
+# Gives each service a database, a role that owns it and can open no other, and a random password in a volume that only that
+# service mounts. It runs at every start, and so also hands over the tables that the superuser made in earlier versions.
+# REASSIGN OWNED cannot do that for the superuser; a table's indexes and sequences follow the table.
+DATABASES_ONCE = r"""
   databases:
     image: postgres:17
-    environment: { PGHOST: postgres, PGUSER: board, PGPASSWORD: board, PGDATABASE: postgres }
+    logging: *logging
+    environment: { PGHOST: /run/postgresql, PGUSER: board, PGDATABASE: postgres }
+    volumes: [postgres-socket:/run/postgresql, MOUNTS]
     depends_on: { postgres: *healthy }
     entrypoint: [sh, -ec]
     command:
       - |
+        umask 077
         for name in DATABASES; do
-          psql --no-align --tuples-only --command "SELECT datname FROM pg_database" | grep --quiet --line-regexp "$$name" ||
-            createdb "$$name"
+          file=DIRECTORY/$$name/pgpass
+          [ -s $$file ] || echo "*:*:*:$$name:$$(od -An -N24 -tx1 -w24 /dev/urandom | tr -d ' ')" >$$file
+          chown 1000 $$file
+          psql --quiet --set ON_ERROR_STOP=1 --set name=$$name --set password="$$(cut -d: -f5 $$file)" <<'SQL'
+            SELECT format('CREATE ROLE %I', :'name') WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'name') \gexec
+            ALTER ROLE :"name" LOGIN PASSWORD :'password';
+            SELECT format('CREATE DATABASE %I', :'name') WHERE NOT EXISTS (SELECT FROM pg_database WHERE datname = :'name') \gexec
+            ALTER DATABASE :"name" OWNER TO :"name";
+            \connect :name
+            SELECT format('ALTER TABLE %I OWNER TO %I', tablename, :'name') FROM pg_tables
+              WHERE schemaname = 'public' AND tableowner <> :'name' \gexec
+        SQL
         done
+        psql --quiet --set ON_ERROR_STOP=1 <<'SQL'
+          SELECT format('REVOKE ALL ON DATABASE %I FROM PUBLIC', datname) FROM pg_database \gexec
+          ALTER ROLE board PASSWORD NULL;
+        SQL
+"""
+# The commands of `./board` (`demo.containers`). Its profile keeps `up` from starting it. It depends on nothing: `run` would
+# start a broker that was stopped on purpose, and replace containers when the shell lacks the ports that they were made with.
+COMMANDS = """
+  board:
+    <<: *ours
+    image: board/IMAGE
+    profiles: [commands]
+    entrypoint: [python3, -m, demo]
+    command: [--help]
+    init: true
+    environment:
+      <<: [*service-environment, *private-keys]
+      MARK: "1"
+      BOARD_COMMAND: docker compose run --rm board
+      BOARD_DATA: /data
+    volumes: [ledger:/data/ledger, public-keys:/keys/public:ro, private-keys:/keys/private:ro, MOUNTS]
 """
 
 
@@ -78,16 +117,26 @@ def renewed(text: str, services: Iterable[Service]) -> str:
     head, _, rest = text.partition(BEGIN)
     _, _, tail = rest.partition(END)
     assert tail, f"{FILE} has lost its marks: {BEGIN.strip()} … {END.strip()}"
-    return head + BEGIN + "".join(_blocks(list(services))) + "\n" + END + tail
+    return head + BEGIN + "".join(_blocks(list(services))) + END + tail
 
 
 def _blocks(services: list[Service]) -> Iterator[str]:
     topics = TOPICS_ONCE.replace("TOPICS", " ".join(TOPICS)).replace("GROUPS", " ".join(GROUPS))
     yield topics.replace("QUEUES", " ".join(service.jobs_topic for service in services if service.jobs))
-    yield DATABASES_ONCE.replace("DATABASES", " ".join(service.name for service in services if service.database))
+    owners = [service for service in services if service.database]
+    databases = DATABASES_ONCE.replace("DATABASES", " ".join(owner.name for owner in owners)).replace("DIRECTORY", PASSWORDS)
+    yield databases.replace("MOUNTS", ", ".join(_password(owner) for owner in owners))
     keys = [f"{service.name}-keys" for service in services if service.keys]
     for service in services:
         yield from _service(service, keys)
+    commands = COMMANDS.replace("IMAGE", services[0].name).replace("MARK", MARK)
+    yield commands.replace("MOUNTS", ", ".join(f"{_password(owner)}:ro" for owner in owners))
+    yield "\nvolumes:\n" + "".join(f"  {owner.name}-password:\n" for owner in owners)
+
+
+def _password(service: Service) -> str:
+    """The mount of the volume with the password of a service's database role."""
+    return f"{service.name}-password:{PASSWORDS}/{service.name}"
 
 
 def _service(service: Service, keys: list[str]) -> Iterator[str]:
@@ -119,13 +168,18 @@ def _container(service: Service, kind: str, needs: dict[str, str], *, first: boo
     if first:
         shared = "[*service-environment, *private-keys]" if service.keys else "*service-environment"
         lines += [f"    environment: &{name}-environment", f"      <<: {shared}"]
-        lines += [f"      DATABASE_URL: postgresql://board:board@postgres:5432/{name}"] * service.database
+        lines += [f"      {variable}: {value}" for variable, value in database_env(service).items()]
     else:
         lines += [f"    environment: *{name}-environment"]
-    if service.keys:
-        lines += ["    volumes: [public-keys:/keys/public, private-keys:/keys/private]"]
+    volumes = ["public-keys:/keys/public", "private-keys:/keys/private"] if service.keys else ["public-keys:/keys/public:ro"]
+    volumes += [f"{_password(service)}:ro"] * service.database
+    # `down --volumes` would leave a volume that only a container with a profile has, and `verify` would miss the old posts.
+    volumes += ["ledger:/data/ledger"] * (kind == "keys")
+    lines += [f"    volumes: [{', '.join(volumes)}]"]
     if needs:
         lines += ["    depends_on: { " + ", ".join(f"{other}: *{state}" for other, state in needs.items()) + " }"]
     if kind == "web":
-        lines += [f'    ports: ["127.0.0.1:${{{service.variable}_PORT:-{8000 + service.port}}}:8000"]']
+        # Browsers need the pages alone.
+        address = "${WEB_ADDRESS:-127.0.0.1}" if service.keys else "127.0.0.1"
+        lines += [f'    ports: ["{address}:${{{service.variable}_PORT:-{8000 + service.port}}}:8000"]']
     return "\n" + "\n".join(lines) + "\n"

@@ -4,10 +4,11 @@ Only the supervisor writes it, atomically. The lock next to it, not the file, sh
 """
 
 import json
+import os
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
-from demo import lock
+from demo import containers, lock
 from demo.errors import DemoError
 from demo.installation import PROGRAM
 from demo.layout import BROKERS, PORT_BASE, Layout
@@ -62,6 +63,10 @@ def running_state(layout: Layout) -> State | None:
 
 def require_running(data: Path) -> tuple[Layout, State]:
     """Layout and state of the board that runs on `data`; DemoError when none does."""
+    if containers.is_inside():
+        layout = containers.ComposeLayout(data, external_broker=os.environ["KAFKA_BOOTSTRAP_SERVERS"])
+        containers.require_up(layout)
+        return layout, State(os.getpid(), layout.port_base, layout.external_broker, phase="ready")
     try:
         state = running_state(Layout(data))
     except OSError as error:

@@ -73,6 +73,24 @@ def test_django_finds_nothing_to_say_about_a_deployment(proxy: str) -> None:
     assert done.returncode == 0, done.stderr
 
 
+@pytest.mark.full
+@pytest.mark.parametrize(
+    ("variables", "is_public"),
+    [
+        ({}, False),
+        ({"BOARD_COMPOSE_ADDRESS": "127.0.0.1"}, True),
+        ({"BOARD_COMPOSE_ADDRESS": "0.0.0.0"}, False),
+        ({"BOARD_COMPOSE_ADDRESS": "127.0.0.1", "BOARD_CONSOLE": "staff"}, False),
+        ({"BOARD_COMPOSE_ADDRESS": "127.0.0.1", "BOARD_PROXY": "10.0.0.2"}, False),
+        ({"BOARD_COMPOSE_ADDRESS": "192.168.0.5", "BOARD_CONSOLE": "everybody"}, True),
+    ],
+)
+def test_the_console_is_public_on_the_loopback_interface_or_when_that_is_said(variables: dict[str, str], is_public: bool) -> None:
+    command = [sys.executable, "-c", "from board_web import settings; print(settings.CONSOLE_IS_PUBLIC)"]
+    environment = {**os.environ, "BOARD_CONSOLE": "", **variables}
+    assert subprocess.run(command, env=environment, capture_output=True, text=True, check=True).stdout.strip() == str(is_public)
+
+
 def test_a_bad_proxy_is_named() -> None:
     command = [sys.executable, str(MANAGE), "check"]
     done = subprocess.run(command, env={**os.environ, "BOARD_PROXY": "nginx"}, capture_output=True, text=True, check=False)

@@ -5,13 +5,14 @@ Apart from `accounts`: settings are loaded before apps.
 
 import os
 from dataclasses import dataclass
-from ipaddress import ip_network
+from ipaddress import ip_address, ip_network
 from pathlib import Path
 
 from servicekit import environment
 
 SECRET_KEY_VARIABLE = "DJANGO_SECRET_KEY_FILE"  # noqa: S105 - the name of a variable
 PROXY_VARIABLE = "BOARD_PROXY"
+PUBLISHED_VARIABLE = "BOARD_COMPOSE_ADDRESS"
 CONTROL_VARIABLE = "BOARD_CONTROL_URL"
 CONTROL_TOKEN_VARIABLE = "BOARD_CONTROL_TOKEN_FILE"  # noqa: S105 - the name of a variable
 
@@ -45,6 +46,19 @@ def proxies() -> list[str]:
     except ValueError:
         environment.refuse(PROXY_VARIABLE, value, "addresses or networks such as 10.0.0.0/8, with commas between")
     return found
+
+
+def is_loopback(host: str) -> bool:
+    """Whether this name or address, as a URL has it, can only mean the machine that uses it."""
+    try:
+        return ip_address(host.strip("[]")).is_loopback
+    except ValueError:
+        return host == "localhost"
+
+
+def is_published_on_loopback() -> bool:
+    """Whether Docker Compose publishes this service's port to its own machine alone. A container cannot see that itself."""
+    return is_loopback(os.environ.get(PUBLISHED_VARIABLE, ""))
 
 
 def control() -> Control | None:

@@ -9,7 +9,7 @@ from pathlib import Path
 from servicekit import environment
 from servicekit.settings import *
 
-from board_web.deployment import control, proxies, read_secret_key
+from board_web.deployment import control, is_published_on_loopback, proxies, read_secret_key
 
 SERVICE = "board_web"
 ROOT_URLCONF = "board_web.root_urls"
@@ -80,8 +80,10 @@ SESSION_COOKIE_NAME, CSRF_COOKIE_NAME = f"session_{_place}", f"csrf_{_place}"
 CSRF_FAILURE_VIEW = "board_web.pages.views.accounts.csrf_failure"
 SESSION_COOKIE_AGE = 30 * 24 * 3600
 
+# Whether the console is open because only this machine reaches the container, and not because an operator said so.
+CONSOLE_IS_LOCAL = is_published_on_loopback() and not proxies() and not os.environ.get("BOARD_CONSOLE")
 # Whether everybody may read the console, not staff alone.
-CONSOLE_IS_PUBLIC = environment.choice("BOARD_CONSOLE", ("EVERYBODY", "STAFF"), "STAFF") == "EVERYBODY"
+CONSOLE_IS_PUBLIC = CONSOLE_IS_LOCAL or environment.choice("BOARD_CONSOLE", ("EVERYBODY", "STAFF"), "STAFF") == "EVERYBODY"
 # Under Docker Compose, the brokers' addresses outside their containers; pages show other commands there. Elsewhere empty.
 COMPOSE_BROKERS = os.environ.get("BOARD_COMPOSE_BROKERS", "")
 

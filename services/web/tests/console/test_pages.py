@@ -392,6 +392,17 @@ def test_staff_alone_read_where_a_setting_says_so(
     assert join("cheolsu", is_staff=True).get(f"/console{path}").status == 200
 
 
+@pytest.mark.parametrize(
+    ("host", "status"),
+    [("localhost:8000", 200), ("127.0.0.1", 200), ("[::1]:8000", 200), ("192.168.0.5:8000", 302), ("localhost.example", 302)],
+)
+def test_a_console_that_is_open_to_this_machine_is_closed_under_other_names(
+    host: str, status: int, log: Any, settings: Any, guest: Visitor
+) -> None:
+    settings.CONSOLE_IS_LOCAL, settings.ALLOWED_HOSTS = True, ["*"]
+    assert guest.client.get("/console/groups", headers={"Host": host}).status_code == status
+
+
 def test_a_post_leads_to_its_record(log: Any, settings: Any, guest: Visitor, services: BoardServices) -> None:
     article = services.article()
     path = "/console/topics/article-topic/1?offset=4211"

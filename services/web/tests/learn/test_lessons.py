@@ -222,7 +222,7 @@ def test_in_compose_a_member_finds_the_way_to_the_map(join: Any, looked: Any, se
     member = join("jun_h")
     assert '<a href="/console">운영진' in member.get("/learn/12").html
     page = member.get("/console")
-    assert page.status == 403 and "docker compose exec web python3 manage.py staff jun_h" in page.text
+    assert page.status == 403 and "docker compose run --rm board staff jun_h" in page.text
 
 
 def test_a_lesson_that_these_brokers_cannot_show_leads_to_a_second_board(guest: Any, control: ControlPort) -> None:

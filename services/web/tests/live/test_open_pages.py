@@ -34,7 +34,8 @@ class Site:
         if reader in self.refused:
             return self.refused[reader], [], b""
         if environ["PATH_INFO"] != "/plain":
-            environ[KEY] = Parts(environ.get("language", "ko"), environ.get("is_staff", False), dict(self.html))
+            language, is_staff = environ.get("language", "ko"), environ.get("is_staff", False)
+            environ[KEY] = Parts(language, is_staff, dict(self.html), environ.get("may_read_console", True))
         return 200, [], b""
 
 
@@ -73,11 +74,12 @@ def test_one_rendering_for_all_and_only_what_is_new() -> None:
     play(scenario)
 
 
-def test_languages_and_staff_have_pages_of_their_own() -> None:
+def test_languages_staff_and_readers_of_the_console_have_pages_of_their_own() -> None:
     async def scenario(site: Site, pages: Pages) -> None:
         async with (
             pages.viewer(request("a")),
             pages.viewer(request("b", language="en")),
+            pages.viewer(request("d", may_read_console=False)),
             pages.viewer(request("c", is_staff=True)) as last,
         ):
             await told(last)
@@ -85,7 +87,7 @@ def test_languages_and_staff_have_pages_of_their_own() -> None:
             site.html["map"] = "two"
             pages.hear()
             assert await told(last) == {"map": "two"}
-            assert sorted(site.rendered) == ["a", "b", "c"]
+            assert sorted(site.rendered) == ["a", "b", "c", "d"]
 
     play(scenario)
 

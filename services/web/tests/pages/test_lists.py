@@ -45,10 +45,10 @@ def test_boards_of_machines_are_in_no_menu(
     assert "훈련" in minji.get("/b/drills").text and 'value="drills"' in minji.get("/b/drills/new").html
 
 
-def test_in_compose_nobody_is_told_to_seed(guest: Any, settings: Any) -> None:
+def test_in_compose_an_empty_board_names_the_command_that_works_there(guest: Any, settings: Any) -> None:
     settings.COMPOSE_BROKERS = "127.0.0.1:9092"
     text = guest.get("/").text
-    assert "첫 글을 써 보세요" in text and "./board" not in text
+    assert "docker compose run --rm board seed" in text and "./board" not in text
 
 
 def test_an_empty_board_says_what_to_do(guest: Any) -> None:

@@ -1,7 +1,7 @@
 """Access to the console: reading it, and changing something there.
 
-Everybody may read it where BOARD_CONSOLE=everybody, as on the embedded demo; elsewhere only staff may. Only staff change
-anything, by POST.
+Everybody may read it where BOARD_CONSOLE=everybody, as on the embedded demo, and under Docker Compose while the port is on the
+loopback interface; elsewhere only staff may. Only staff change anything, by POST.
 """
 
 from collections.abc import Callable
@@ -11,10 +11,12 @@ from typing import Any, Concatenate, ParamSpec
 
 from django.conf import settings
 from django.http import HttpRequest, HttpResponse
+from django.http.request import split_domain_port
 from django.shortcuts import render
 from django.views.decorators.http import require_POST, require_safe
 
 from board_web.accounts.models import User
+from board_web.deployment import is_loopback
 from board_web.pages.views.signed_in import signed_in, user_of
 
 P = ParamSpec("P")
@@ -28,7 +30,14 @@ def is_staff(request: HttpRequest) -> bool:
 
 
 def may_read(request: HttpRequest) -> bool:
-    return settings.CONSOLE_IS_PUBLIC or is_staff(request)
+    return _is_public(request) or is_staff(request)
+
+
+def _is_public(request: HttpRequest) -> bool:
+    # A request for another name has come by a way that the settings do not know: a tunnel, a proxy, or one more published port.
+    if settings.CONSOLE_IS_LOCAL and not is_loopback(split_domain_port(request.get_host())[0]):
+        return False
+    return bool(settings.CONSOLE_IS_PUBLIC)
 
 
 def readable(view: View[P]) -> View[P]:
@@ -42,7 +51,7 @@ def readable(view: View[P]) -> View[P]:
     @require_safe
     @wraps(view)
     def guarded(request: HttpRequest, /, *args: P.args, **kwargs: P.kwargs) -> HttpResponse:
-        return (view if settings.CONSOLE_IS_PUBLIC else for_staff)(request, *args, **kwargs)
+        return (view if _is_public(request) else for_staff)(request, *args, **kwargs)
 
     return guarded
 

@@ -16,15 +16,16 @@ PARTS_ALONE = "board_web.parts_alone"
 
 @dataclass
 class Parts:
-    """Name -> HTML. Staff may see more than others, and nobody else anything of their own."""
+    """Name -> HTML. Staff and readers of the console may see more than others, and nobody else anything of their own."""
 
     language: str
     is_staff: bool
     html: dict[str, str] = field(default_factory=dict)
+    may_read_console: bool = True
 
     @property
-    def audience(self) -> tuple[str, bool]:
-        return self.language, self.is_staff
+    def audience(self) -> tuple[str, bool, bool]:
+        return self.language, self.is_staff, self.may_read_console
 
 
 def noted(request: HttpRequest) -> Iterable[str]:

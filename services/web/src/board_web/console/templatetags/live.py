@@ -14,6 +14,7 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString, mark_safe
 from django.utils.translation import get_language
 
+from board_web.console.access import may_read
 from board_web.live.parts import KEY, Parts
 
 register = template.Library()
@@ -33,7 +34,8 @@ class LiveNode(template.Node):
         element, name = self._element.resolve(context), self._name.resolve(context)
         content = self._content.render(context)
         request = context["request"]
-        parts: Parts = request.META.setdefault(KEY, Parts(get_language() or "", request.user.is_staff))
+        empty = Parts(get_language() or "", request.user.is_staff, may_read_console=may_read(request))
+        parts: Parts = request.META.setdefault(KEY, empty)
         parts.html[name] = content
         return format_html('<{0} data-live="{1}">{2}</{0}>', element, name, mark_safe(content))
 

@@ -1,0 +1,62 @@
+"""The board of docker-compose.yml as the commands see it from their own container: `docker compose run --rm board seed`.
+
+That container has the services' variables, keys and database passwords, so the commands run `manage.py` there as elsewhere.
+"""
+
+import os
+import socket
+from dataclasses import dataclass
+from urllib.parse import urlsplit
+
+from demo.errors import DemoError
+from demo.layout import Layout
+from demo.services import SERVICES, Service
+
+# The variable that docker-compose.yml sets in that container.
+MARK = "BOARD_IN_COMPOSE"
+# Has a directory for each service with a database.
+PASSWORDS = "/passwords"
+# The others need the supervisor or a checkout.
+COMMANDS = ("seed", "groups", "verify", "load", "jobs", "token", "staff")
+
+
+@dataclass(frozen=True)
+class ComposeLayout(Layout):
+    """Addresses and settings come from the container's variables."""
+
+    def url(self, service: Service) -> str:
+        return os.environ[f"{service.variable}_URL"]
+
+    def service_env(self, service: Service) -> dict[str, str]:
+        return {**os.environ, **database_env(service)}
+
+
+def is_inside() -> bool:
+    return bool(os.environ.get(MARK))
+
+
+def database_env(service: Service) -> dict[str, str]:
+    """How a service's containers reach its database. libpq finds the password in PGPASSFILE."""
+    name = service.name
+    found = {"DATABASE_URL": f"postgresql://{name}@postgres:5432/{name}", "PGPASSFILE": f"{PASSWORDS}/{name}/pgpass"}
+    return found if service.database else {}
+
+
+def require_offered(command: str) -> None:
+    """DemoError for a command that cannot work in the container."""
+    if is_inside() and command not in COMMANDS:
+        raise DemoError(
+            f"{command} does not work under Docker Compose; these do: {', '.join(COMMANDS)}. "
+            "`docker compose ps`, `up` and `down` show, start and stop the containers"
+        )
+
+
+def require_up(layout: Layout) -> None:
+    """DemoError when no service runs: Docker resolves the names of running containers only."""
+    for service in SERVICES.values():
+        try:
+            socket.getaddrinfo(urlsplit(layout.url(service)).hostname, None)
+        except OSError:
+            continue
+        return
+    raise DemoError("the board is not running; start it with docker compose up --build --wait")

@@ -1,0 +1,119 @@
+"""docker-compose.yml as Compose reads it, and the Dockerfile. Nothing is built or started."""
+
+import os
+from typing import Any
+
+import pytest
+import yaml
+from demo.services import ROOT, SERVICES
+
+from .conftest import BROKER_PORTS, BROKERS, METRICS_PORTS, ONCE, PORTS, RUNNING, Project
+
+Containers = dict[str, dict[str, Any]]
+
+
+@pytest.fixture(scope="module")
+def containers(engine: None) -> Containers:
+    """With that of the commands."""
+    return dict(yaml.safe_load(Project().run("--profile", "*", "config"))["services"])
+
+
+def test_the_file_is_valid_and_names_every_part(engine: None) -> None:
+    found = yaml.safe_load(Project().run("config"))
+    assert set(found["services"]) == RUNNING | ONCE
+    for name in RUNNING:
+        assert found["services"][name]["healthcheck"]["test"], name
+    published = {port["published"]: port["host_ip"] for one in found["services"].values() for port in one.get("ports", [])}
+    # Nothing is reachable from other machines.
+    assert len(published) == len(PORTS)
+    assert set(published.values()) == {"127.0.0.1"}
+
+
+def test_another_broker_is_another_image_and_nothing_else(engine: None, monkeypatch: pytest.MonkeyPatch) -> None:
+    ours = Project()
+    before = yaml.safe_load(ours.run("config"))
+    monkeypatch.setenv("BROKER_IMAGE", "apache/kafka:4.3.1")
+    after = yaml.safe_load(ours.run("config"))
+    for name in BROKERS:
+        assert after["services"][name].pop("image") == "apache/kafka:4.3.1"
+        assert before["services"][name].pop("image") == "board/broker"
+        assert after["services"][name].pop("pull_policy") == "missing"
+        assert before["services"][name].pop("pull_policy") == "never"
+        assert "build" not in after["services"][name]
+    # What starts with x- is what the parts are put together from.
+    for found in (before, after):
+        del found["x-broker"]
+    assert after == before
+
+
+def test_the_brokers_differ_in_what_is_their_own_only(engine: None) -> None:
+    project = Project()
+    found = yaml.safe_load(project.run("config"))["services"]
+    shared, addresses, data = list[dict[str, str]](), set[str](), set[str]()
+    for number, (name, port, metrics) in enumerate(zip(BROKERS, BROKER_PORTS, METRICS_PORTS, strict=True), start=1):
+        environment = found[name]["environment"]
+        assert environment.pop("KAFKA_NODE_ID") == str(number)
+        advertised = environment.pop("KAFKA_ADVERTISED_LISTENERS")
+        assert advertised == f"PLAINTEXT://{name}:19092,EXTERNAL://127.0.0.1:{project.ports[port]}"
+        published = {one["target"]: one["published"] for one in found[name]["ports"]}
+        assert published == {9092: str(project.ports[port]), 9404: str(project.ports[metrics])}
+        shared.append(environment)
+        addresses.add(f"{name}:19092")
+        data.update(one["source"] for one in found[name]["volumes"])
+    assert shared[0] == shared[1] == shared[2]
+    assert data == set(BROKERS)
+    for name in (*SERVICES, *(f"{name}-worker" for name in SERVICES)):
+        assert set(found[name]["environment"]["KAFKA_BOOTSTRAP_SERVERS"].split(",")) == addresses
+
+
+def test_the_pages_know_where_this_machine_reaches_the_brokers(engine: None) -> None:
+    project = Project()
+    environment = yaml.safe_load(project.run("config"))["services"]["web"]["environment"]
+    assert environment["BOARD_COMPOSE_BROKERS"].split(",") == [f"127.0.0.1:{project.ports[name]}" for name in BROKER_PORTS]
+
+
+def test_nothing_of_this_machine_is_in_an_image() -> None:
+    """The recipe names no host, and copies no tests, no caches and no data."""
+    recipe = (ROOT / "Dockerfile").read_text()
+    assert "://" not in recipe
+    assert "--index-url" not in recipe
+    ignored = (ROOT / ".dockerignore").read_text().splitlines()
+    assert "*" in ignored
+    assert "**/tests" in ignored
+    copies = [line.split()[1:-1] for line in recipe.splitlines() if line.startswith("COPY ") and "--from" not in line]
+    copied = {source.split("/")[0] for sources in copies for source in sources}
+    assert copied == {line[1:] for line in ignored if line.startswith("!")}
+    assert os.path.isdir(ROOT / "broker" / "src")
+
+
+def test_secrets_are_in_the_containers_of_one_service_and_of_the_operator(containers: Containers) -> None:
+    def having(volume: str) -> set[str]:
+        return {name for name, one in containers.items() if any(v["source"] == volume for v in one.get("volumes", []))}
+
+    assert having("private-keys") == {"web", "web-worker", "web-keys", "web-migrate", "board"}
+    assert having("postgres-socket") == {"postgres", "databases"}
+    for name in (name for name, service in SERVICES.items() if service.database):
+        assert having(f"{name}-password") == {one for one in containers if one.startswith(name)} | {"databases", "board"}
+
+
+def test_no_image_of_ours_is_ever_pulled_and_each_is_built_by_up(containers: Containers) -> None:
+    pulled = {one["image"] for one in containers.values() if one.get("pull_policy") != "never"}
+    built = {one["image"] for one in containers.values() if "build" in one and "profiles" not in one}
+    assert pulled == {"postgres:17"}
+    assert {one["image"] for one in containers.values()} == pulled | built
+
+
+def test_every_log_rotates(containers: Containers) -> None:
+    for name, one in containers.items():
+        assert one["logging"]["driver"] == "local" and one["logging"]["options"].keys() == {"max-size", "max-file"}, name
+
+
+def test_web_knows_the_address_that_its_port_alone_is_published_on(engine: None, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("WEB_ADDRESS", "192.0.2.7")
+    found = yaml.safe_load(Project().run("config"))["services"]
+    moved = {
+        name: port["host_ip"] for name, one in found.items() for port in one.get("ports", []) if port["host_ip"] != "127.0.0.1"
+    }
+    assert moved == {"web": "192.0.2.7"}
+    assert found["web"]["environment"]["BOARD_COMPOSE_ADDRESS"] == "192.0.2.7"
+    assert not found["web"]["environment"]["BOARD_CONSOLE"]

@@ -1,0 +1,41 @@
+"""Volumes that the Compose file of an earlier commit has written, under today's."""
+
+import subprocess
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from demo.services import ROOT
+from waiting import wait_until
+
+from .conftest import Project
+
+pytestmark = [pytest.mark.soak, pytest.mark.timeout(3000)]
+# 1834e65 needs `writer_id`; 7c3e7dc takes the writer from the token.
+POST = {"board_id": "1", "writer_id": "1", "title": "예전 글", "content": "본문"}
+
+
+@pytest.mark.parametrize(("commit", "has_accounts"), [("7c3e7dc", True), ("1834e65", False)])
+def test_a_post_of_an_earlier_version_is_still_there(engine: None, tmp_path: Path, commit: str, has_accounts: bool) -> None:
+    archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, timeout=60, check=True).stdout
+    subprocess.run(["tar", "-x", "-C", tmp_path], input=archive, timeout=60, check=True)
+    today = Project()
+    earlier, board = replace(today, root=tmp_path), today.addresses()
+    try:
+        earlier.run("up", "--build", "--wait")
+        written = (board.call if has_accounts else board.ask)("article", "POST", "articles", POST)
+        assert written.ok, written.text
+        path = f"articles/{written.json()['id']}"
+        wait_until(lambda: board.call("read-view", "GET", path).headers.get("X-Source") == "projection", "the projection", 120)
+        earlier.inside("valkey", "valkey-cli", "SET", "left-behind", commit)
+        earlier.run("down", "--timeout", "15")
+
+        today.run("up", "--build", "--wait")
+        assert board.made("article", "GET", path)["title"] == POST["title"]
+        assert today.inside("valkey", "valkey-cli", "GET", "left-behind") == commit
+        # With the token from before, where there was one.
+        board.comment(board.post("새 글")["id"])
+        said = today.board("verify")
+        assert "compared 2 articles" in said and "no difference" in said
+    finally:
+        today.run("down", "--volumes", "--remove-orphans", "--timeout", "15")
