@@ -65,20 +65,21 @@ class FrameReader:
         if self._head:
             data = memoryview(self._head + bytes(data))
             self._head = b""
-        position = 0
-        while len(data) - position >= LENGTH_BYTES:
+        position, end = 0, len(data)
+        while end - position >= LENGTH_BYTES:
             (length,) = LENGTH.unpack_from(data, position)
             if not FRAME_BYTES_MIN <= length <= self._bytes_max:
                 raise MalformedMessage(
                     f"invalid request size {length}; socket.request.max.bytes allows {FRAME_BYTES_MIN} to {self._bytes_max}"
                 )
             start = position + LENGTH_BYTES
-            if len(data) - start < length:
+            if end - start < length:
                 self._begin_frame(data[start:], length)
                 return
             position = start + length
             yield data[start:position]
-        self._head = bytes(data[position:])
+        if position < end:
+            self._head = bytes(data[position:])
 
     def fill(self, nbytes: int) -> tuple[memoryview, Share | None] | None:
         """More of the partial frame has arrived. When it is complete: the frame, and its share for the caller to give back."""
