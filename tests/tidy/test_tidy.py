@@ -154,15 +154,17 @@ def module_parts(path: Path, top: Path) -> tuple[str, ...]:
     return path.relative_to(packages[-1].parent if packages else path.parent).with_suffix("").parts
 
 
-def imports_of(tree: ast.Module, package: tuple[str, ...]) -> Iterator[tuple[str, str]]:
+def imports_of(tree: ast.AST, package: tuple[str, ...]) -> Iterator[tuple[str, str]]:
     """The absolute module and the name of each `from module import name`; the name is empty for `import module`."""
-    for node in ast.walk(tree):
+    for node in ast.iter_child_nodes(tree):
         if isinstance(node, ast.Import):
             yield from ((alias.name, "") for alias in node.names)
         elif isinstance(node, ast.ImportFrom):
             base = package[: len(package) + 1 - node.level] if node.level else ()
             module = ".".join(filter(None, (*base, node.module)))
             yield from ((module, alias.name) for alias in node.names)
+        elif not isinstance(node, ast.expr):  # Most nodes are in expressions, where no import can be.
+            yield from imports_of(node, package)
 
 
 @pytest.mark.parametrize("path", broker_sources(), ids=relative)
