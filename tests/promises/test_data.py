@@ -1,0 +1,156 @@
+"""Stored data opens: today's code starts on what each format's release wrote (see `write_data`), and finds everything.
+
+The fixtures do not age. Their token and session last a century, the event topics have no retention, popular lists are not
+compared by date, and a broker first looks for expired offsets ten minutes after its start, when the test has ended.
+"""
+
+import json
+import sys
+import tarfile
+from pathlib import Path
+from typing import Any
+
+import pytest
+import requests
+from peers.postgresql import PostgresMissing, binaries, postgresql
+from promises import stored
+from promises.stored import TESTDATA, Services
+from redis import Redis
+from running_board import EmbeddedBoard, RunningBoard, embedded_board
+from waiting import TIMEOUT_SECONDS, wait_until
+
+pytestmark = pytest.mark.full
+ROOT = Path(__file__).resolve().parents[2]
+FORMATS = sorted(path.stem for path in TESTDATA.glob("format-*.json"))
+Json = dict[str, Any]
+
+
+def unpack(name: str, directory: Path) -> None:
+    with tarfile.open(TESTDATA / f"{name}.tar.xz") as archive:
+        archive.extractall(directory, filter="data")
+
+
+def story_of(name: str, place: str) -> Json:
+    return dict(json.loads((TESTDATA / f"{name}.json").read_text(encoding="utf-8"))[place])
+
+
+@pytest.mark.parametrize("name", FORMATS)
+def test_a_data_directory_opens(name: str, tmp_path: Path) -> None:
+    """Three brokers, SQLite, Valkey and the keys."""
+    unpack(name, tmp_path)
+    story = story_of(name, "board")
+    with embedded_board(tmp_path) as board:
+        with stored.consumer_of_group(board.bootstrap_servers) as consumer:
+            assert stored.committed(consumer) == story["committed"]
+            assert stored.records(consumer).items() >= story["records"].items()
+        with Redis("127.0.0.1", board.layout.valkey_port, socket_timeout=TIMEOUT_SECONDS) as valkey:
+            assert valkey.get(stored.VALKEY_KEY) == story["post"].encode()
+        check_the_board_shows(board, story)
+        check_answers(board, story)
+        if story["account"]:
+            check_account(board, story)
+        check_the_board_goes_on(board, story)
+
+
+@pytest.mark.soak
+def test_a_data_directory_of_one_broker_opens(tmp_path: Path) -> None:
+    """The same story, written by `./board up --brokers 1` of commit 47413fc, which is between formats 1 and 2."""
+    unpack("board-before-accounts", tmp_path)
+    ids = {"post": "391944537888522240", "other": "391944540723871744", "deleted": "391944543483723776"}
+    story = ids | {"other_board": "7", "writer_id": "7", "account": None}
+    with embedded_board(tmp_path, brokers=1) as board:
+        check_the_board_shows(board, story)
+        check_the_board_goes_on(board, story)
+
+
+@pytest.mark.parametrize("name", FORMATS)
+def test_databases_of_postgresql_open(name: str, tmp_path: Path) -> None:
+    try:
+        binaries()
+    except PostgresMissing as missing:
+        pytest.skip(str(missing))
+    unpack(name, tmp_path)
+    story = story_of(name, "postgresql")
+    dumps = {path.stem: path for path in tmp_path.glob("*.sql")}
+    with postgresql("board") as url:
+        services = Services(
+            ROOT, Path(sys.executable), stored.create_databases(url, ["article", "comment", "web"]), tmp_path / "keys"
+        )
+        for service, dump in dumps.items():
+            stored.postgresql_tool("psql", "--set=ON_ERROR_STOP=1", "--file", dump, services.databases[service])
+        if not story["account"]:
+            services.manage("web", "keys")
+        with services.serving() as board:
+            check_answers(board, story)
+            check_boards(board, story)
+            # No broker has taken the story's events: all of them still wait to be sent.
+            assert [board.made(service, "GET", "outbox")["unsent"] for service in ("article", "comment")] == [6, 4]
+            if story["account"]:
+                check_account(board, story)
+            assert board.like(story["post"], 1)["like_count"] == 2
+            assert board.comment(story["post"])["id"] not in json.dumps(story)
+
+
+def as_before(today: Any, before: Any) -> Any:
+    """Today's answer without the fields that were added since."""
+    if isinstance(today, dict) and isinstance(before, dict):
+        return {name: as_before(value, before[name]) for name, value in today.items() if name in before}
+    if isinstance(today, list) and isinstance(before, list) and len(today) == len(before):
+        return list(map(as_before, today, before))
+    return today
+
+
+def check_answers(board: RunningBoard, story: Json) -> None:
+    for service, answers in story["answers"].items():
+        for path, before in answers.items():
+            assert as_before(board.made(service, "GET", path), before) == before, f"{service} {path}"
+
+
+def check_boards(board: RunningBoard, story: Json) -> None:
+    """Every board in use has a name, also one that nobody has created."""
+    slugs = {one["id"]: one["slug"] for one in board.made("article", "GET", "boards")["items"]}
+    assert (slugs["1"], slugs[story["other_board"]]) == ("free", "board-7")
+
+
+def check_the_board_shows(board: EmbeddedBoard, story: Json) -> None:
+    """A projection of an older shape is rebuilt from offset 0."""
+    path = f"articles/{story['post']}"
+    wait_until(lambda: board.call("read-view", "GET", path).headers.get("X-Source") == "projection", "the projection")
+    found = board.made("read-view", "GET", path)
+    assert (found["title"], found["content"]) == ("옛날 글", "첫 줄\n둘째 줄")
+    assert (found["writer_id"], found["writer_name"]) == (story["writer_id"], story["account"] and story["account"]["name"])
+    assert (found["like_count"], found["comment_count"]) == (1, 2)
+    assert "no difference" in board.must("verify")
+    assert board.call("read-view", "GET", f"articles/{story['deleted']}").status_code == 410
+    check_boards(board, story)
+    assert story["other"] in {
+        item["id"] for item in board.made("read-view", "GET", "articles", board_id=story["other_board"])["items"]
+    }
+    page = board.page(f"/a/{story['post']}")
+    assert "옛날 글" in page and "첫 댓글" in page
+
+
+def check_account(board: RunningBoard, story: Json) -> None:
+    """The token, the session and the password from before."""
+    account = story["account"]
+    like = board.ask(
+        "article", "GET", f"articles/{story['post']}/likes/me", headers={"Authorization": f"Bearer {account['token']}"}
+    )
+    assert (like.status_code, like.json().get("liked")) == (200, True)
+    for cookies, status in ((account["cookies"], 200), ({}, 302)):
+        page = requests.get(
+            f"{board.urls['web']}/a/{story['post']}/edit", cookies=cookies, allow_redirects=False, timeout=TIMEOUT_SECONDS
+        )
+        assert page.status_code == status
+    assert (
+        board.ask("web", "POST", "tokens", {name: account[name] for name in ("name", "password")}).json()["id"] == account["id"]
+    )
+
+
+def check_the_board_goes_on(board: EmbeddedBoard, story: Json) -> None:
+    path = f"articles/{story['other']}"
+    before = board.made("read-view", "GET", path)["comment_count"]
+    board.like(story["other"], 1)
+    board.comment(story["other"])
+    wait_until(lambda: board.made("read-view", "GET", path)["comment_count"] == before + 1, "a new comment")
+    assert "no difference" in board.must("verify")

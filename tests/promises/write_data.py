@@ -1,0 +1,148 @@
+"""Lets a release write the fixture of its data format, for `test_data`. A committed fixture is never written again.
+
+    git worktree add ../release COMMIT && ../release/board --help    # installs that release
+    PYTHONPATH=tests:tests/support .venv/bin/python -m promises.write_data ../release FORMAT
+
+`testdata/format-N.tar.xz` has the release's data directory, and dumps of the same story told to its services on PostgreSQL.
+`testdata/format-N.json` has what the release answered. The keys and the password in them protect nothing else.
+"""
+
+import argparse
+import json
+import os
+import re
+import subprocess
+import tarfile
+import tempfile
+from pathlib import Path
+from typing import Any
+
+import requests
+from confluent_kafka import TopicPartition
+from peers.postgresql import postgresql
+from promises import stored
+from promises.stored import Services
+from redis import Redis
+from running_board import EmbeddedBoard, RunningBoard
+from waiting import TIMEOUT_SECONDS
+
+ACCOUNT = {"name": "minji", "password": "outbox before broker"}
+# Run by the release: its token and its session must outlive the fixture.
+OUTLIVE = """
+from datetime import timedelta
+from django.contrib.sessions.models import Session
+from django.utils import timezone
+from board_web.accounts import keys, models
+Session.objects.update(expire_date=timezone.now() + timedelta(days=36500))
+print(keys.token_for(models.User.objects.get(name="minji"), timedelta(days=36500)))
+"""
+Json = dict[str, Any]
+
+
+def sign_up(board: RunningBoard, services: Services) -> Json:
+    """An account with its password, its session and a token."""
+    user_id = board.ask("web", "POST", "accounts", ACCOUNT).json()["id"]
+    with requests.Session() as browser:
+        url = f"{board.urls['web']}/login"
+        csrf = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', browser.get(url).text)[0]
+        assert browser.post(url, ACCOUNT | {"csrfmiddlewaretoken": csrf}, allow_redirects=False).status_code == 303
+        cookies = browser.cookies.get_dict()
+    services.manage("web", "staff", ACCOUNT["name"])
+    token = services.manage("web", "shell", "--no-imports", "--command", OUTLIVE).strip()
+    return ACCOUNT | {"id": user_id, "token": token, "cookies": cookies}
+
+
+def tell_story(board: RunningBoard, services: Services) -> Json:
+    """Two posts, one of them on a board of its own, a deleted one, an edit, a like and a thread; their ids."""
+    account = sign_up(board, services) if "web" in services.databases else None
+    # Format 1 has no accounts, and no list of boards: a request names any writer and any board.
+    writer_id = account["id"] if account else "7"
+
+    def send(service: str, method: str, path: str, **body: Any) -> Any:
+        headers = {"Authorization": f"Bearer {account['token']}"} if account else {}
+        answer = board.ask(service, method, path, body | {"writer_id": writer_id}, headers=headers)
+        assert answer.ok, answer.text
+        return answer.json().get("id") if answer.content else None
+
+    other_board = send("article", "POST", "boards", slug="board-7", name_ko="일곱", name_en="Seven") if account else "7"
+    post = send("article", "POST", "articles", board_id="1", title="처음 제목", content="첫 줄\n둘째 줄")
+    other = send("article", "POST", "articles", board_id=other_board, title="Another board 🙂", content="long " * 100)
+    deleted = send("article", "POST", "articles", board_id="1", title="지울 글", content="")
+    send("article", "PATCH", f"articles/{post}", title="옛날 글")
+    send("article", "DELETE", f"articles/{deleted}")
+    send("article", "PUT", f"articles/{post}/likes/{'me' if account else writer_id}")
+    first = send("comment", "POST", "comments", article_id=post, content="첫 댓글")
+    send("comment", "POST", "comments", article_id=post, parent_id=first, content="답글")
+    send("comment", "DELETE", f"comments/{send('comment', 'POST', 'comments', article_id=other, content='gone')}")
+    ids = {"post": post, "other": other, "other_board": other_board, "deleted": deleted, "writer_id": writer_id}
+    return ids | {"account": account}
+
+
+def answers(board: RunningBoard, story: Json) -> Json:
+    """Service -> path -> what the release answers."""
+    articles = [f"articles/{story['post']}", f"articles/{story['other']}", f"articles?board_id={story['other_board']}"]
+    threads = [f"comments?article_id={story['post']}", f"articles/{story['other']}/comment-count"]
+    paths = {"article": [*articles, f"articles/{story['post']}/likes"], "comment": threads, "read-view": articles}
+    return {name: {path: board.made(name, "GET", path) for path in paths[name]} for name in paths if name in board.urls}
+
+
+def write_board(checkout: Path, data: Path, names: list[str]) -> Json:
+    """Run the release's `./board up` on `data`, and use it."""
+    python, board = checkout / ".venv/bin/python", EmbeddedBoard(data)
+
+    def run(command: str, *arguments: str) -> None:
+        words = [python, "-m", "demo", command, "--data", data, *arguments]
+        subprocess.run(words, cwd=data, env={"PATH": os.environ["PATH"]}, check=True)
+
+    databases = {name: f"sqlite:///{data / name / 'db.sqlite3'}" for name in names}
+    try:
+        run("up", "--detach", "--port-base", str(board.layout.port_base))
+        story = tell_story(board, Services(checkout, python, databases, data / "keys"))
+        run("load", "--seconds", "2", "--rate", "20", "--seed", "1")
+        run("verify")
+        with Redis("127.0.0.1", board.layout.valkey_port, socket_timeout=TIMEOUT_SECONDS) as valkey:
+            valkey.set(stored.VALKEY_KEY, story["post"])
+        with stored.consumer_of_group(board.bootstrap_servers) as consumer:
+            middles = [consumer.get_watermark_offsets(TopicPartition(*one), TIMEOUT_SECONDS)[1] // 2 for one in stored.PARTITIONS]
+            offsets = [TopicPartition(*one, middle) for one, middle in zip(stored.PARTITIONS, middles, strict=True)]
+            consumer.commit(offsets=offsets, asynchronous=False)
+            log = {"committed": stored.committed(consumer), "records": stored.records(consumer)}
+        return story | {"answers": answers(board, story)} | log
+    finally:
+        run("down")
+
+
+def write_dumps(checkout: Path, data: Path, names: list[str]) -> Json:
+    """Run the release's services on PostgreSQL, with the keys in `data`, and dump their databases there."""
+    with postgresql("board") as url:
+        services = Services(checkout, checkout / ".venv/bin/python", stored.create_databases(url, names), data / "keys")
+        with services.serving() as board:
+            story = tell_story(board, services)
+            story["answers"] = answers(board, story)
+        for name, database in services.databases.items():
+            stored.postgresql_tool("pg_dump", "--no-owner", "--file", data / f"{name}.sql", database)
+    return story
+
+
+def portable(member: tarfile.TarInfo) -> tarfile.TarInfo | None:
+    """Without what describes the machine: process logs, process ids, owners."""
+    return None if member.name in ("./log", "./run") else member.replace(uid=0, gid=0, uname="", gname="", deep=False)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("checkout", type=Path, help="of the release, with its .venv")
+    parser.add_argument("format", type=int, help="the number of its format in docs/upgrading.md")
+    arguments = parser.parse_args()
+    checkout, name = arguments.checkout.resolve(), f"format-{arguments.format}"
+    names = [one for one in ("article", "comment", "web") if (checkout / "services" / one).exists()]
+    with tempfile.TemporaryDirectory() as directory:
+        data = Path(directory)
+        found = {"board": write_board(checkout, data, names), "postgresql": write_dumps(checkout, data, names)}
+        with tarfile.open(stored.TESTDATA / f"{name}.tar.xz", "x:xz") as archive:
+            archive.add(data, ".", filter=portable)
+    (stored.TESTDATA / f"{name}.json").write_text(json.dumps(found, ensure_ascii=False, indent=1) + "\n", encoding="utf-8")
+
+
+if __name__ == "__main__":
+    main()
