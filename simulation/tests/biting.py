@@ -1,24 +1,32 @@
-"""Whether seeds find a bug that was planted in the broker: each by an invariant that knows nothing of it."""
+"""Whether a script of faults brings out a bug that was planted in the broker: by an invariant that knows nothing of it."""
 
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from typing import Any
 
+import pytest
 from simulation.ledger import InvariantBroken
-from simulation.scenario import run
+from simulation.scripted import run
 from simulation.trace import replay_command
 
+from .seeds import seeds
 
-def assert_found(kind: str, seeds: Iterable[int], invariant: str) -> None:
-    """The first of the seeds that finds anything says what `invariant` (a pattern) expects, and how to see it again."""
-    found, seed = next(((broken, seed) for seed in seeds if (broken := _what_is_broken(kind, seed))), ("", -1))
-    assert re.search(invariant, found.partition("\n")[0]), found or f"none of the {kind} seeds found it"
-    assert f"replay it: {replay_command(kind, seed)}" in found
+Plant = Callable[[pytest.MonkeyPatch], None]
 
 
-def _what_is_broken(kind: str, seed: int) -> str:
-    """What the run says; empty when everything fits."""
-    try:
-        run(seed, kind)
-    except InvariantBroken as error:
-        return str(error)
-    return ""
+def with_seeds(bugs: Iterable[tuple[Plant, str, str]]) -> list[Any]:
+    """Parameters (plant, script, invariant, seed). A script finds its bug with any seed."""
+    return [
+        one
+        for plant, script, invariant in bugs
+        for one in seeds(plant.__name__, plant, script, invariant, quick=0, full=1, soak=3, fresh=2)
+    ]
+
+
+def assert_found(script: str, seed: int, invariant: str) -> None:
+    """The run says what `invariant` (a pattern) expects, and how to see it again."""
+    with pytest.raises(InvariantBroken) as raised:
+        run(seed, script)
+    found = str(raised.value)
+    assert re.search(invariant, found.partition("\n")[0]), found
+    assert f"replay it: {replay_command(script, seed)}" in found

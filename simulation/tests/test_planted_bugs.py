@@ -1,6 +1,5 @@
 """The simulation bites: bugs that are planted in the broker are found, each by an invariant that knows nothing of it."""
 
-import logging
 from collections.abc import Callable
 from typing import Any
 
@@ -18,11 +17,9 @@ from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.delete_topics import DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse
 from tinykraft_wire.record.batch import read_header
 
-from .biting import assert_found
+from .biting import Plant, assert_found, with_seeds
 
-# It takes as long as the processor needs, which on a busy machine is minutes.
-pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
-SEEDS_MAX = 12
+pytestmark = pytest.mark.usefixtures("as_in_a_worker")
 LATE_MS = 30
 METADATA_DIRECTORY = "__cluster_metadata"
 
@@ -123,32 +120,26 @@ def deleted_topics_come_back(patch: pytest.MonkeyPatch) -> None:
     patch.setitem(decisions, DeleteTopicsRequest, (deletes_nothing, decisions[DeleteTopicsRequest][1]))
 
 
+# The bug, the script of faults that brings it out, and what is said to be broken.
 BUGS = [
-    (acknowledged_before_it_is_written, "process", "offset|stood at|high watermark"),
-    (torn_tail_stays, "process", "is damaged|stood at|asked|has not got|high watermark|stands at"),
-    (producers_are_forgotten, "process", "and again at"),
-    (commit_answered_before_it_is_written, "process", "group .* stands at"),
+    (acknowledged_before_it_is_written, "broker-dies-after-answering", "offset|stood at|high watermark"),
+    (torn_tail_stays, "broker-dies-within-a-write", "is damaged|stood at|asked|has not got|high watermark|stands at"),
+    (producers_are_forgotten, "broker-dies-before-answering", "and again at"),
+    (commit_answered_before_it_is_written, "broker-dies-after-answering", "group .* stands at"),
     (
         metadata_answered_before_it_is_durable,
-        "machine",
+        "power-fails",
         "was made, and is gone|was set to|partitions, .* were made|was deleted|was durable",
     ),
-    (recovery_point_without_fsync, "machine", "was durable"),
-    (clean_marker_without_fsync, "machine", "was durable"),
-    (committed_offsets_are_not_read_again, "process", "group .* stands at"),
-    (high_watermark_stands_still, "process", "ms after the last fault"),
-    (deleted_topics_come_back, "process", "was deleted, and is back"),
+    (recovery_point_without_fsync, "power-fails", "was durable"),
+    (clean_marker_without_fsync, "power-fails-after-a-clean-stop", "was durable"),
+    (committed_offsets_are_not_read_again, "broker-dies-after-answering", "group .* stands at"),
+    (high_watermark_stands_still, "broker-dies-after-answering", "ms after the last fault"),
+    (deleted_topics_come_back, "broker-dies-after-answering", "was deleted, and is back"),
 ]
 
 
-@pytest.mark.parametrize(("plant", "kind", "invariant"), BUGS, ids=[plant.__name__ for plant, _, _ in BUGS])
-def test_it_is_found(
-    plant: Callable[[pytest.MonkeyPatch], None],
-    kind: str,
-    invariant: str,
-    monkeypatch: pytest.MonkeyPatch,
-    caplog: pytest.LogCaptureFixture,
-) -> None:
-    caplog.set_level(logging.CRITICAL, "tinykraft")
+@pytest.mark.parametrize(("plant", "script", "invariant", "seed"), with_seeds(BUGS))
+def test_it_is_found(plant: Plant, script: str, invariant: str, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     plant(monkeypatch)
-    assert_found(kind, range(SEEDS_MAX), invariant)
+    assert_found(script, seed, invariant)

@@ -9,7 +9,6 @@ Two are planted deeper than where one would look first, because the broker has a
   its registration, and its first own fetch says what it has. Planted is a controller that takes a new life for the old one.
 """
 
-import logging
 import socket
 from collections.abc import Callable
 from typing import Any
@@ -40,11 +39,9 @@ from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.broker_registration import BrokerRegistrationRequest
 from tinykraft_wire.record.records import iter_records
 
-from .biting import assert_found
+from .biting import Plant, assert_found, with_seeds
 
-# It takes as long as the processor needs, which on a busy machine is minutes.
-pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
-SEEDS_MAX = 30
+pytestmark = pytest.mark.usefixtures("as_in_a_worker")
 COMPACTION_STAYS = Compaction._stays
 LATE_MS = 200
 
@@ -211,7 +208,6 @@ def the_active_segment_is_compacted(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Cleaning, "_has_room", lambda self, cleaned, segment: False)
 
 
-# The bug, the kind of the runs, what is said to be broken, and the first seed.
 LOST = "|".join(
     (
         "is committed at .* of the ISR has",
@@ -222,43 +218,42 @@ LOST = "|".join(
         "group .* stands at",
     )
 )
+# The bug, the script of faults that brings it out, and what is said to be broken.
 BUGS = [
-    (nothing_is_truncated, "cluster", f"{LOST}|after the last fault, .* and ISR", 1),
-    (fenced_replicas_count_for_the_minimum, "cluster-disk", f"{LOST}|OUT_OF_ORDER_SEQUENCE_NUMBER, though no batch", 3),
-    (elections_take_whoever_is_alive, "cluster", f"{LOST}|OUT_OF_ORDER_SEQUENCE_NUMBER, though no batch", 12),
-    (acknowledged_at_the_log_end_offset, "cluster", LOST, 0),
-    (votes_are_not_synced, "cluster-disk", "has voted twice|two leaders|broker-. is not ready", 0),
-    (the_committed_isr_counts, "cluster", LOST, 5),
-    (followers_cut_to_their_high_watermark, "cluster", LOST, 0),
-    (followers_forget_producers, "cluster", "and again at|OUT_OF_ORDER_SEQUENCE_NUMBER, though no batch", 0),
-    (a_leader_goes_on_in_the_epoch_before, "cluster", "two replicas have different batches at .* in epoch", 0),
-    (the_coordinator_answers_before_commit, "cluster", "group .* stands at", 0),
-    (old_commits_go_before_their_copies_are_committed, "cluster", "group .* stands at", 4),
-    (more_is_deleted_than_was_asked_for, "cluster", "nobody has deleted so much|group .* stands at", 0),
-    (what_cannot_be_looked_up_is_dead, "cluster", "was fenced, though it was alive", 0),
-    (newcomers_are_refused_when_clients_are_too_many, "cluster", "was fenced, though it was alive", 0),
-    (tombstones_go_at_once, "cluster-compacted", "compacted: .* was deleted at", 0),
-    (the_oldest_value_of_each_key_stays, "cluster-compacted", "compacted: .* was acknowledged at", 0),
-    (the_active_segment_is_compacted, "cluster-compacted", "compacted: .* was acknowledged at|nobody has read all of", 14),
+    (nothing_is_truncated, "leader-is-cut-off", f"{LOST}|after the last fault, .* and ISR"),
+    (fenced_replicas_count_for_the_minimum, "last-of-the-isr-dies", f"{LOST}|OUT_OF_ORDER_SEQUENCE_NUMBER, though no batch"),
+    (
+        elections_take_whoever_is_alive,
+        "leader-dies-while-a-follower-lags",
+        f"{LOST}|OUT_OF_ORDER_SEQUENCE_NUMBER, though no batch",
+    ),
+    (acknowledged_at_the_log_end_offset, "leader-is-cut-off", LOST),
+    (votes_are_not_synced, "leader-loses-power-and-is-back-at-once", "has voted twice|two leaders|broker-. is not ready"),
+    (the_committed_isr_counts, "isr-grows-and-the-leader-does-not-hear", LOST),
+    (followers_cut_to_their_high_watermark, "leader-dies-before-followers-know-the-high-watermark", LOST),
+    (followers_forget_producers, "leader-dies-before-answering", "and again at|OUT_OF_ORDER_SEQUENCE_NUMBER, though no batch"),
+    (a_leader_goes_on_in_the_epoch_before, "leader-is-cut-off", "two replicas have different batches at .* in epoch"),
+    (the_coordinator_answers_before_commit, "coordinator-dies-with-a-commit", "group .* stands at"),
+    (old_commits_go_before_their_copies_are_committed, "coordinator-dies-after-pruning", "group .* stands at"),
+    (more_is_deleted_than_was_asked_for, "records-are-deleted", "nobody has deleted so much|group .* stands at"),
+    (what_cannot_be_looked_up_is_dead, "names-fail", "was fenced, though it was alive"),
+    (newcomers_are_refused_when_clients_are_too_many, "clients-crowd-a-broker", "was fenced, though it was alive"),
+    (tombstones_go_at_once, "key-is-deleted-behind-a-reader", "compacted: .* was deleted at"),
+    (the_oldest_value_of_each_key_stays, "keys-are-written-twice", "compacted: .* was acknowledged at"),
+    (
+        the_active_segment_is_compacted,
+        "keys-are-written-during-compaction",
+        "compacted: .* was acknowledged at|nobody has read all of",
+    ),
     (
         a_new_life_keeps_the_epoch_of_the_old_one,
-        "cluster-disk",
+        "leader-loses-power-and-is-back-at-once",
         f"{LOST}|after the last fault, .* and ISR|two replicas have different batches at .* in epoch",
-        3,
     ),
 ]
 
 
-@pytest.mark.timeout(900)  # mostly a few seconds; all of the seeds when it is not found
-@pytest.mark.parametrize(("plant", "kind", "invariant", "first"), BUGS, ids=[bug[0].__name__ for bug in BUGS])
-def test_it_is_found(
-    plant: Callable[[pytest.MonkeyPatch], None],
-    kind: str,
-    invariant: str,
-    first: int,
-    monkeypatch: pytest.MonkeyPatch,
-    caplog: pytest.LogCaptureFixture,
-) -> None:
-    caplog.set_level(logging.CRITICAL, "tinykraft")
+@pytest.mark.parametrize(("plant", "script", "invariant", "seed"), with_seeds(BUGS))
+def test_it_is_found(plant: Plant, script: str, invariant: str, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     plant(monkeypatch)
-    assert_found(kind, range(first, first + SEEDS_MAX), invariant)
+    assert_found(script, seed, invariant)

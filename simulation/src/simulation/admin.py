@@ -110,6 +110,9 @@ class Admin(CheckedClient):
                 code = error_of(result.error_code)
                 if code is ErrorCode.NONE:
                     break
+                if code is ErrorCode.OFFSET_OUT_OF_RANGE and self.ledger.machine_deaths:
+                    self.note(f"{topic.name}-{index} may have lost the records before {offset}")
+                    return
                 # A new leader may not know the high watermark yet.
                 if code not in RETRIABLE | {ErrorCode.OFFSET_OUT_OF_RANGE}:
                     raise broken(f"deleting records of {topic.name}-{index} ended in {code.name}")

@@ -9,6 +9,8 @@ BROKER = "broker-1"
 FAULTS_UNTIL_MS = 18_000
 # A dead member is detected after 6 s, a rebalance takes 5, a lost response 15: all of it twice.
 SERVED_WITHIN_MS = 60_000
+# Only records that were acknowledged with acks=all are promised: a run with few of them proves little.
+ACKNOWLEDGED_MIN = 200
 SETTINGS = {
     "offsets.topic.num.partitions": "2",
     # Small enough that the coordinator prunes its logs every few commits.
@@ -39,6 +41,7 @@ class Alone:
 
     faults_until_ms = FAULTS_UNTIL_MS
     served_within_ms = SERVED_WITHIN_MS
+    acknowledged_min = ACKNOWLEDGED_MIN
     topics = (("article-topic", 3), ("comment-topic", 2))
     beyond_budget = False
 
@@ -51,8 +54,8 @@ class Alone:
         self.ledger = Ledger(simulation.note)
         simulation.watchers.append(self.ledger)
 
-    def plan(self) -> FaultPlan:
-        return FaultPlan(self.simulation, self.hosts, KINDS[self.kind], FAULTS_UNTIL_MS)
+    def plan(self, *, random_faults: bool = True) -> FaultPlan:
+        return FaultPlan(self.simulation, self.hosts, KINDS[self.kind] if random_faults else (), FAULTS_UNTIL_MS)
 
     def start(self) -> None:
         self.host.start()

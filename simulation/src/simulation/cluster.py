@@ -46,6 +46,8 @@ SETTINGS = {
 }
 FAULTS_UNTIL_MS = 48_000
 RUN_MS = 61_000
+# Only records that were acknowledged with acks=all are promised: a run with few of them proves little.
+ACKNOWLEDGED_MIN = 500
 # A lost request is given up after 4 s, a session after 3, a connection attempt to a silent host after 10: all of it twice.
 SERVED_WITHIN_MS = 35_000
 # A member that still commits keeps one replica ahead, and high watermarks are written every 2 s.
@@ -77,6 +79,8 @@ class Cluster:
 
     faults_until_ms = FAULTS_UNTIL_MS
     served_within_ms = SERVED_WITHIN_MS
+    run_ms = RUN_MS
+    acknowledged_min = ACKNOWLEDGED_MIN
     topics = (("article-topic", 2), ("comment-topic", 1))
 
     def __init__(self, simulation: Simulation, kind: str, settings: Mapping[str, str] | None = None) -> None:
@@ -89,9 +93,9 @@ class Cluster:
         self.ledger = ClusterLedger(simulation.note, self.audit, OFFSETS_PARTITIONS)
         simulation.watchers.append(self.ledger)
 
-    def plan(self) -> ClusterFaultPlan:
-        beyond = self.kind in BEYOND_BUDGET
-        return ClusterFaultPlan(self.simulation, self.audit, KINDS[self.kind], FAULTS_UNTIL_MS, beyond_budget=beyond)
+    def plan(self, *, random_faults: bool = True) -> ClusterFaultPlan:
+        names = KINDS[self.kind] if random_faults else ()
+        return ClusterFaultPlan(self.simulation, self.audit, names, FAULTS_UNTIL_MS, beyond_budget=self.kind in BEYOND_BUDGET)
 
     def start(self) -> None:
         self._calm = Calm(self.simulation, self.hosts, self.audit.view)
@@ -99,10 +103,14 @@ class Cluster:
             host.start()
         self.simulation.later(LOOK_EVERY_MS, self._look)
 
-    def _look(self) -> None:
+    def check(self) -> None:
+        """The checks that apply at any time. InvariantBroken."""
         self.audit.look()
         self.ledger.look_at_starts()
         self._calm.look()
+
+    def _look(self) -> None:
+        self.check()
         self.simulation.later(LOOK_EVERY_MS, self._look)
 
     # The end.
@@ -138,7 +146,7 @@ class Cluster:
                 raise InvariantBroken(f"{host.name} gave up: {fatal[0]}")
             if not_started and not set(faults.DISKS) & set(KINDS[self.kind]):
                 raise InvariantBroken(f"{host.name} did not start: {not_started[0]}")
-        self.simulation.run_until(max(RUN_MS, self.simulation.clock.now_ms + 1000))
+        self.simulation.run_until(max(self.run_ms, self.simulation.clock.now_ms + 1000))
         deadline_ms = self.simulation.clock.now_ms + PEACE_MS
         while (missing := self.waits_for()) is not None:
             if self.simulation.clock.now_ms >= deadline_ms:

@@ -222,8 +222,8 @@ class ClusterFaultPlan(FaultPlan):
         for one in self._rng.sample(self._hosts, 2):
             self._pause(one, self._rng.randint(500, 4000))
 
-    def _mend(self) -> None:
-        super()._mend()
+    def mend(self) -> None:
+        super().mend()
         self._network_faults.mend()
         self._simulation.wires.delay_ms_max = self._usual_delay_ms
         for host in self._hosts:

@@ -44,9 +44,12 @@ class CompactedTopic(CheckedClient):
     def __init__(self, simulation: Simulation, ledger: Ledger, brokers: str | Sequence[str], topic_id: UUID) -> None:
         super().__init__(simulation, ledger, COMPACTED, brokers)
         self._topic_id = topic_id
-        # The newest acknowledged record of each key, and the key whose record is in flight.
+        # The newest acknowledged record of each key, and the keys whose records are in flight.
         self._newest: dict[bytes, Record] = {}
-        self._under_way: bytes | None = None
+        self._under_way: set[bytes] = set()
+        # What the reader has of its current reading; while it `hesitates`, it does not fetch more.
+        self.found: Found = {}
+        self.hesitates = False
         self._writes = True
         self.stopping = False
         self.readings = 0
@@ -61,13 +64,18 @@ class CompactedTopic(CheckedClient):
             number += 1
             key = b"k%d" % self.rng.randrange(KEYS)
             value = b"%d" % number if self.rng.randrange(3) else None
-            self._under_way = key
-            offset = yield from self._send(key, value)
-            if key not in self._newest or self._newest[key].offset < offset:
-                self._newest[key] = Record(offset, 0, key, value)
-            self._under_way = None
+            yield from self.write(key, value)
             yield self.sleep(0, WRITE_PAUSE_MS)
         self._writes = False
+
+    def write(self, key: bytes, value: bytes | None) -> Script:
+        """Write a value, or a tombstone; returns its offset. One write of a key at a time."""
+        self._under_way.add(key)
+        offset = yield from self._send(key, value)
+        if key not in self._newest or self._newest[key].offset < offset:
+            self._newest[key] = Record(offset, 0, key, value)
+        self._under_way.remove(key)
+        return offset
 
     def _send(self, key: bytes, value: bytes | None) -> Script:
         """Write a record until it is acknowledged; returns its offset. An earlier attempt may be in the log as well."""
@@ -95,10 +103,10 @@ class CompactedTopic(CheckedClient):
             if leader is not None and (yield from self._read_all(leader.host)):
                 self.readings += 1
                 self.is_done = is_last
+            self.found = {}
 
     def _read_all(self, host: str) -> Script:
         """Read from the start to the end from one replica; False when it moved or took too long."""
-        found: Found = {}
         position, deadline_ms = 0, self.simulation.clock.now_ms + DELETE_RETENTION_MS
         while position <= max((record.offset for record in self._newest.values()), default=-1):
             wanted = FetchPartition(partition=0, fetch_offset=position, partition_max_bytes=FETCH_BYTES)
@@ -110,16 +118,18 @@ class CompactedTopic(CheckedClient):
                 self.routes.doubt(self._topic_id, 0)
                 return False
             for header, batch in iter_batches(part.records or b""):
-                found |= {record.key: record for record in iter_records(batch, header) if record.offset >= position}
+                self.found |= {record.key: record for record in iter_records(batch, header) if record.offset >= position}
                 position = max(position, header.next_offset)
             yield self.sleep(0, READ_PAUSE_MS)
-        self._check(found)
+            while self.hesitates:
+                yield self.sleep(*RETRY_MS)
+        self._check(self.found)
         return True
 
     def _check(self, found: Found) -> None:
         for key, newest in self._newest.items():
             read = found.get(key)
-            if key == self._under_way or (read is not None and read.offset >= newest.offset):
+            if key in self._under_way or (read is not None and read.offset >= newest.offset):
                 continue
             if newest.value is not None:
                 raise broken(f"{COMPACTED}: {newest.value!r} of {key!r} was acknowledged at {newest.offset}, a reader has {read}")

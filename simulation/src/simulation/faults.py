@@ -1,7 +1,7 @@
 """The faults of a simulation and their times, all drawn from one source of randomness.
 
-`FaultPlan.run` injects faults until a given time, then repairs everything. Faults are chosen by name, so that a test can select
-them.
+A `FaultPlan` injects faults until a given time, then repairs everything. Faults are chosen by name, so that a test can select
+them. A plan without faults does nothing until `mend` is called.
 """
 
 import random
@@ -32,14 +32,15 @@ class FaultPlan:
         self.struck: dict[str, int] = {}
         self.over = False
         self.pause_ms = PAUSE_MS
-        self._next()
+        if faults:
+            self._next()
 
     def _next(self) -> None:
         self._simulation.later(self._rng.randint(*self.pause_ms), self._strike)
 
     def _strike(self) -> None:
         if self._simulation.clock.now_ms >= self._until_ms:
-            self._mend()
+            self.mend()
             return
         host = self._rng.choice(self._hosts)
         host.restart_after_ms = self._rng.randint(*RESTART_MS)
@@ -101,7 +102,7 @@ class FaultPlan:
         host.storage.capacity_bytes = host.storage.used_bytes + self._rng.randrange(5000)
         self._simulation.later(self._rng.randint(500, 5000), lambda: setattr(host.storage, "capacity_bytes", None))
 
-    def _mend(self) -> None:
+    def mend(self) -> None:
         """End all faults, and start every broker."""
         self.over = True
         self._simulation.note("faults", "no more")

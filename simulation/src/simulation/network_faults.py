@@ -26,7 +26,7 @@ ERRORS = (
 )
 
 
-class _Forgotten(asyncio.BufferedProtocol):
+class Forgotten(asyncio.BufferedProtocol):
     """A connection that its client never uses."""
 
     def get_buffer(self, sizehint: int) -> memoryview:
@@ -75,7 +75,7 @@ class NetworkFaults:
 
         def leak() -> None:
             if self._simulation.clock.now_ms < until_ms and not self._over:
-                application.connect(host.name, port, _Forgotten, lambda error: None)
+                application.connect(host.name, port, Forgotten, lambda error: None)
                 self._simulation.later(LEAK_EVERY_MS, leak)
             else:
                 self._simulation.later(self._rng.randint(0, 3000), application.crash)

@@ -14,7 +14,7 @@ from simulation.cluster import Cluster
 from simulation.compacted import CompactedTopic
 from simulation.consumer import Consumer
 from simulation.ledger import InvariantBroken
-from simulation.producer import Producer
+from simulation.producer import Pace, Producer
 from simulation.replicas import COMPACTED
 from simulation.script import Script
 from simulation.trace import replay_command
@@ -55,6 +55,12 @@ class Outcome:
 class Scenario:
     """See the module."""
 
+    random_faults = True
+    # What the seed chooses from; without a pace, each producer draws its own.
+    delays_ms: tuple[int, ...] = DELAYS_MS
+    segments_ms: tuple[int, ...] = (1500, 5000, 10**9)
+    pace: Pace | None = None
+
     def __init__(self, seed: int | str, kind: str = "process") -> None:
         self.seed = seed
         self.kind = kind
@@ -64,7 +70,7 @@ class Scenario:
         self.hosts = self.house.hosts
         self.ledger = self.house.ledger
         self._rng = self.simulation.rng("scenario")
-        self.simulation.wires.delay_ms_max = self._rng.choice(DELAYS_MS)
+        self.simulation.wires.delay_ms_max = self._rng.choice(self.delays_ms)
         self.producers: list[Producer] = []
         self.consumers: list[Consumer] = []
         self.compacted: CompactedTopic | None = None
@@ -73,7 +79,7 @@ class Scenario:
         self.admin = Admin(self.simulation, self.ledger, "admin", self.house.brokers)
         self.observer = Observer(self.simulation, self.ledger, "observer", self.house.brokers, list(self.groups))
         self.admin_is_done = False
-        self.plan = self.house.plan()
+        self.plan = self.house.plan(random_faults=self.random_faults)
         self.house.start()
         self.admin.spawn(self._set_up())
 
@@ -83,7 +89,7 @@ class Scenario:
         # Duplicates of pipelined batches are detected only within a segment (Kafka's snapshots keep one batch per producer).
         short = {} if self.kind in PIPELINED else {"segment.ms": "1500"}
         for name, count in self.house.topics:
-            settings = {} if self.kind in PIPELINED else {"segment.ms": str(self._rng.choice((1500, 5000, 10**9)))}
+            settings = {} if self.kind in PIPELINED else {"segment.ms": str(self._rng.choice(self.segments_ms))}
             self.topics[name] = ((yield from self.admin.create_topic(name, count, settings)), count)
         if self.kind in compacted.KINDS:
             topic_id = yield from self.admin.create_topic(COMPACTED, 1, compacted.TOPIC_SETTINGS)
@@ -94,7 +100,8 @@ class Scenario:
         for group in self.groups:
             for _ in range(2):
                 self._add_consumer(group)
-        self._churn_members()
+        if self.random_faults:
+            self._churn_members()
         yield from self.admin.churn(self._use_brief_topic, lambda: self.plan.over, short)
         self.admin_is_done = True
 
@@ -110,6 +117,7 @@ class Scenario:
                 partitions=partitions,
                 idempotent=idempotent,
                 depth=5 if self.kind in PIPELINED else 1,
+                pace=self.pace,
             )
         )
 
@@ -136,13 +144,21 @@ class Scenario:
 
     # The run.
 
+    @property
+    def replay_command(self) -> str:
+        return replay_command(self.kind, self.seed)
+
+    @property
+    def acknowledged(self) -> int:
+        """How many records were acknowledged with acks=all."""
+        return sum(len(partition.acknowledged) for partition in self.ledger.partitions.values())
+
     def run(self) -> Outcome:
         """Run everything. InvariantBroken when a check fails."""
         try:
             self._run()
         except InvariantBroken as error:
-            replay = f"replay it: {replay_command(self.kind, self.seed)}"
-            raise InvariantBroken(f"{error}\n{self.simulation.trace.tail}\n\n{replay}") from error
+            raise InvariantBroken(f"{error}\n{self.simulation.trace.tail}\n\nreplay it: {self.replay_command}") from error
         known = self.ledger.partitions.values()
         occurrences = self.house.occurrences()
         if self.compacted is not None:
@@ -156,7 +172,7 @@ class Scenario:
             lines=self.simulation.trace.count,
             simulated_ms=self.simulation.clock.now_ms,
             lives=sum(host.lives for host in self.hosts),
-            acknowledged=sum(len(partition.acknowledged) for partition in known),
+            acknowledged=self.acknowledged,
             written=sum(producer.written for producer in self.producers),
             lost=sum(len(partition.lost) for partition in known),
             struck=self.plan.struck,
@@ -168,8 +184,16 @@ class Scenario:
         )
 
     def _run(self) -> None:
+        simulation, house = self.simulation, self.house
+        simulation.run_until(house.faults_until_ms + faults.PAUSE_MS[1], lambda: self.plan.over)
+        # Faults may have kept the ISRs too small for most of the time: then the producers go on after them.
+        deadline_ms = simulation.clock.now_ms + 2 * house.served_within_ms
+        simulation.run_until(deadline_ms, lambda: self.acknowledged >= house.acknowledged_min)
+        self._finish()
+
+    def _finish(self) -> None:
+        """Stop the producers, wait until everything is served, and check the end."""
         simulation = self.simulation
-        simulation.run_until(self.house.faults_until_ms + faults.PAUSE_MS[1], lambda: self.plan.over)
         for producer in self.producers:
             producer.stopping = True
         if self.compacted is not None:

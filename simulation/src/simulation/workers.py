@@ -22,7 +22,8 @@ from types import FrameType
 import tinykraft
 
 from simulation.ledger import InvariantBroken
-from simulation.scenario import Outcome, Scenario, run
+from simulation.scenario import Outcome, Scenario
+from simulation.scripted import run
 from simulation.trace import replay_command
 
 # Processor time for one run: some hundred times the usual.

@@ -15,6 +15,7 @@ from tinykraft.config.sources import SHIPPED
 from tinykraft.network.simulated import SimulatedNetwork, Wires
 from tinykraft.node.broker import START_ERRORS, Broker, World
 from tinykraft.storage.simulated import CrashMode, NodeDied, SimulatedStorage
+from tinykraft.storage.simulated_nodes import RandomSource
 
 from simulation.trace import Trace
 
@@ -136,8 +137,8 @@ class Host:
         (self.fatal if self.ready else self.not_started).append(reason)
         self.clock.call_soon(self.crash)
 
-    def crash(self, mode: CrashMode | None = None) -> None:
-        """Crash the process, or the machine."""
+    def crash(self, mode: CrashMode | None = None, *, rng: RandomSource | None = None) -> None:
+        """Crash the process, or the machine. `rng` decides instead of the seed how much unsynced data survives."""
         mode, self.death = mode or self.death, "process"
         if mode == "torn" and not self.simulation.may_tear(self):
             mode = "process"
@@ -146,7 +147,7 @@ class Host:
         self._note(f"crashes ({mode})")
         self.clock.crash()
         self.network.crash(silently=mode == "torn")
-        self.storage.crash(self._rng, mode)
+        self.storage.crash(rng or self._rng, mode)
         self._is_down()
 
     def die_within(self, operations: int, mode: CrashMode = "process") -> None:

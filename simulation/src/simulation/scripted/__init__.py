@@ -1,0 +1,28 @@
+"""Runs whose faults come in a scripted order instead of at random; clients and checks are those of every run.
+
+What a seed does changes with every change of the broker. A script waits for states, so it reaches its dangerous moment with any
+seed. `run` takes the name of a script wherever a kind is allowed: `./board simulate --kind leader-is-cut-off --seed 0`.
+"""
+
+from collections.abc import Callable
+from functools import partial
+
+from simulation.scenario import Outcome, Scenario
+from simulation.scripted import cluster_scripts, compaction_scripts, single_broker_scripts
+from simulation.scripted.cluster_scenario import ScriptedCluster
+from simulation.scripted.scenario import ScriptedScenario, name_of
+
+# By the name of a script: what makes its scenario from a seed.
+SCRIPTS: dict[str, Callable[[int | str], Scenario]] = {
+    **{name_of(one): partial(ScriptedScenario, one, "machine") for one in single_broker_scripts.SCRIPTS},
+    **{name_of(one): partial(ScriptedCluster, one, "cluster") for one in cluster_scripts.SCRIPTS},
+    **{name_of(one): partial(ScriptedCluster, one, "cluster-beyond") for one in cluster_scripts.BEYOND_BUDGET},
+    **{name_of(one): partial(ScriptedCluster, one, "cluster-compacted") for one in compaction_scripts.SCRIPTS},
+}
+
+
+def run(seed: int | str, kind: str, prepare: Callable[[Scenario], None] = lambda scenario: None) -> Outcome:
+    """As `scenario.run`, for a kind or a script."""
+    scenario = SCRIPTS[kind](seed) if kind in SCRIPTS else Scenario(seed, kind)
+    prepare(scenario)
+    return scenario.run()

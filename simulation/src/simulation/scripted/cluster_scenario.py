@@ -1,0 +1,117 @@
+"""The steps of scripts that only a cluster has: who leads, who is in sync, and faults between brokers.
+
+States are read from the `audit`: from the disks and the committed metadata. The checks run after every change of a disk, so
+that they also see a state that lasts for a millisecond.
+"""
+
+from collections.abc import Callable
+from typing import Self
+
+from tinykraft.group.manager import partition_of
+from tinykraft.metadata.topic_names import CLUSTER_METADATA, CONSUMER_OFFSETS
+
+from simulation.cluster import OFFSETS_PARTITIONS, Cluster
+from simulation.disk_view import Key
+from simulation.replicas import LogView
+from simulation.scripted.scenario import TOPIC, ScriptedScenario
+from simulation.world import PORT, Host
+
+
+class ScriptedCluster(ScriptedScenario):
+    """See the module."""
+
+    house: Cluster
+
+    def __init__(self, script: Callable[[Self], None], kind: str, seed: int | str) -> None:
+        super().__init__(script, kind, seed)
+        self.house.run_ms = 0
+        self.audit = self.house.audit
+        self._checked_changes = 0
+
+    def _run_for(self, duration_ms: int, condition: Callable[[], object]) -> bool:
+        def checked() -> object:
+            changes = sum(host.storage.changes for host in self.hosts)
+            if changes != self._checked_changes:
+                self._checked_changes = changes
+                self.house.check()
+            return condition()
+
+        return super()._run_for(duration_ms, checked)
+
+    # States.
+
+    @property
+    def controller(self) -> Host:
+        return self.audit.hosts[self.audit.controller]
+
+    def others(self, *hosts: Host) -> list[Host]:
+        return [host for host in self.hosts if host not in hosts]
+
+    def id_of(self, host: Host) -> int:
+        return host.config.node_id
+
+    def leader(self, key: Key) -> Host:
+        return self.audit.hosts[self.audit.view.partitions[key].leader]
+
+    def followers(self, key: Key) -> list[Host]:
+        """In the order in which an election considers them."""
+        partition = self.audit.view.partitions[key]
+        return [self.audit.hosts[one] for one in partition.replicas if one != partition.leader]
+
+    def isr(self, key: Key) -> set[Host]:
+        return {self.audit.hosts[one] for one in self.audit.view.partitions[key].isr}
+
+    def is_fenced(self, host: Host) -> bool:
+        return self.audit.view.brokers[self.id_of(host)].fenced
+
+    def log(self, host: Host, key: Key) -> LogView:
+        return self.audit.disks[self.id_of(host)].logs[key]
+
+    def metadata_log(self, host: Host) -> LogView:
+        return next(log for log in self.audit.disks[self.id_of(host)].logs.values() if log.topic == CLUSTER_METADATA)
+
+    def committed_end(self, key: Key) -> int:
+        """The offset after the last record that a client knows to be committed."""
+        return max(self.audit.committed[key]) + 1
+
+    def key_of(self, topic: str, index: int) -> Key:
+        return next(key for key, one in self.audit.view.partitions.items() if (one.topic, key[1]) == (topic, index))
+
+    def offsets_partition(self, group: str) -> Key:
+        """The partition whose leader is the coordinator of a group."""
+        return self.key_of(CONSUMER_OFFSETS, partition_of(group, OFFSETS_PARTITIONS))
+
+    def partition_away_from_controller(self) -> Key:
+        """A partition of TOPIC whose leader can fail without an election in the quorum. Each begins with another leader."""
+        topic_id, count = self.topics[TOPIC]
+        return next((topic_id, index) for index in range(count) if self.leader((topic_id, index)) is not self.controller)
+
+    def wait_for_new_leader(self, key: Key, old: Host) -> None:
+        others = [self.id_of(host) for host in self.others(old)]
+        self.wait_until(f"another than {old.name} leads", lambda: self.audit.view.partitions[key].leader in others)
+
+    # Faults.
+
+    def isolate(self, host: Host) -> None:
+        """Cut a broker off from the others; clients still reach it."""
+        for other in self.others(host):
+            self.wires.part(host.name, other.name)
+            self.wires.part(other.name, host.name)
+        self._count("isolate")
+
+    def stop_replication(self, leader: Host, *followers: Host) -> None:
+        """These followers lose their connections to a leader, which accepts no new ones. The quorum has another port."""
+        address, names = (leader.name, PORT), {follower.name for follower in followers}
+        self.wires.full.add(address)
+        for transport in list(self.wires.transports.values()):
+            if transport.remote == address and transport.local[0] in names:
+                transport.cut()
+        self._count("backlog-full")
+
+    def resume_replication(self, leader: Host) -> None:
+        self.wires.full.discard((leader.name, PORT))
+
+    def cut_connections(self, one: Host, other: Host) -> None:
+        self.wires.cut_connections(one.name, other.name)
+        self.wires.cut_connections(other.name, one.name)
+        self._count("cut")

@@ -1,0 +1,72 @@
+"""Scripts for a cluster with a compacted topic. Their keys are not among those that its writer draws."""
+
+from tinykraft.log.file_names import CLEANED
+
+from simulation.compacted import CompactedTopic
+from simulation.replicas import COMPACTED
+from simulation.scripted.cluster_scenario import ScriptedCluster
+from simulation.world import DATA, Host
+
+# Longer than it takes to write a record.
+SLOW_FSYNC_MS = 20
+REWRITES_MAX = 100
+
+
+def key_is_deleted_behind_a_reader(run: ScriptedCluster) -> None:
+    """A reader has a value; it goes on only when the tombstone has been through compaction."""
+    topic = _topic(run)
+    _write(run, b"deleted", b"value")
+    run.wait_until("the reader has the value", lambda: b"deleted" in topic.found)
+    topic.hesitates = True
+    try:
+        _wait_for_compaction(run, _write(run, b"deleted", None))
+    finally:
+        topic.hesitates = False
+
+
+def keys_are_written_twice(run: ScriptedCluster) -> None:
+    """Both values are in one round of compaction. Two keys, because a segment may end between the values of one."""
+    offsets = [_write(run, key, value) for key in (b"first", b"second") for value in (b"old", b"new")]
+    _wait_for_compaction(run, offsets[-1])
+
+
+def keys_are_written_during_compaction(run: ScriptedCluster) -> None:
+    """For a whole round, a record is appended while each new segment waits for its fsync."""
+    leader = _leader(run)
+    leader.storage.fsync_delay_ms = SLOW_FSYNC_MS
+    offset = _write(run, b"first", b"value")
+
+    def is_rewriting() -> bool:
+        return any(name.endswith(CLEANED) for name in leader.storage.inside(f"{DATA}/{COMPACTED}-0"))
+
+    for number in range(REWRITES_MAX):
+        run.wait_until("a segment is rewritten, or the round is over", lambda: is_rewriting() or _compacted_end(leader) > offset)
+        if not is_rewriting():
+            return
+        _write(run, b"key-%d" % number, b"value")
+
+
+def _topic(run: ScriptedCluster) -> CompactedTopic:
+    assert run.compacted is not None, "these scripts run in the kind cluster-compacted"
+    return run.compacted
+
+
+def _leader(run: ScriptedCluster) -> Host:
+    return run.leader(run.key_of(COMPACTED, 0))
+
+
+def _write(run: ScriptedCluster, key: bytes, value: bytes | None) -> int:
+    return int(run.complete(f"written {key!r}", _topic(run), _topic(run).write(key, value)))
+
+
+def _compacted_end(host: Host) -> int:
+    assert host.broker is not None
+    return host.broker.logs.logs[COMPACTED, 0].first_dirty_offset
+
+
+def _wait_for_compaction(run: ScriptedCluster, offset: int) -> None:
+    leader = _leader(run)
+    run.wait_until(f"the log is compacted beyond {offset}", lambda: _compacted_end(leader) > offset)
+
+
+SCRIPTS = (key_is_deleted_behind_a_reader, keys_are_written_twice, keys_are_written_during_compaction)

@@ -1,0 +1,180 @@
+"""A run that follows a script, and the steps that scripts are made of: waiting for states, and faults.
+
+A script is a function that takes the scenario. It begins when all clients are at work. When it returns, every fault is mended
+and the run ends like any other. The steps here fit a single broker as well as a cluster.
+"""
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Any, Self
+
+from tinykraft.storage.simulated_nodes import Inode
+
+from simulation.disk_view import Key
+from simulation.ledger import InvariantBroken
+from simulation.producer import Pace
+from simulation.scenario import Scenario
+from simulation.script import Client, Script
+from simulation.trace import replay_command
+from simulation.world import DATA, Host
+
+WAIT_MS_MAX = 30_000
+# The topic that scripts are about: both groups read it.
+TOPIC = "article-topic"
+
+
+class Stuck(InvariantBroken):
+    """A state that a script waits for has not come."""
+
+
+class _NothingSurvives:
+    """In place of randomness: a power cut leaves only what was fsynced."""
+
+    def randrange(self, stop: int, /) -> int:
+        return 0
+
+    def randbytes(self, n: int, /) -> bytes:
+        return bytes(n)
+
+
+def name_of(script: Callable[..., None]) -> str:
+    """The name by which a script is run."""
+    return script.__name__.replace("_", "-")
+
+
+class ScriptedScenario(Scenario):
+    """See the module. `kind` gives the brokers and clients."""
+
+    random_faults = False
+    # A fast network and steady producers: every partition gets records well within any time-out of the brokers.
+    delays_ms = (2,)
+    segments_ms = (1500,)
+    pace = Pace(records_max=4, pause_ms_max=400, long_every=300)
+
+    def __init__(self, script: Callable[[Self], None], kind: str, seed: int | str) -> None:
+        super().__init__(seed, kind)
+        self._script: Callable[[Any], None] = script
+        self.wires = self.simulation.wires
+
+    @property
+    def replay_command(self) -> str:
+        return replay_command(name_of(self._script), self.seed)
+
+    def _run(self) -> None:
+        stuck = None
+        try:
+            self.wait_until("all clients are at work", self._is_at_work)
+            self._script(self)
+        except Stuck as error:
+            # The final checks come first: they may know the cause.
+            stuck = error
+        self.plan.mend()
+        for host in self.hosts:
+            host.start()
+        self._finish()
+        if stuck is not None:
+            raise stuck
+
+    def _is_at_work(self) -> bool:
+        """Whether every member of a group has its share, and the groups have committed offsets for all their partitions."""
+        generations = {(one.group, one.generation) for one in self.consumers}
+        if len(generations) != len(self.groups) or not all(one.positions for one in self.consumers):
+            return False
+        return all(self.ledger.settled(one.group, *partition) >= 0 for one in self.consumers for partition in one.positions)
+
+    # Waiting.
+
+    def wait_until(self, state: str, condition: Callable[[], object]) -> None:
+        """Run until the very event after which the condition holds. Stuck when it does not come."""
+        if not self._run_for(WAIT_MS_MAX, condition):
+            raise Stuck(f"the script has waited in vain for {WAIT_MS_MAX} ms until {state}")
+        self.simulation.note("script", state)
+
+    def wait_for_more(self, what: str, count: Callable[[], int], more: int = 1) -> None:
+        """Run until a number has grown."""
+        wanted = count() + more
+        self.wait_until(f"there are more {what}", lambda: count() >= wanted)
+
+    def let_pass(self, duration_ms: int) -> None:
+        """Leave everything as it is for a while."""
+        self._run_for(duration_ms, lambda: False)
+
+    def _run_for(self, duration_ms: int, condition: Callable[[], object]) -> bool:
+        return self.simulation.run_until(self.simulation.clock.now_ms + duration_ms, lambda: bool(condition()))
+
+    def complete(self, what: str, client: Client, request: Script) -> Any:
+        """Let a client do something, and wait for the result."""
+        results = []
+
+        def ask() -> Script:
+            results.append((yield from request))
+
+        client.spawn(ask())
+        self.wait_until(f"{client.name} has {what}", lambda: results)
+        return results[0]
+
+    def wait_for_observer(self) -> None:
+        """Run until the observer has checked all topics and groups once more."""
+        self.wait_for_more("checks by the observer", lambda: self.observer.looks, 2)
+
+    # States.
+
+    @property
+    def partition(self) -> Key:
+        """The first partition of TOPIC."""
+        return self.topics[TOPIC][0], 0
+
+    def newest_segment(self, host: Host) -> tuple[str, Inode]:
+        """The path and the file of the active segment of `partition`."""
+        directory = f"{DATA}/{TOPIC}-0"
+        files = host.storage.inside(directory)
+        name = max(name for name in files if name.endswith(".log"))
+        file = files[name]
+        assert isinstance(file, Inode)
+        return f"{directory}/{name}", file
+
+    # Faults. A broker stays down until the script starts it, or ends.
+
+    def kill(self, host: Host) -> None:
+        """End the process, and lose what it has sent and what has not arrived yet."""
+        for transport in list(self.wires.transports.values()):
+            if transport.remote[0] == host.name:
+                transport.cut()
+        host.restart_after_ms = None
+        host.crash("process")
+        self._count("kill")
+
+    def cut_power(self, host: Host) -> None:
+        """End the machine, and lose everything that was not fsynced."""
+        host.restart_after_ms = None
+        host.crash("torn", rng=_NothingSurvives())
+        self._count("tear")
+
+    def _count(self, fault: str) -> None:
+        self.plan.struck[fault] = self.plan.struck.get(fault, 0) + 1
+
+    def lose_an_acknowledgement(self, leader: Host) -> None:
+        """Keep the leader's responses from the idempotent producer, until a consumer has read a record that it waits for."""
+        producer = next(one for one in self.producers if one.topic == TOPIC and one.idempotent)
+        records, prefix = self.ledger.partition(*self.partition), f"{producer.lanes[0].name}/".encode()
+        start = max(records.known) + 1
+        self.wires.part(leader.name, producer.name)
+
+        def is_read_and_unanswered() -> bool:
+            offsets = range(start, max(records.known) + 1)
+            return any(one not in records.acknowledged and records.known.get(one, b"").startswith(prefix) for one in offsets)
+
+        # A response that has arrived may not have been handled yet.
+        self.let_pass(1)
+        self.wait_until("a record is committed, and its producer does not know", is_read_and_unanswered)
+
+    @contextmanager
+    def consumers_paused(self) -> Iterator[None]:
+        """No consumer commits meanwhile, so that the offsets stay as a fault has left them."""
+        for consumer in self.consumers:
+            consumer.network.pause()
+        try:
+            yield
+        finally:
+            for consumer in self.consumers:
+                consumer.network.resume()

@@ -1,0 +1,70 @@
+"""Scripts of faults for a single broker."""
+
+from simulation.disk_view import checkpoint
+from simulation.ledger import RECOVERY_POINTS
+from simulation.scripted.scenario import TOPIC, ScriptedScenario
+
+# Less than the header of a batch.
+TORN_BYTES = 40
+
+
+def broker_dies_after_answering(run: ScriptedScenario) -> None:
+    """What was answered a moment before the process died is there afterwards: a deletion, a record, a commit."""
+    [broker] = run.hosts
+    run.wait_until("a topic is deleted", lambda: run.ledger.deleted)
+    run.wait_for_more("acknowledged records", lambda: run.acknowledged)
+    run.kill(broker)
+    broker.start()
+    run.wait_for_observer()
+    run.wait_for_more("acknowledged commits", lambda: run.ledger.settled("mail", TOPIC, 0))
+    run.kill(broker)
+    with run.consumers_paused():
+        broker.start()
+        run.wait_for_observer()
+
+
+def broker_dies_before_answering(run: ScriptedScenario) -> None:
+    """The producer sends a batch again that the log already has."""
+    [broker] = run.hosts
+    run.lose_an_acknowledgement(broker)
+    run.kill(broker)
+
+
+def broker_dies_within_a_write(run: ScriptedScenario) -> None:
+    """The log ends with the first bytes of a batch, and is written to again."""
+    [broker] = run.hosts
+    run.wait_until("a segment has begun", lambda: len(run.newest_segment(broker)[1].content) > 0)
+    _, segment = run.newest_segment(broker)
+    segment.content += segment.content[:TORN_BYTES]
+    run.kill(broker)
+    broker.start()
+    run.wait_for_more("acknowledged records", lambda: len(run.ledger.partition(*run.partition).acknowledged), 10)
+
+
+def power_fails(run: ScriptedScenario) -> None:
+    """Topics survive, and records below the recovery point."""
+    [broker] = run.hosts
+
+    def recovery_point() -> int:
+        return checkpoint(broker.storage.files(surviving=True), RECOVERY_POINTS).get((TOPIC, 0), 0)
+
+    run.wait_until("a recovery point is on the disk", recovery_point)
+    run.cut_power(broker)
+
+
+def power_fails_after_a_clean_stop(run: ScriptedScenario) -> None:
+    """Everything survives."""
+    [broker] = run.hosts
+    run.wait_for_more("acknowledged records", lambda: run.acknowledged)
+    broker.stop()
+    run.wait_until("the broker has stopped", lambda: broker.broker is None)
+    run.cut_power(broker)
+
+
+SCRIPTS = (
+    broker_dies_after_answering,
+    broker_dies_before_answering,
+    broker_dies_within_a_write,
+    power_fails,
+    power_fails_after_a_clean_stop,
+)

@@ -1,0 +1,52 @@
+"""Without a planted bug every script of faults ends well, and what is dangerous has happened in it, whatever the seed."""
+
+import pytest
+from simulation.ledger import InvariantBroken
+from simulation.scripted import SCRIPTS, run
+from simulation.scripted.scenario import ScriptedScenario
+
+from .seeds import seeds
+
+pytestmark = pytest.mark.usefixtures("as_in_a_worker")
+# What is not seen is not tested. By the script that brings it about.
+OCCURRENCES = {
+    "leader-is-cut-off": ("truncation by epoch",),
+    "leader-dies-before-answering": ("duplicate answered as one",),
+    "leader-dies-while-a-follower-lags": ("ISR shrink", "ISR expand"),
+    "last-of-the-isr-dies": ("NOT_ENOUGH_REPLICAS_AFTER_APPEND", "election from the ELR"),
+    "records-are-deleted": ("records deleted",),
+    "coordinator-dies-after-pruning": ("offsets pruned", "coordinator move"),
+    "controller-dies": ("the dead one was the controller", "FetchSnapshot"),
+    "controller-dies-while-fencing": ("controller change while fencing",),
+    "disk-of-a-leader-fails": ("read error", "fsync behind a long queue", "no descriptor"),
+    "keys-are-written-twice": ("compacted topic read",),
+}
+# Power cuts of all replicas lose what was acknowledged: the run says so, and ends in order all the same.
+BEYOND_BUDGET = "all-lose-power"
+# A single broker promises only what it has fsynced.
+MAY_LOSE = "power-fails"
+QUICK = "leader-is-cut-off"
+RUNS = [one for name in SCRIPTS for one in seeds(name, name, quick=int(name == QUICK), full=1, soak=3, fresh=2)]
+
+
+@pytest.mark.parametrize(("script", "seed"), RUNS)
+def test_what_was_promised_holds(script: str, seed: int) -> None:
+    outcome = run(seed, script)
+    assert [name for name in OCCURRENCES.get(script, ()) if not outcome.occurrences.get(name)] == []
+    assert outcome.beyond_budget == (script == BEYOND_BUDGET)
+    if script != MAY_LOSE:
+        assert bool(outcome.lost) == outcome.beyond_budget
+
+
+def test_the_scripts_that_are_named_here_exist() -> None:
+    assert {*OCCURRENCES, BEYOND_BUDGET, MAY_LOSE, QUICK} <= SCRIPTS.keys()
+
+
+def test_a_script_that_waits_in_vain_fails_and_says_how_to_replay_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    def hopeless(scenario: ScriptedScenario) -> None:
+        monkeypatch.setattr("simulation.scripted.scenario.WAIT_MS_MAX", 100)
+        scenario.wait_until("pigs fly", lambda: False)
+
+    with pytest.raises(InvariantBroken, match=r"^the script has waited in vain for 100 ms until pigs fly\n") as raised:
+        ScriptedScenario(hopeless, "process", 7).run()
+    assert str(raised.value).endswith("replay it: ./board simulate --kind hopeless --seed 7")
