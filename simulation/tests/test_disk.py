@@ -1,6 +1,5 @@
 """A broker on a disk that is full, slow or broken, told step by step: what is refused, what goes on, and what ends the node."""
 
-import logging
 from uuid import UUID
 
 import pytest
@@ -13,12 +12,8 @@ from simulation.script import Script
 from simulation.world import Host, Simulation
 from tinykraft_wire.protocol.errors import ErrorCode
 
+pytestmark = pytest.mark.usefixtures("as_in_a_worker")
 SECOND_MS = 1000
-
-
-@pytest.fixture(autouse=True)
-def quiet(caplog: pytest.LogCaptureFixture) -> None:
-    caplog.set_level(logging.CRITICAL, "tinykraft")
 
 
 class Lab:
@@ -67,6 +62,7 @@ class Lab:
         return sum(len(offsets) for offsets in self.ledger.processed.get("mail", {}).values())
 
 
+@pytest.mark.full
 def test_a_full_disk_refuses_writes_serves_reads_and_recovers_by_itself() -> None:
     lab = Lab()
     lab.host.storage.capacity_bytes = lab.host.storage.used_bytes

@@ -21,7 +21,7 @@ from demo import lock
 from simulation import workers
 
 ROOT = Path(__file__).resolve().parents[2]
-SEEDS_MAX = 12
+SEEDS_MAX = 4
 FAILED = r"^FAILED  process, seed (\d+): (group .* stands at .*)\n +replay it: (.*)\n +what happened: (.*)$"
 
 

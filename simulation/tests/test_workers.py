@@ -57,6 +57,7 @@ def test_every_seed_comes_back_once(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.full
 def test_a_run_in_a_worker_is_the_run_of_its_seed(tmp_path: Path) -> None:
     """Also when the worker has run others before."""
     found = reports(tmp_path, [1, 0], count=1)

@@ -39,11 +39,14 @@ Found = dict[bytes | None, Record]
 
 
 class CompactedTopic(CheckedClient):
-    """See the module. The topic has one partition."""
+    """See the module. The topic has one partition. `deletes`: whether the writer draws tombstones as well."""
 
-    def __init__(self, simulation: Simulation, ledger: Ledger, brokers: str | Sequence[str], topic_id: UUID) -> None:
+    def __init__(
+        self, simulation: Simulation, ledger: Ledger, brokers: str | Sequence[str], topic_id: UUID, *, deletes: bool = True
+    ) -> None:
         super().__init__(simulation, ledger, COMPACTED, brokers)
         self._topic_id = topic_id
+        self._deletes = deletes
         # The newest acknowledged record of each key, and the keys whose records are in flight.
         self._newest: dict[bytes, Record] = {}
         self._under_way: set[bytes] = set()
@@ -63,7 +66,7 @@ class CompactedTopic(CheckedClient):
         while not self.stopping:
             number += 1
             key = b"k%d" % self.rng.randrange(KEYS)
-            value = b"%d" % number if self.rng.randrange(3) else None
+            value = b"%d" % number if self.rng.randrange(3) or not self._deletes else None
             yield from self.write(key, value)
             yield self.sleep(0, WRITE_PAUSE_MS)
         self._writes = False

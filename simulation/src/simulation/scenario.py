@@ -93,7 +93,9 @@ class Scenario:
             self.topics[name] = ((yield from self.admin.create_topic(name, count, settings)), count)
         if self.kind in compacted.KINDS:
             topic_id = yield from self.admin.create_topic(COMPACTED, 1, compacted.TOPIC_SETTINGS)
-            self.compacted = CompactedTopic(self.simulation, self.ledger, self.house.brokers, topic_id)
+            self.compacted = CompactedTopic(
+                self.simulation, self.ledger, self.house.brokers, topic_id, deletes=self.random_faults
+            )
         for number, (name, (topic_id, count)) in enumerate(self.topics.items()):
             self._add_producer(f"p{number}-idem", name, topic_id, count, idempotent=True)
             self._add_producer(f"p{number}-plain", name, topic_id, count, idempotent=False)

@@ -1,4 +1,4 @@
-"""Scripts for a cluster with a compacted topic. Their keys are not among those that its writer draws."""
+"""Scripts for a cluster with a compacted topic. Its writer draws other keys than these, and no tombstones."""
 
 from tinykraft.log.file_names import CLEANED
 
