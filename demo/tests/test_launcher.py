@@ -356,3 +356,17 @@ def test_the_brokers_command_line_is_handed_on(checkout: Checkout) -> None:
     program.write_text('#!/bin/sh\nprintf "tinykraft %s\\n" "$*"\n')
     program.chmod(0o755)
     assert checkout.run("broker", "topics", "--list")[1] == "tinykraft topics --list\n"
+
+
+@pytest.mark.parametrize("words", ["", "-h", "--help", "help", "help up", "up --help", "test --help", "check -h"])
+def test_help_installs_nothing(words: str, tmp_path: Path) -> None:
+    """The real launcher, with a Python that sees no installed package."""
+    python = tmp_path / "python"
+    python.write_text(f'#!/bin/sh\nexec "{os.path.realpath(sys.executable)}" -S "$@"\n')
+    python.chmod(0o755)
+    environment = {**os.environ, "PYTHON": str(python), "BOARD_VENV": "/proc/nowhere/venv"}
+    done = subprocess.run(
+        [ROOT / "board", *words.split()], env=environment, capture_output=True, text=True, timeout=60, check=False
+    )
+    assert (done.stdout or done.stderr).startswith("usage: ./board "), done.stderr
+    assert done.returncode == (0 if words else 2)

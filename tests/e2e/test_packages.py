@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from wheels import TIMEOUT_S, build, install, must, run
+from wheels import TIMEOUT_S, build, install, must, pip, run
 
 PROJECT = {
     "broker/__init__.py": "",
@@ -26,10 +26,14 @@ pytestmark = pytest.mark.timeout(3 * TIMEOUT_S)
 
 
 @pytest.fixture(scope="module")
-def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The interpreter of an environment that has the wheels, pytest and a client."""
-    wheels = build(tmp_path_factory.mktemp("packages"), "libs/wire", "broker")
-    return install(tmp_path_factory.mktemp("environment"), *wheels, "pytest", "confluent-kafka")
+def wheels(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
+    return {wheel.name.partition("-")[0]: wheel for wheel in build(tmp_path_factory.mktemp("packages"), "libs/wire", "broker")}
+
+
+@pytest.fixture(scope="module")
+def python(wheels: dict[str, Path], tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The interpreter of an environment that has the broker's wheel, pytest and a client."""
+    return install(tmp_path_factory.mktemp("environment"), wheels["tinykraft"], "pytest", "confluent-kafka")
 
 
 @pytest.fixture
@@ -52,3 +56,11 @@ def test_a_broken_installation_keeps_no_session_from_starting(python: Path, proj
     broken = run(project, python, "-m", "pytest", "tests/test_orders.py")
     assert "broken on purpose" in broken.stdout
     assert "1 error" in broken.stdout
+
+
+def test_a_member_comes_before_its_copy_and_leaves_it_whole(python: Path, wheels: dict[str, Path], tmp_path: Path) -> None:
+    where = (python, "-c", "import tinykraft_wire.protocol as module; print(module.__path__[0].split('/')[-3])")
+    must(tmp_path, *pip(python), "install", "--no-index", "--no-compile", wheels["tinykraft_wire"])
+    assert must(tmp_path, *where) == "site-packages\n"
+    must(tmp_path, *pip(python), "uninstall", "--yes", "tinykraft-wire")
+    assert must(tmp_path, *where) == "tinykraft_bundle\n"

@@ -8,7 +8,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 TIMEOUT_S = 300
-NOT_SOURCES = shutil.ignore_patterns("*.egg-info", "build", "__pycache__", "tests")
+NOT_SOURCES = shutil.ignore_patterns("*.egg-info", "build", "__pycache__", ".*_cache", "tests")
 
 
 def run(directory: Path, *command: str | Path, **more: str) -> subprocess.CompletedProcess[str]:
@@ -30,20 +30,36 @@ def must(directory: Path, *command: str | Path) -> str:
     return done.stdout + done.stderr
 
 
+def copy_sources(directory: Path) -> Path:
+    """A checkout with what builds read, so that none writes into the real one."""
+    checkout = directory / "checkout"
+    for name in ("broker", "demo", "libs", "playground", "services", "simulation"):
+        shutil.copytree(ROOT / name, checkout / name, symlinks=True, ignore=NOT_SOURCES)
+    for name in ("LICENSE", "README.md", "pyproject.toml", "setup.py"):
+        shutil.copy(ROOT / name, checkout)
+    return checkout
+
+
 def build(directory: Path, *members: str) -> list[Path]:
-    """Source distributions, and the wheels made of them, by `python -m build`; the wheels."""
+    """Source distributions, and the wheels made of them, by `python -m build`; the wheels. Their checkout is gone then."""
+    checkout = copy_sources(directory)
     for member in members:
-        shutil.copytree(ROOT / member, directory / member, ignore=NOT_SOURCES)
-        said = must(directory, sys.executable, "-m", "build", "--no-isolation", "--outdir", "dist", member)
+        said = must(checkout, sys.executable, "-m", "build", "--no-isolation", "--outdir", directory / "dist", member)
         assert "warning" not in said.lower(), said
+    shutil.rmtree(checkout)
     wheels = sorted((directory / "dist").glob("*.whl"))
     assert len(wheels) == len(members)
     return wheels
 
 
+def pip(python: Path) -> tuple[str | Path, ...]:
+    """The command that manages this interpreter's environment, which saves the seconds for a pip of its own."""
+    return sys.executable, "-m", "pip", "--python", python
+
+
 def install(directory: Path, *packages: str | Path) -> Path:
-    """The interpreter of a new environment that has these packages."""
-    must(directory, sys.executable, "-m", "venv", "venv")
+    """The interpreter of a new environment that has these packages. Python compiles only the modules that are used."""
+    must(directory, sys.executable, "-m", "venv", "--without-pip", "venv")
     python = directory / "venv/bin/python"
-    must(directory, python, "-m", "pip", "install", "-q", "-c", ROOT / "constraints.txt", *packages)
+    must(directory, *pip(python), "install", "-q", "--no-compile", "-c", ROOT / "constraints.txt", *packages)
     return python

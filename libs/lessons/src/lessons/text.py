@@ -1,8 +1,11 @@
 """A text in both languages."""
 
+import os
 from dataclasses import dataclass
 
 LANGUAGES = ("ko", "en")
+# What the reader calls the board's command: an installed one sets the variable.
+PROGRAM = os.environ.get("BOARD_COMMAND") or "./board"
 
 
 @dataclass(frozen=True)

@@ -9,7 +9,7 @@ import re
 from dataclasses import dataclass
 
 from lessons.drill import Drill
-from lessons.text import Text
+from lessons.text import PROGRAM, Text
 
 USUAL = "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094"
 SECOND_DATA, SECOND_PORT_BASE = "data/lessons", 28000
@@ -79,7 +79,7 @@ def commands(drill: Drill, where: Place) -> tuple[str, ...]:
 def on_second_board(drill: Drill, language: str | None = None) -> tuple[str, ...]:
     """Commands that run the drill on a board with brokers of its own; without `language`, in that of the shell."""
     return (
-        f"BOARD_BOOTSTRAP_SERVERS= ./board up --detach --data {SECOND_DATA} --port-base {SECOND_PORT_BASE}",
-        f"./board drill {drill.name} --data {SECOND_DATA}" + (f" --language {language}" if language else ""),
-        f"./board down --data {SECOND_DATA}",
+        f"BOARD_BOOTSTRAP_SERVERS= {PROGRAM} up --detach --data {SECOND_DATA} --port-base {SECOND_PORT_BASE}",
+        f"{PROGRAM} drill {drill.name} --data {SECOND_DATA}" + (f" --language {language}" if language else ""),
+        f"{PROGRAM} down --data {SECOND_DATA}",
     )

@@ -1,14 +1,14 @@
 """The brokers become Apache Kafka, and come back."""
 
 from lessons.drill import Drill
-from lessons.text import Text
+from lessons.text import PROGRAM, Text
 
 ANSWERS = (
     Text("게시판을 멈춰야 한다", "The board has to stop"),
     Text("먼저 데이터를 복사해야 한다", "The data has to be copied first"),
     Text("같은 파일 위에서 그대로 이어진다", "It continues on the same files"),
 )
-CHECK = "./board broker migrate check --bootstrap-server {brokers}"
+CHECK = PROGRAM + " broker migrate check --bootstrap-server {brokers}"
 
 DRILLS = (
     Drill(

@@ -2,7 +2,7 @@
 
 from lessons.drill import STRICT, Drill
 from lessons.drills.brokers import LEADER
-from lessons.text import Text
+from lessons.text import PROGRAM, Text
 
 # One partition that broker 1 leads, so that broker 3 is a follower.
 CREATE = "kafka-topics.sh --bootstrap-server {broker} --create --if-not-exists --topic my-acks --replica-assignment 1:2:3"
@@ -163,9 +163,9 @@ DRILLS = (
         ),
         otherwise=Text(
             "리더를 이어받은 브로커가 없었거나, 거절되거나 찾을 수 없는 글이 있었습니다. 컴퓨터가 너무 바빠 제시간에 답하지 "
-            "못했을 수도 있습니다. ./board verify가 모든 글을 하나씩 확인합니다.",
+            f"못했을 수도 있습니다. {PROGRAM} verify가 모든 글을 하나씩 확인합니다.",
             "No broker took over, or some posts were refused or could not be found. The machine may have been too busy to "
-            "respond in time. ./board verify checks every post.",
+            f"respond in time. {PROGRAM} verify checks every post.",
         ),
         code="libs/servicekit/src/servicekit/outbox/publishing.py:publish",
         kafka=(

@@ -16,6 +16,7 @@ from django.utils.html import format_html, strip_tags
 from django.utils.safestring import SafeString, mark_safe
 from django.utils.translation import get_language, ngettext
 from django.utils.translation import gettext as _
+from lessons.text import PROGRAM
 from servicekit import excerpts
 
 from board_web.pages import markdown as texts
@@ -31,6 +32,12 @@ MINUTE, HOUR = 60, 3600
 ROW = ("id", "title", "comment_count", "like_count", "view_count", "writer", "has_page", "on_its_way")
 COMMENT = ("id", "content", "writer", "has_page", "modified_at", "deleted")
 Shown = tuple[tuple[str, Any], ...]
+
+
+@register.filter
+def as_called(text: str) -> str:
+    """The text with the board's command as its owner calls it: `./board` in a checkout, `board` where it is installed."""
+    return text.replace("./board", PROGRAM)
 
 
 @register.simple_tag

@@ -1,0 +1,137 @@
+"""The board without a checkout: the root's wheel in an empty environment, in a shell that was set up for another project."""
+
+import re
+import sys
+import threading
+from collections.abc import Iterator
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
+
+import pytest
+import requests
+from running_board import EmbeddedBoard
+from wheels import ROOT, TIMEOUT_S, build, copy_sources, install, must, pip, run
+
+pytestmark = pytest.mark.timeout(3 * TIMEOUT_S)
+
+MEMBERS = sorted(
+    str(path.parent.relative_to(ROOT)) for place in ("*", "libs/*", "services/*") for path in ROOT.glob(f"{place}/pyproject.toml")
+)
+PACKAGES_OF_ANOTHER_PROJECT = ("article", "demo", "events", "lessons", "tinykraft")
+
+
+class InstalledBoard(EmbeddedBoard):
+    """Run by this program, without --data, from the directory of another project."""
+
+    def __init__(self, directory: Path, *program: str | Path) -> None:
+        self._program, self._project = program, directory / "another project"
+        for package in PACKAGES_OF_ANOTHER_PROJECT:
+            (self._project / package).mkdir(parents=True)
+            (self._project / package / "__init__.py").write_text(f"raise ImportError('{package} of another project')\n")
+        share = directory / "내 자료"
+        foreign = {"BOARD_DATA": "", "XDG_DATA_HOME": str(share), "DJANGO_SETTINGS_MODULE": "mysite.settings"}
+        if len(program) == 1:  # Python itself obeys these
+            foreign |= {"PYTHONPATH": str(self._project), "PYTHONINSPECT": "1", "LC_ALL": "C"}
+        super().__init__(share / "board", environment=foreign)
+
+    def command(self, command: str, *arguments: str) -> list[str]:
+        return ["sh", "-c", 'cd "$0" && exec "$@"', *map(str, (self._project, *self._program)), command, *arguments]
+
+
+@pytest.fixture(scope="module")
+def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The interpreter of an environment with the root's wheel, and setuptools to build members."""
+    directory = tmp_path_factory.mktemp("installed")
+    return install(directory, *build(directory, "."), "setuptools")
+
+
+def use(board: InstalledBoard) -> None:
+    """From up to down, with the files that are no Python modules: templates, styles and translations."""
+    assert board.run("status").stderr == f"board: no board is running on {board.layout.data}; start it with board up\n"
+    try:
+        board.up()
+        assert "<code>board seed</code>" in board.page("/")
+        board.must("seed", "--small")
+        assert board.must("verify").endswith("no difference\n")
+        assert board.must("status").endswith("healthy\n")
+        assert {"popular", "read-view"} <= set(board.must("groups").split())
+        assert "article-topic" in board.must("broker", "topics", "--bootstrap-server", board.bootstrap_servers, "--list")
+        korean = requests.get(board.urls["web"], headers={"Accept-Language": "ko"}, timeout=TIMEOUT_S).text
+        assert "로그인" in korean
+        assert "{" in board.page(re.findall(r'href="(/static/[^"]+\.css)"', korean)[0])
+    finally:
+        board.down()
+    assert (board.layout.data / "article/db.sqlite3").is_file()
+
+
+def test_the_wheel_of_the_root_is_a_whole_board(python: Path, tmp_path: Path) -> None:
+    use(InstalledBoard(tmp_path, python.with_name("board")))
+    assert must(tmp_path, python.with_name("tinykraft"), "--version") == "0.1.0\n"
+    assert "test needs a checkout" in run(tmp_path, python.with_name("board"), "test").stderr
+
+
+def test_the_functions_that_lessons_show_are_found(python: Path, tmp_path: Path) -> None:
+    program = "from lessons.source import DRILLS, function; print({bool(function(drill)) for drill in DRILLS.values()})"
+    assert must(tmp_path, python, "-c", program) == "{True}\n"
+
+
+@pytest.fixture
+def index() -> Iterator[tuple[str, list[str]]]:
+    """The address of a package index that has nothing, and the paths that it is asked for."""
+    asked: list[str] = []
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            asked.append(self.path)
+            self.send_error(404)
+
+    with HTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield f"http://127.0.0.1:{server.server_port}/", asked
+        server.shutdown()
+
+
+@pytest.mark.parametrize("member", [pytest.param(one, marks=() if one == "broker" else pytest.mark.soak) for one in MEMBERS])
+def test_no_name_of_ours_is_looked_up(python: Path, index: tuple[str, list[str]], member: str, tmp_path: Path) -> None:
+    """The environment has all third parties and no member's distribution: pip has to ask for exactly the names of ours."""
+    url, asked = index
+    options = ("--isolated", "--disable-pip-version-check", "--dry-run", "--no-build-isolation", "--index-url", url)
+    done = run(copy_sources(tmp_path), *pip(python), "install", *options, f"./{member}", no_proxy="127.0.0.1")
+    assert (done.returncode, asked) == (0, []), done.stdout + done.stderr
+    run(tmp_path, *pip(python), "install", *options, "tinykraft-wire", no_proxy="127.0.0.1")
+    assert asked == ["/tinykraft-wire/"]  # it would have been seen
+
+
+@pytest.mark.soak
+def test_the_wheels_of_all_members_are_a_whole_board(tmp_path: Path) -> None:
+    use(InstalledBoard(tmp_path, install(tmp_path, *build(tmp_path, *MEMBERS)), "-P", "-m", "demo"))
+
+
+@pytest.fixture(scope="module")
+def url(tmp_path_factory: pytest.TempPathFactory) -> str:
+    """A git URL of the files as they are, committed or not."""
+    checkout = copy_sources(tmp_path_factory.mktemp("repository"))
+    must(checkout, "git", "init", "-q")
+    must(checkout, "git", "add", ".")
+    must(checkout, "git", "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "-qm", "All.")
+    return f"git+{checkout.as_uri()}"
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize(
+    ("part", "module"),
+    [("", "demo.commands.up"), ("#subdirectory=broker", "tinykraft.cli.main"), ("#subdirectory=libs/servicekit", "servicekit")],
+)
+def test_pip_installs_from_a_git_url(url: str, part: str, module: str, tmp_path: Path) -> None:
+    must(tmp_path, install(tmp_path, url + part), "-c", f"import {module}")
+
+
+@pytest.mark.soak
+def test_uvx_and_pipx_give_the_command(url: str, tmp_path: Path) -> None:
+    tools = install(tmp_path, "uv", "pipx").parent
+    places = {name: str(tmp_path / name) for name in ("UV_CACHE_DIR", "UV_TOOL_DIR", "PIPX_HOME", "PIPX_BIN_DIR", "PIPX_MAN_DIR")}
+    uvx = run(tmp_path, tools / "uvx", "--python", sys.executable, "--from", url, "board", "drill", **places)
+    assert "leader-dies" in uvx.stdout, uvx.stderr
+    pipx = run(tmp_path, tools / "pipx", "install", url, **places)
+    assert pipx.returncode == 0, pipx.stderr
+    assert "leader-dies" in must(tmp_path, Path(places["PIPX_BIN_DIR"], "board"), "drill")

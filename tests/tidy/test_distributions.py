@@ -1,0 +1,77 @@
+"""What the distributions require and carry, as setup.py collects it: the root agrees with the members, and none names another."""
+
+import runpy
+import shutil
+import tomllib
+from pathlib import Path
+from typing import Any
+
+import pytest
+from demo.services import ROOT, SERVICES, installed
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
+from wheels import copy_sources
+
+collect = runpy.run_path(str(ROOT / "setup.py"))["collect"]
+MEMBERS = sorted(path.parent for pattern in ("*", "libs/*", "services/*") for path in ROOT.glob(f"{pattern}/pyproject.toml"))
+# Their commands need a checkout.
+NOT_IN_THE_ROOT = {ROOT / "simulation", ROOT / "playground"}
+
+
+def manifest(project: Path) -> dict[str, Any]:
+    return tomllib.loads((project / "pyproject.toml").read_text("utf-8"))
+
+
+def declared(project: Path) -> list[str]:
+    """The requirements that its own pyproject.toml names, with those of its extras."""
+    tables = manifest(project)
+    lists = [table.get("dependencies", []) for table in (tables["project"], tables["tool"].get("bundle", {}))]
+    lists += tables["project"].get("optional-dependencies", {}).values()
+    return [text for texts in lists for text in texts if not text.startswith(".")]
+
+
+@pytest.mark.parametrize("project", [ROOT, *MEMBERS], ids=lambda path: str(path.relative_to(ROOT)))
+def test_requirements_are_not_ours_and_have_bounds_around_their_pin(project: Path) -> None:
+    ours = {canonicalize_name(manifest(one)["project"]["name"]) for one in (ROOT, *MEMBERS)}
+    lines = [line.partition("==") for line in (ROOT / "constraints.txt").read_text("utf-8").splitlines()]
+    pins = {canonicalize_name(name): version for name, _, version in lines}
+    for requirement in map(Requirement, declared(project)):
+        name = canonicalize_name(requirement.name)
+        assert name not in ours, f"pip would ask an index for {name}; name its path in [tool.bundle]"
+        assert {one.operator for one in requirement.specifier} == {">=", "<"}, f"{requirement} needs both bounds"
+        assert pins[name] in requirement.specifier
+
+
+@pytest.mark.parametrize("member", MEMBERS, ids=lambda path: str(path.relative_to(ROOT)))
+def test_a_member_that_needs_others_is_built_by_the_one_setup(member: Path) -> None:
+    needs_it = bool({"bundle", "board"} & manifest(member)["tool"].keys())
+    assert (member / "setup.py").exists() == needs_it
+    assert not needs_it or (member / "setup.py").read_bytes() == (ROOT / "setup.py").read_bytes(), "make it a link to the root's"
+
+
+def test_the_root_has_the_packages_requirements_and_programs_of_the_members() -> None:
+    members, bundle = [member for member in MEMBERS if member not in NOT_IN_THE_ROOT], collect(ROOT)
+    assert bundle.requirements == {text for member in members for text in declared(member)}
+    modules = {path.relative_to(member / "src").as_posix() for member in members for path in (member / "src").rglob("*.py")}
+    assert modules <= bundle.files.keys()
+    for table in ("scripts", "entry-points"):
+        theirs = {name: value for member in members for name, value in manifest(member)["project"].get(table, {}).items()}
+        assert manifest(ROOT)["project"][table] == theirs
+
+
+def test_a_new_service_is_in_the_root_by_being_there(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    checkout = copy_sources(tmp_path)
+    new = shutil.copytree(checkout / "services/popular", checkout / "services/trending")
+    (new / "src/popular").rename(new / "src/trending")
+    text = (new / "pyproject.toml").read_text("utf-8").replace("popular", "trending").replace("port = 3", "port = 5")
+    (new / "pyproject.toml").write_text(text.replace("dependencies = [", 'dependencies = ["numpy>=2,<3", '), "utf-8")
+    bundle = collect(checkout)
+    assert "numpy>=2,<3" in bundle.requirements
+    for name, content in bundle.files.items():
+        (tmp_path / "site" / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / "site" / name).write_bytes(content)
+    monkeypatch.setattr("sys.path", [str(tmp_path / "site")])
+    found = installed()
+    trending = found.pop("trending")
+    assert (trending.package, trending.port, (trending.directory / "manage.py").is_file()) == ("trending", 5, True)
+    assert found == SERVICES
