@@ -38,6 +38,8 @@ class Bundle:
     files: dict[str, bytes] = field(default_factory=dict)
     # The members' directories `src`, for an editable installation.
     sources: set[Path] = field(default_factory=set)
+    # The names of their distributions.
+    names: set[str] = field(default_factory=set)
 
 
 def collect(project: Path) -> Bundle:
@@ -46,6 +48,8 @@ def collect(project: Path) -> Bundle:
         return Bundle(set((project / SDIST_REQUIREMENTS).read_text("utf-8").splitlines()), files_in(project / SDIST_FILES))
     bundle = Bundle()
     add(bundle, project.resolve(), extras=[])
+    # A service may name a member as any requirement. The bundle has it, so no index is asked for it.
+    bundle.requirements = {text for text in bundle.requirements if re.split(r"[^\w.-]", text)[0] not in bundle.names}
     for source in sorted(bundle.sources):
         bundle.files |= files_in(source)
     return bundle
@@ -54,6 +58,7 @@ def collect(project: Path) -> Bundle:
 def add(bundle: Bundle, project: Path, extras: list[str]) -> None:
     """Add what the project needs, and what the members among that need."""
     manifest = tomllib.loads((project / "pyproject.toml").read_text("utf-8"))
+    bundle.names.add(manifest["project"]["name"])
     tool = manifest.get("tool", {})
     if "board" in tool:
         bundle.files |= service_files(project)

@@ -64,9 +64,11 @@ def test_a_new_service_is_in_the_root_by_being_there(tmp_path: Path, monkeypatch
     new = shutil.copytree(checkout / "services/popular", checkout / "services/trending")
     (new / "src/popular").rename(new / "src/trending")
     text = (new / "pyproject.toml").read_text("utf-8").replace("popular", "trending").replace("port = 3", "port = 5")
-    (new / "pyproject.toml").write_text(text.replace("dependencies = [", 'dependencies = ["numpy>=2,<3", '), "utf-8")
+    (new / "pyproject.toml").write_text(
+        text.replace("dependencies = [", 'dependencies = ["numpy>=2,<3", "board-events", '), "utf-8"
+    )
     bundle = collect(checkout)
-    assert "numpy>=2,<3" in bundle.requirements
+    assert bundle.requirements - collect(ROOT).requirements == {"numpy>=2,<3"}
     for name, content in bundle.files.items():
         (tmp_path / "site" / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / "site" / name).write_bytes(content)
