@@ -84,6 +84,7 @@ def test_a_full_disk_refuses_writes_serves_reads_and_recovers_by_itself() -> Non
     assert (lab.host.lives, lab.host.fatal) == (1, [])
 
 
+@pytest.mark.full
 def test_a_full_disk_refuses_a_topic_until_there_is_room() -> None:
     lab = Lab()
     lab.host.storage.capacity_bytes = lab.host.storage.used_bytes
@@ -96,6 +97,7 @@ def test_a_full_disk_refuses_a_topic_until_there_is_room() -> None:
     assert (lab.host.lives, lab.host.fatal) == (1, [])
 
 
+@pytest.mark.full
 def test_a_partition_without_room_is_made_when_there_is_some() -> None:
     """The topic is agreed on, and only then is the disk full."""
     lab = Lab()

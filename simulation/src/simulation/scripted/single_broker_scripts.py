@@ -31,7 +31,7 @@ def broker_dies_before_answering(run: ScriptedScenario) -> None:
 
 
 def broker_dies_within_a_write(run: ScriptedScenario) -> None:
-    """The log ends with the first bytes of a batch, and is written to again."""
+    """The log ends with the first bytes of a batch, is written to again, and is recovered once more."""
     [broker] = run.hosts
     run.wait_until("a segment has begun", lambda: len(run.newest_segment(broker)[1].content) > 0)
     _, segment = run.newest_segment(broker)
@@ -39,6 +39,7 @@ def broker_dies_within_a_write(run: ScriptedScenario) -> None:
     run.kill(broker)
     broker.start()
     run.wait_for_more("acknowledged records", lambda: len(run.ledger.partition(*run.partition).acknowledged), 10)
+    run.kill(broker)
 
 
 def power_fails(run: ScriptedScenario) -> None:
