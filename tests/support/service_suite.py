@@ -125,8 +125,8 @@ def database(request: pytest.FixtureRequest, django_db_blocker: Any, monkeypatch
     vendor = request.param
     url = request.getfixturevalue(f"{vendor}_url")
     with django_db_blocker.unblock(), database_at(url):
-        call_command("migrate", verbosity=0)
         if url not in _migrated_rows:
+            call_command("migrate", verbosity=0)
             _migrated_rows[url] = connection.creation.serialize_db_to_string()
         call_command("flush", verbosity=0, interactive=False, inhibit_post_migrate=True)
         connection.creation.deserialize_db_from_string(_migrated_rows[url])

@@ -14,6 +14,7 @@ from article.models import Article
 from board_topics import Taken, by_key, create_topics, read_topic, without_repetition
 from django.db import connection
 from events.topics import ARTICLE_TOPIC
+from repeats import soak_after
 from service_suite import Database, ServiceProcess, bearer
 from servicekit import crash_points
 from servicekit.identity import Caller
@@ -25,7 +26,6 @@ from waiting import wait_until
 WRITER = Caller(9, "writer")
 MANAGE = Path(__file__).resolve().parents[1] / "manage.py"
 POST = {"board_id": "1", "title": "제목", "content": "본문"}
-WRITE_SECONDS = 30.0
 WRITERS = 4
 
 
@@ -120,6 +120,7 @@ def test_two_transactions_that_commit_in_reverse_id_order_keep_the_order_per_key
     assert [event.data["title"] for event in by_key(taken)[str(x.id)]] == ["x", "A", "C"]
 
 
+@pytest.mark.full
 def test_the_broker_is_down_while_people_post(database: Database, broker: BrokerProcess, tmp_path: Path) -> None:
     """Posts are taken, the worker says what is wrong, and the events arrive later, in order."""
     with (
@@ -148,14 +149,16 @@ def test_the_broker_is_down_while_people_post(database: Database, broker: Broker
 
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
-def test_web_and_relay_write_sqlite_at_once(database: Database, broker: BrokerProcess, tmp_path: Path) -> None:
-    """For 30 s, several writers: nobody ever hears that the database is locked, and every event arrives."""
+@pytest.mark.parametrize("seconds", soak_after(1, [5, 30]))
+@pytest.mark.full
+def test_web_and_relay_write_sqlite_at_once(database: Database, broker: BrokerProcess, tmp_path: Path, seconds: int) -> None:
+    """Several writers: nobody ever hears that the database is locked, and every event arrives."""
     written: list[str] = []
     with (
         ServiceProcess(MANAGE, "web", tmp_path / "web.log") as web,
         ServiceProcess(MANAGE, "worker", tmp_path / "worker.log") as worker,
     ):
-        write_for_a_while(web, written)
+        write_for_a_while(web, written, seconds)
         wait_until(lambda: unsent() == 0, "all events to be sent")
     for process in (web, worker):
         assert "locked" not in process.log_text()
@@ -168,9 +171,9 @@ def test_web_and_relay_write_sqlite_at_once(database: Database, broker: BrokerPr
         assert [event.type for event in without_repetition(events)] == ["article.created", "article.liked", "article.updated"]
 
 
-def write_for_a_while(web: ServiceProcess, written: list[str]) -> None:
+def write_for_a_while(web: ServiceProcess, written: list[str], seconds: int) -> None:
     """Each writer posts, likes and changes; any answer but a good one ends the test."""
-    until, failures = time.monotonic() + WRITE_SECONDS, list[BaseException]()
+    until, failures = time.monotonic() + seconds, list[BaseException]()
 
     def write() -> None:
         try:
