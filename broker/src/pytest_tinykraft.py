@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 
 SETTINGS = "tinykraft_settings"
 SETTINGS_ALIAS, OPTION_ALIAS = "kafka_settings", "--kafka-setting"
+# The ini names that are ours in this session.
+INI_NAMES = pytest.StashKey[list[str]]()
 CLUSTER_BROKERS = 3
 # A topic's name has 249 characters at most; the rest is for the number behind the test's name.
 NAME_CHARACTERS = 200
@@ -32,7 +34,6 @@ MakeTopic = Callable[..., str]
 def pytest_addoption(parser: pytest.Parser) -> None:
     help_text = "settings of the brokers of kafka_broker and kafka_cluster, a line each: name=value"
     parser.addini(SETTINGS, help_text, type="linelist", default=[])
-    parser.addini(SETTINGS_ALIAS, f"an alias of {SETTINGS}", type="linelist", default=[])
     parser.getgroup("tinykraft", "Kafka brokers for tests").addoption(
         "--tinykraft-setting",
         action="append",
@@ -43,8 +44,14 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 @pytest.hookimpl(trylast=True)
-def pytest_load_initial_conftests(parser: pytest.Parser) -> None:
-    """Add the option's alias after all others have added their options, and only if it is free: pytest refuses a name twice."""
+def pytest_load_initial_conftests(early_config: pytest.Config, parser: pytest.Parser) -> None:
+    """Add the aliases after all others have added their names, and only those that are free."""
+    try:
+        early_config.getini(SETTINGS_ALIAS)
+    except (TypeError, ValueError) as error:
+        if "unknown configuration value" in str(error):
+            parser.addini(SETTINGS_ALIAS, f"an alias of {SETTINGS}", type="linelist", default=[])
+            early_config.stash[INI_NAMES] = [SETTINGS_ALIAS, SETTINGS]
     try:
         _, unknown = parser.parse_known_and_unknown_args([OPTION_ALIAS, "name=value"])
     except pytest.UsageError:
@@ -62,12 +69,8 @@ def kafka_settings(pytestconfig: pytest.Config) -> dict[str, str]:
     Override it in a conftest.py to compute them.
     """
     settings = {}
-    aliased = pytestconfig.getini(SETTINGS_ALIAS)
-    for line in [
-        *(aliased if isinstance(aliased, list) else []),
-        *pytestconfig.getini(SETTINGS),
-        *pytestconfig.getoption("--tinykraft-setting"),
-    ]:
+    lines = [line for name in pytestconfig.stash.get(INI_NAMES, [SETTINGS]) for line in pytestconfig.getini(name)]
+    for line in [*lines, *pytestconfig.getoption("--tinykraft-setting")]:
         name, separator, value = line.partition("=")
         if not separator or not name.strip():
             raise pytest.UsageError(f"{SETTINGS} and --tinykraft-setting take name=value, not {line!r}")

@@ -146,6 +146,13 @@ def test_the_aliases_yield_to_a_project_that_has_their_names(pytester: pytest.Py
     run(pytester, "--kafka-setting", "theirs").assert_outcomes(passed=1)
 
 
+def test_lines_of_a_project_under_the_name_of_the_alias_stay_its_own(pytester: pytest.Pytester) -> None:
+    pytester.makeconftest("def pytest_addoption(parser):\n    parser.addini('kafka_settings', '', type='linelist')")
+    pytester.makeini("[pytest]\nkafka_settings =\n    acks all\n    linger=5")
+    pytester.makepyfile("def test_own(kafka_settings):\n    assert kafka_settings == {}")
+    run(pytester).assert_outcomes(passed=1)
+
+
 def test_it_can_be_left_out(pytester: pytest.Pytester) -> None:
     pytester.makepyfile("def test_uses(kafka_broker):\n    pass")
     result = run(pytester, "-p", "no:tinykraft")

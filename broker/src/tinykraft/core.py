@@ -1,6 +1,6 @@
-"""The common shape of the cores (Raft, controller, partition, group coordinator): decide, then replay.
+"""The shape of the controller's core: decide, then replay.
 
-A core is a plain class without clock, disk, network or randomness of its own:
+The core is a plain class without clock, disk, network or randomness of its own:
 
 - ``decide``-like methods take a request and ``now`` and return a `Result`; they change no hard state;
 - hard state moves only in ``replay(record)``, which leader, follower and restart share;

@@ -72,6 +72,8 @@ def test_a_bad_log_level_is_one_line(monkeypatch: pytest.MonkeyPatch, capsys: py
 
 def test_the_log_level_has_an_alias_that_yields(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("TINYKRAFT_LOG_LEVEL", raising=False)
+    monkeypatch.setenv("BROKER_LOG_LEVEL", "trace")
+    assert _log_level() == "INFO"
     monkeypatch.setenv("BROKER_LOG_LEVEL", "warn")
     assert _log_level() == "WARNING"
     monkeypatch.setenv("TINYKRAFT_LOG_LEVEL", "debug")

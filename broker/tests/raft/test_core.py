@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 from tinykraft.clock.randomness import Randomness
-from tinykraft.raft.core import RaftCore, RaftError
+from tinykraft.raft.core import JITTER_MS, RaftCore, RaftError
 from tinykraft.raft.election_store import ElectionState
 from tinykraft.raft.messages import (
     NOT_TOLD,
@@ -25,7 +25,6 @@ from tinykraft.raft.messages import (
     VoteAnswer,
 )
 from tinykraft.raft.ports import Timing
-from tinykraft.raft.replica import JITTER_MS
 from tinykraft.raft.roles import Role
 from tinykraft_wire.protocol.errors import ErrorCode
 

@@ -79,6 +79,8 @@ def _log_level() -> str:
     text = os.environ.get(name) or "INFO"
     level = {"WARN": "WARNING", "FATAL": "CRITICAL", "NOTSET": "DEBUG"}.get(text.upper(), text.upper())
     if level not in LOG_LEVELS:
+        if name == LOG_LEVEL_ALIAS:  # a name so general may be meant for another program
+            return "INFO"
         raise ConfigError(f"{name}={text} is not allowed: it must be one of {', '.join(LOG_LEVELS)}")
     return level
 

@@ -1,6 +1,6 @@
 """Misconfigured nodes: logs each of them once, with the setting to change.
 
-Takes no part in decisions of the quorum: `raft.requests` and `raft.answers` reject requests of such nodes.
+Takes no part in decisions of the quorum: `raft.requests` and `raft.core` reject requests of such nodes.
 """
 
 import logging
