@@ -27,7 +27,7 @@ USAGE = """usage: ./board test [--quick | --full | --soak] [SUITE…] [pytest's 
 
   --quick   the default: every part once, with nothing but Python; at most 5 minutes on two cores
   --full    every distinct check; at most 25 minutes. Needs Java, PostgreSQL, browsers, Node.js and Docker, and reports
-            what lacks them as not run. The default when a suite is named
+            what lacks them as not run. The default when a suite or, by -k, a test is named
   --soak    all that, the remaining seeds and long runs, in random order and with a fresh seed; about two hours.
             BOARD_SEED=N repeats one
 
@@ -43,7 +43,7 @@ LANES = 3
 # pytest's exit status when no test was found or selected.
 NOTHING_COLLECTED = 5
 # What a shell may have for other programs, and would change what the tests do, by the beginning of its name.
-FOREIGN = ("ALLOWED_HOSTS", "CLUSTER_ID", "DJANGO_", "KAFKA_", "LOG_LEVEL", "PYTEST_")
+FOREIGN = ("ALLOWED_HOSTS", "BROKER_LOG_LEVEL", "CLUSTER_ID", "DJANGO_", "KAFKA_", "LOG_LEVEL", "PYTEST_")
 OURS = "KAFKA_PEER_LIBS"
 LOOPBACK = "localhost,127.0.0.1,::1"
 
@@ -195,9 +195,9 @@ def environment(seed: int) -> dict[str, str]:
 
 
 def parse(argv: list[str]) -> Plan:
-    """Tier and suites come first; everything from the first other option on is pytest's. Ends the process on wrong words."""
+    """The last tier named counts; all from the first other option on is pytest's. Ends the process on wrong words."""
     flags = {f"--{tier}": tier for tier in TIERS}
-    tiers = {flags[word] for word in argv if word in flags}
+    tiers = [flags[word] for word in argv if word in flags]
     words = [word for word in argv if word not in flags]
     first_option = next((index for index, word in enumerate(words) if word.startswith("-")), len(words))
     names, options = words[:first_option], words[first_option:]
@@ -205,14 +205,12 @@ def parse(argv: list[str]) -> Plan:
     seed = os.environ.get("BOARD_SEED") or "0"
     if unknown:
         refuse(f"no such suite: {', '.join(unknown)}")
-    if len(tiers) > 1:
-        refuse(f"name one tier, not {' and '.join(sorted(tiers))}; each holds those before it")
     if not (seed.isascii() and seed.isdecimal()):
         refuse(f"BOARD_SEED={seed} is not allowed; a whole number from 0 is")
     if options[:1] in (["-h"], ["--help"]):
         print(usage())
         sys.exit(0)
-    tier = tiers.pop() if tiers else FULL if names else QUICK
+    tier = tiers[-1] if tiers else FULL if names or "-k" in options else QUICK
     suites = [suite for suite in SUITES if not names or not suite.words.isdisjoint(names)]
     return Plan(tier, suites, options, int(seed) or (1 + secrets.randbelow(10**9) if tier == SOAK else 0))
 

@@ -18,11 +18,13 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--tier", choices=TIERS, default=FULL, help="run the tests of this tier and of those before it")
 
 
-@pytest.hookimpl(tryfirst=True)  # before pytest-randomly draws a seed
+@pytest.hookimpl(tryfirst=True)  # before pytest-randomly and Hypothesis draw their seeds
 def pytest_configure(config: pytest.Config) -> None:
-    by_chance = config.option.tier == SOAK
+    by_chance, seed = config.option.tier == SOAK, int(os.environ.get("BOARD_SEED") or 0)
+    if by_chance and getattr(config.option, "hypothesis_seed", None) is None:
+        config.option.hypothesis_seed = seed
     if getattr(config.option, "randomly_seed", None) == "default":
-        config.option.randomly_seed = int(os.environ.get("BOARD_SEED") or 0)
+        config.option.randomly_seed = seed
         config.option.randomly_reorganize &= by_chance
     # No deadlines: a slow machine is no failure.
     settings.register_profile("board", deadline=None, derandomize=not by_chance)

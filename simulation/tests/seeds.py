@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 # `./board test --soak` sets it to a fresh number, and prints that.
-TEST_SEED = os.environ.get("BOARD_TEST_SEED", "0")
+TEST_SEED = os.environ.get("BOARD_SEED", "0")
 
 
 def seeds(name: str, *values: object, quick: int, full: int, soak: int, fresh: int) -> list[Any]:

@@ -10,7 +10,9 @@ from demo.services import ROOT
 from suites import FULL, SUITES, Suite
 
 # The plugin of the tiers, which knows the suites of a tree of its own; no other plugin is loaded, as each costs time.
-CONFIGURATION = f"[pytest]\npythonpath = . {ROOT / 'tools'}\naddopts = --disable-plugin-autoload -p tiers -p randomly\n"
+CONFIGURATION = (
+    f"[pytest]\npythonpath = . {ROOT / 'tools'}\naddopts = --disable-plugin-autoload -p tiers -p randomly -p hypothesispytest\n"
+)
 MARKERS = "markers =\n  quick\n  full\n  soak\n"
 TABLE = """
 from types import SimpleNamespace as Suite
@@ -93,7 +95,7 @@ def test_a_tier_holds_its_tests_and_those_before_it(runner: types.ModuleType, su
 
 
 @pytest.mark.full
-def test_only_a_soak_draws_by_chance(runner: types.ModuleType) -> None:
+def test_only_a_soak_draws_by_chance_and_its_seed_repeats_it(runner: types.ModuleType, monkeypatch: pytest.MonkeyPatch) -> None:
     (runner.ROOT / "good/test_good.py").write_text(DRAWS)
 
     def drawn(tier: str) -> list[str]:
@@ -102,13 +104,8 @@ def test_only_a_soak_draws_by_chance(runner: types.ModuleType) -> None:
         return (runner.ROOT / "drawn").read_text().splitlines()
 
     assert drawn("--quick") == drawn("--full") != drawn("--soak") != drawn("--soak")
-
-
-def test_a_soak_is_repeated_by_its_seed(runner: types.ModuleType, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert (runner.parse([]).seed, runner.parse(["--full"]).seed) == (0, 0)
-    assert runner.parse(["--soak"]).seed > 0
     monkeypatch.setenv("BOARD_SEED", "77")
-    assert runner.environment(runner.parse(["--soak"]).seed)["BOARD_SEED"] == "77"
+    assert drawn("--soak") == drawn("--soak")
 
 
 def test_what_the_shell_has_for_other_programs_changes_no_test(
@@ -161,12 +158,13 @@ def test_suites_are_chosen_by_name_or_kind_and_the_rest_is_pytests(runner: types
     assert (plan.tier, plan.pytest_options) == ("full", ["-k", "mixed", "-x"])
     plan = runner.parse(["-x"])
     assert (plan.tier, len(plan.suites)) == ("quick", 6)
-    assert runner.parse(["good", "--soak"]).tier == runner.parse(["--soak", "good"]).tier == "soak"
+    assert runner.parse(["good", "--soak"]).tier == runner.parse(["--full", "--soak", "good"]).tier == "soak"
+    assert runner.parse(["-k", "one"]).tier == "full"
 
 
 @pytest.mark.parametrize(
     ("words", "seed", "said"),
-    [(["god"], "", "no such suite: god"), (["--full", "--soak"], "", "name one tier"), ([], "x", "BOARD_SEED=x is not allowed")],
+    [(["god"], "", "no such suite: god"), ([], "x", "BOARD_SEED=x is not allowed")],
 )
 def test_wrong_words_are_named(
     runner: types.ModuleType, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, words, seed, said
