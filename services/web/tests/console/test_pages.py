@@ -403,6 +403,15 @@ def test_a_console_that_is_open_to_this_machine_is_closed_under_other_names(
     assert guest.client.get("/console/groups", headers={"Host": host}).status_code == status
 
 
+@pytest.mark.parametrize("header", ["Forwarded", "X-Forwarded-For", "X-Real-IP"])
+def test_a_console_that_is_open_to_this_machine_is_closed_behind_a_proxy(
+    header: str, log: Any, settings: Any, guest: Visitor
+) -> None:
+    settings.CONSOLE_IS_LOCAL, settings.ALLOWED_HOSTS = True, ["*"]
+    answer = guest.client.get("/console/groups", headers={"Host": "127.0.0.1:8000", header: "192.0.2.1"})
+    assert answer.headers["Location"].startswith("/login")
+
+
 def test_a_post_leads_to_its_record(log: Any, settings: Any, guest: Visitor, services: BoardServices) -> None:
     article = services.article()
     path = "/console/topics/article-topic/1?offset=4211"

@@ -19,6 +19,7 @@ from board_web.accounts.models import User
 from board_web.deployment import is_loopback
 from board_web.pages.views.signed_in import signed_in, user_of
 
+PROXY_HEADERS = ("Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-IP")
 P = ParamSpec("P")
 View = Callable[Concatenate[HttpRequest, P], HttpResponse]
 StaffView = Callable[Concatenate[HttpRequest, User, P], HttpResponse]
@@ -34,10 +35,12 @@ def may_read(request: HttpRequest) -> bool:
 
 
 def _is_public(request: HttpRequest) -> bool:
-    # A request for another name has come by a way that the settings do not know: a tunnel, a proxy, or one more published port.
-    if settings.CONSOLE_IS_LOCAL and not is_loopback(split_domain_port(request.get_host())[0]):
-        return False
-    return bool(settings.CONSOLE_IS_PUBLIC)
+    return bool(settings.CONSOLE_IS_PUBLIC) and not (settings.CONSOLE_IS_LOCAL and _is_from_elsewhere(request))
+
+
+def _is_from_elsewhere(request: HttpRequest) -> bool:
+    """Whether it has come by a way that the settings do not know: a tunnel, a proxy, or one more published port."""
+    return not is_loopback(split_domain_port(request.get_host())[0]) or any(name in request.headers for name in PROXY_HEADERS)
 
 
 def readable(view: View[P]) -> View[P]:

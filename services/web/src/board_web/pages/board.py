@@ -20,9 +20,9 @@ from board_web.pages.upstream import Refused, ask
 
 log = logging.getLogger(__name__)
 Json = dict[str, Any]
-# The order that lists have when no other is named.
 # Lists show excerpts, so they do not ask for whole texts.
 SHORT_VIEW = {"view": "short"}
+# The order that lists have when no other is named.
 NEWEST = "new"
 BOARDS_SECONDS = 60.0
 BOARDS_RETRY_SECONDS = 2.0
