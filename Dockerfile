@@ -15,7 +15,8 @@ COPY libs/wire libs/wire
 COPY broker broker
 # Data lives where the apache/kafka image keeps it, and belongs to the same user id: either can open it. Mount a volume there.
 ENV KAFKA_LOG_DIRS=/var/lib/kafka/data
-RUN pip install --quiet --no-build-isolation -c constraints.txt ./broker && \
+# Its setup.py is a link, which a checkout on Windows has as a file with the link's text.
+RUN ln -sf ../setup.py broker/setup.py && pip install --quiet --no-build-isolation -c constraints.txt ./broker && \
     mkdir -p /var/lib/kafka/data && chown board /var/lib/kafka/data
 EXPOSE 9092
 USER board

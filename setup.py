@@ -49,16 +49,21 @@ def collect(project: Path) -> Bundle:
     bundle = Bundle()
     add(bundle, project.resolve(), extras=[])
     # A service may name a member as any requirement. The bundle has it, so no index is asked for it.
-    bundle.requirements = {text for text in bundle.requirements if re.split(r"[^\w.-]", text)[0] not in bundle.names}
+    bundle.requirements = {text for text in bundle.requirements if name_in(text) not in bundle.names}
     for source in sorted(bundle.sources):
         bundle.files |= files_in(source)
     return bundle
 
 
+def name_in(requirement: str) -> str:
+    """The distribution's name, in the one spelling that an index compares (PEP 503)."""
+    return re.sub(r"[-_.]+", "-", re.split(r"[^\w.-]", requirement.strip())[0]).lower()
+
+
 def add(bundle: Bundle, project: Path, extras: list[str]) -> None:
     """Add what the project needs, and what the members among that need."""
     manifest = tomllib.loads((project / "pyproject.toml").read_text("utf-8"))
-    bundle.names.add(manifest["project"]["name"])
+    bundle.names.add(name_in(manifest["project"]["name"]))
     tool = manifest.get("tool", {})
     if "board" in tool:
         bundle.files |= service_files(project)

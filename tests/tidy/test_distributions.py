@@ -65,7 +65,7 @@ def test_a_new_service_is_in_the_root_by_being_there(tmp_path: Path, monkeypatch
     (new / "src/popular").rename(new / "src/trending")
     text = (new / "pyproject.toml").read_text("utf-8").replace("popular", "trending").replace("port = 3", "port = 5")
     (new / "pyproject.toml").write_text(
-        text.replace("dependencies = [", 'dependencies = ["numpy>=2,<3", "board-events", '), "utf-8"
+        text.replace("dependencies = [", 'dependencies = ["numpy>=2,<3", "board-events", "Board_Servicekit>=0.1", '), "utf-8"
     )
     bundle = collect(checkout)
     assert bundle.requirements - collect(ROOT).requirements == {"numpy>=2,<3"}
