@@ -58,7 +58,9 @@ def variables(checkout: Path) -> Surface:
     found: Surface = {}
     for reader, patterns in READERS.items():
         for path in (path for pattern in patterns for path in checkout.glob(pattern)):
-            pattern = f'"({VARIABLE})"' if path.suffix == ".py" else rf"\$\{{({VARIABLE})\b"
+            # In a Compose file every name in capitals is one that the user may set.
+            names = "[A-Z][A-Z0-9_]*" if reader == "compose" else VARIABLE
+            pattern = f'"({names})"' if path.suffix == ".py" else rf"(?<!\$)\$\{{({names})\b"
             found |= {f"variable {reader} > {name}": {} for name in re.findall(pattern, path.read_text(encoding="utf-8"))}
     return found
 
