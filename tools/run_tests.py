@@ -81,9 +81,9 @@ class Run:
 
     @property
     def progress(self) -> str:
-        """Its name, and the last percentage that pytest has printed."""
-        found = re.findall(rb"\[ *(\d+)%\]$", self.output.read_bytes(), re.MULTILINE)
-        return f"{self.suite.name} {int(found[-1]) if found else 0}%"
+        """Its name, and how many tests have ended: pytest prints a character for each."""
+        ended = re.findall(rb"^[.sxXFE]+(?= |$)", self.output.read_bytes(), re.MULTILINE)
+        return f"{self.suite.name} {sum(map(len, ended))}"
 
 
 class Progress:
@@ -99,7 +99,8 @@ class Progress:
         if running and now - self._shown >= (1 if self._terminal else PROGRESS_SECONDS):
             self._shown = now
             minutes, seconds = divmod(int(now - self._began), 60)
-            text = f"[{minutes}:{seconds:02}] {done} of {self._total} suites done; {', '.join(run.progress for run in running)}"
+            tests = ", ".join(run.progress for run in running)
+            text = f"[{minutes}:{seconds:02}] {done} of {self._total} suites done; tests so far: {tests}"
             print(f"\r\033[K{text}" if self._terminal else f"{text}\n", end="", flush=True)
 
     def say(self, text: str) -> None:
@@ -228,6 +229,8 @@ def refuse(why: str) -> None:
 def main(argv: list[str]) -> int:
     plan = parse(argv)
     signal.signal(signal.SIGTERM, lambda number, frame: sys.exit(128 + number))
+    # A shell starts a background job with SIGINT ignored. The suites would inherit that, and `end` needs them to hear it.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     directory = ROOT / "dist" / "tests" if os.access(ROOT, os.W_OK) else Path(tempfile.mkdtemp(prefix="board-tests-"))
     directory.mkdir(parents=True, exist_ok=True)
     what = f"the {plan.tier} tier" + (f" with BOARD_SEED={plan.seed}" if plan.seed else "")

@@ -61,6 +61,9 @@ BROKER_IN_REAL_TIME = (
     "testing",
 )
 
+# They have boards of their own, and mostly wait.
+DRILLS = ("test_control_port.py", "test_drills.py", "test_verify.py")
+
 # The longest begin first, so that no lane ends long after the others.
 SUITES = (
     Suite("simulation", "simulation", "simulation/tests", cpu_bound=True, parallel=True),
@@ -71,16 +74,17 @@ SUITES = (
     Suite("events", "unit", "libs/events", cpu_bound=True),
     Suite("lessons", "unit", "libs/lessons/tests", cpu_bound=True),
     Suite("bench", "unit", "bench/tests", cpu_bound=True),
-    Suite("e2e", "end to end", "tests/e2e", FULL),
-    Suite("conformance", "conformance", "tests/conformance", FULL),
     Suite("crash", "crash", "tests/crash", FULL),
+    Suite("e2e", "end to end", "tests/e2e", FULL, without=DRILLS),
     Suite("browser", "end to end", "tests/browser", FULL),
-    Suite("broker.real-time", "unit", "broker/tests", only=BROKER_IN_REAL_TIME),
+    Suite("e2e.drills", "end to end", "tests/e2e", FULL, only=DRILLS),
+    Suite("conformance", "conformance", "tests/conformance", FULL),
     Suite("compose", "compose", "tests/compose", FULL),
     Suite("servicekit", "services", "libs/servicekit"),
+    Suite("promises", "promises", "tests/promises"),
+    Suite("broker.real-time", "unit", "broker/tests", only=BROKER_IN_REAL_TIME),
     *(Suite(service.name, "services", f"services/{service.name}") for service in SERVICES.values()),
     Suite("demo", "unit", "demo/tests"),
-    Suite("promises", "promises", "tests/promises"),
-    Suite("fuzz", "fuzz", "tests/fuzz"),
+    Suite("fuzz", "fuzz", "tests/fuzz", FULL),
     Suite("cluster", "unit", "libs/cluster/tests"),
 )

@@ -103,7 +103,11 @@ def checkout(tmp_path: Path) -> Checkout:
     return Checkout(tmp_path)
 
 
-@pytest.mark.parametrize("shell", [["sh"], ["dash"], ["bash", "--posix"], ["bash"], ["busybox", "sh"]], ids=" ".join)
+@pytest.mark.parametrize(
+    "shell",
+    [["sh"], ["dash"], ["bash", "--posix"], ["bash"], pytest.param(["busybox", "sh"], marks=pytest.mark.full)],
+    ids=" ".join,
+)
 def test_every_shell_runs_it_in_an_environment_that_is_meant_for_others(checkout: Checkout, shell: list[str]) -> None:
     if shutil.which(shell[0]) is None:
         pytest.skip(f"{shell[0]} is not installed")

@@ -106,6 +106,7 @@ def test_one_broker_or_one_elsewhere_needs_no_name(tmp_path: Path, layout: dict[
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.full
 def test_tables_are_made(tmp_path: Path) -> None:
     for _ in range(2):
         prepare.migrate(Layout(tmp_path), SERVICES["article"], go_on)
@@ -116,6 +117,7 @@ def test_tables_are_made(tmp_path: Path) -> None:
     assert len(tables) > 3
 
 
+@pytest.mark.full
 def test_a_migration_that_fails_is_told_in_its_own_words(tmp_path: Path) -> None:
     (tmp_path / "article" / "db.sqlite3").mkdir(parents=True)
     with pytest.raises(DemoError, match=r"(?s)manage.py migrate of article failed:\n.*unable to open database file"):

@@ -59,6 +59,7 @@ def test_a_child_that_dies_is_restarted_and_that_is_said(supervised: Supervised)
     assert supervised.state().processes[1].restarts == 2
 
 
+@pytest.mark.full
 def test_one_that_dies_while_others_start_is_waited_for(supervised: Supervised) -> None:
     supervised.start("store=once", "web=good")
     supervised.until("ready")
@@ -68,6 +69,7 @@ def test_one_that_dies_while_others_start_is_waited_for(supervised: Supervised) 
     assert len(supervised.pids("store")) == 2
 
 
+@pytest.mark.full
 def test_one_that_never_starts_is_given_up_with_the_end_of_its_log(supervised: Supervised) -> None:
     supervised.start("store=good", "web=dies")
     assert supervised.end() == 1

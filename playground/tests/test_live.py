@@ -105,6 +105,7 @@ def brief(monkeypatch: pytest.MonkeyPatch) -> Live:
 
 
 @pytest.mark.parametrize("off", [None, 3])
+@pytest.mark.full
 def test_it_can_stay_open_for_hours(brief: Live, off: int | None) -> None:
     """What retention has deleted is forgotten by everybody who checks, also while a broker is off."""
     ledger, audit = brief.house.ledger, brief.house.ledger.audit
@@ -124,6 +125,7 @@ def test_it_can_stay_open_for_hours(brief: Live, off: int | None) -> None:
     assert brief.broken is None
 
 
+@pytest.mark.full
 def test_groups_that_slept_while_records_expired_go_on_behind_them(brief: Live) -> None:
     for node_id in (1, 2, 3):
         brief.do("pause", node_id)
@@ -134,6 +136,7 @@ def test_groups_that_slept_while_records_expired_go_on_behind_them(brief: Live) 
     assert all(len(member.positions) == PARTITIONS for member in brief.consumers)
 
 
+@pytest.mark.full
 def test_a_record_that_nobody_takes_is_given_up(live: Live) -> None:
     for node_id in (1, 2, 3):
         live.do("kill", node_id)

@@ -21,6 +21,7 @@ LAST_MS = {
 }
 
 
+@pytest.mark.full
 def test_it_is_the_same_run() -> None:
     passed: list[int] = []
     found = replay("process", 3, None, passed.append)
@@ -32,6 +33,7 @@ def test_it_is_the_same_run() -> None:
 
 
 @pytest.mark.parametrize("bug", SHOWN_IN)
+@pytest.mark.full
 def test_a_planted_bug_shows_soon(bug: str) -> None:
     """In a process of its own: the bug stays in it."""
     done = subprocess.run([sys.executable, "-c", PLANT_AND_RUN, bug], capture_output=True, text=True, timeout=200, check=True)

@@ -40,6 +40,7 @@ def tell(live: Live, name: str) -> Verdict:
 
 
 @pytest.mark.parametrize("name", STORIES)
+@pytest.mark.full
 def test_what_happens_is_measured(live: Live, name: str) -> None:
     for _ in range(3):
         verdict = tell(live, name)

@@ -10,6 +10,7 @@ from browser.test_quality import RULES, transfers
 from browser.visitor import Theme, Visitor
 from playwright.sync_api import Locator, expect
 from redis import Redis
+from repeats import soak_after
 from running_board import EmbeddedBoard
 from waiting import wait_until
 
@@ -30,7 +31,8 @@ PATHS = (
 
 
 @pytest.mark.parametrize(
-    ("theme", "width", "language"), [("light", 1280, "ko"), ("dark", 360, "ko"), ("light", 360, "en"), ("dark", 1280, "en")]
+    ("theme", "width", "language"),
+    soak_after(1, [("dark", 360, "ko"), ("light", 1280, "ko"), ("light", 360, "en"), ("dark", 1280, "en")]),
 )
 def test_accessible_and_no_wider_than_the_screen(visitor: NewVisitor, theme: Theme, width: int, language: str) -> None:
     one = visitor(theme=theme, width=width, language=language)

@@ -5,13 +5,14 @@ import re
 import pytest
 from browser.conftest import NewVisitor
 from playwright.sync_api import expect
+from repeats import soak_after
 
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
 with_and_without = pytest.mark.parametrize("script", [True, False], ids=["script", "no-script"])
 
 
 @with_and_without
-@pytest.mark.parametrize("width", [1280, 360])
+@pytest.mark.parametrize("width", soak_after(1, [360, 1280]))
 def test_a_post_and_what_becomes_of_it(visitor: NewVisitor, script: bool, width: int) -> None:
     writer, reader = visitor(script=script, width=width), visitor(script=script, width=width)
     writer.sign_up()

@@ -13,6 +13,7 @@ from browser.page_with_brokers import GUEST, build, served
 from browser.test_quality import RULES
 from browser.visitor import Theme, Visitor
 from playwright.sync_api import Browser, Page, expect
+from repeats import soak_after
 from simulation.scenario import run
 
 pytestmark = pytest.mark.timeout(900)  # the first test also builds the page
@@ -141,7 +142,7 @@ def test_examples_run_and_one_that_never_ends_is_stopped(file: str, reader: Visi
     expect(example.locator("output")).to_contain_text("did not end")
 
 
-@pytest.mark.parametrize("language", ["ko", "en"])
+@pytest.mark.parametrize("language", soak_after(1, ["ko", "en"]))
 @pytest.mark.parametrize(("part", "ready"), PARTS_OF_PAGE)
 def test_accessible_and_no_wider_than_the_screen(built: Path, chromium: Browser, part: str, ready: str, language: str) -> None:
     with Visitor(chromium, "http://127.0.0.1", language=language) as reader:

@@ -1,20 +1,23 @@
 """The bars of every page, in both languages and themes, on a wide and a narrow screen: accessible, light, no sideways scroll."""
 
+from itertools import product
+
 import pytest
 from axe_playwright_python.sync_playwright import Axe
 from browser.conftest import NewVisitor
 from browser.visitor import Theme
 from playwright.sync_api import Page
+from repeats import soak_after
 
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
 RULES = ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-practice"]
 LIST_BYTES_MAX, ARTICLE_BYTES_MAX = 35_000, 40_000
 FIRST_REQUESTS_MAX = 5
+# The first two have every theme, width and language between them.
+PROFILES = dict.fromkeys([("light", 1280, "ko"), ("dark", 360, "en"), *product(("light", "dark"), (1280, 360), ("ko", "en"))])
 
 
-@pytest.mark.parametrize("language", ["ko", "en"])
-@pytest.mark.parametrize("width", [1280, 360])
-@pytest.mark.parametrize("theme", ["light", "dark"])
+@pytest.mark.parametrize(("theme", "width", "language"), soak_after(2, PROFILES))
 def test_accessible_and_no_wider_than_the_screen(visitor: NewVisitor, theme: Theme, width: int, language: str) -> None:
     one = visitor(theme=theme, width=width, language=language)
     for name, path in one.paths().items():

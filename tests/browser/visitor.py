@@ -20,6 +20,15 @@ CHROMIUM_NAMES = ("chromium", "chromium-browser", "google-chrome")
 PASSWORD = "correct horse battery staple"
 TIMEOUT_MS = 60_000
 HEIGHT = 1080
+DISABLED_FEATURES = (
+    # Chromium loads pages of its own interface for every new window, which takes more CPU than most tests.
+    *("InitialWebUI", "PreloadTopChromeWebUI", "SpareRendererForSitePerProcess", "WebUIReloadButton"),
+    *("WebUIOmniboxAimPopup", "WebUIOmniboxFullPopup", "WebUIOmniboxPopup"),
+    # It reads only the last such list, so this one has to name what Playwright turns off as well.
+    *("AimEnabled", "AvoidCorsURLLoaderRestartOnRedirect", "AvoidUnnecessaryBeforeUnloadCheckSync"),
+    *("DestroyProfileOnBrowserClose", "HttpsFirstBalancedModeAutoEnable", "HttpsUpgrades", "LensOverlay", "MediaRouter"),
+    *("NetworkTimeServiceQuerying", "OptimizationHints", "PaintHolding", "PreconnectToSearch", "ThirdPartyStoragePartitioning"),
+)
 Theme = Literal["light", "dark"]
 
 
@@ -35,8 +44,9 @@ def open_chromium() -> Iterator[Browser]:
         raise BrowserMissing("there is no Chromium; on Debian and Ubuntu: apt-get install chromium fonts-noto-cjk")
     expect.set_options(timeout=TIMEOUT_MS)
     with sync_playwright() as playwright:
+        flags = ["--disable-gpu", f"--disable-features={','.join(DISABLED_FEATURES)}"]
         # Its sandbox does not run as root, as containers and CI have it.
-        browser = playwright.chromium.launch(executable_path=path, chromium_sandbox=os.geteuid() != 0)
+        browser = playwright.chromium.launch(executable_path=path, args=flags, chromium_sandbox=os.geteuid() != 0)
         yield browser
         browser.close()
 

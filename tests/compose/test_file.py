@@ -72,6 +72,7 @@ def test_the_pages_know_where_this_machine_reaches_the_brokers(engine: None) -> 
     assert environment["BOARD_COMPOSE_BROKERS"].split(",") == [f"127.0.0.1:{project.ports[name]}" for name in BROKER_PORTS]
 
 
+@pytest.mark.quick
 def test_nothing_of_this_machine_is_in_an_image() -> None:
     """The recipe names no host, and copies no tests, no caches and no data."""
     recipe = (ROOT / "Dockerfile").read_text()

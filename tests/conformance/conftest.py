@@ -1,6 +1,7 @@
 """The two brokers every conformance test runs against: ours, and Apache Kafka 4.3.1 as the judge.
 
-A test that passes here asserts nothing that Kafka itself does not do.
+A test that passes on both asserts nothing that Kafka itself does not do. No change of our broker can alter what Kafka does, so
+its half runs in the soak tier: run `./board test --soak conformance` after a change of a test, a client or Kafka's version.
 """
 
 from collections.abc import Callable, Iterator
@@ -10,6 +11,7 @@ from itertools import count
 import pytest
 from peers.apache_kafka import ApacheKafka
 from peers.fixtures import jars  # noqa: F401 - the fixture kafka_jars
+from repeats import soak_after
 from tinykraft.testing import BrokerProcess
 from waiting import wait_until
 
@@ -42,7 +44,7 @@ def apache_kafka(kafka_jars: str) -> Iterator[Target]:
         yield Target("apache-kafka", kafka.bootstrap_servers)
 
 
-@pytest.fixture(params=["ours", "apache_kafka"])
+@pytest.fixture(params=soak_after(1, ["ours", "apache_kafka"]))
 def target(request: pytest.FixtureRequest) -> Target:
     """Each test runs once against each broker."""
     found = request.getfixturevalue(request.param)

@@ -13,6 +13,7 @@ from typing import Protocol
 
 import pytest
 from peers.apache_kafka import ApacheKafka, tool
+from repeats import soak_after
 from tinykraft.testing import Cluster
 
 from .conftest import Target
@@ -87,7 +88,7 @@ def apache_three(kafka_jars: str) -> Iterator[Three]:
         yield Three("apache-kafka", kafka.bootstrap_servers, members=kafka).prepare()
 
 
-@pytest.fixture(params=["our_three", "apache_three"])
+@pytest.fixture(params=soak_after(1, ["our_three", "apache_three"]))
 def three(request: pytest.FixtureRequest) -> Three:
     found = request.getfixturevalue(request.param)
     assert isinstance(found, Three)

@@ -13,6 +13,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, To
 from confluent_kafka.admin import AdminClient, NewTopic
 from peers.apache_kafka import ApacheKafka
 from peers.java import compiled, run_program
+from repeats import soak_after
 from tinykraft.testing import BrokerProcess
 from waiting import wait_until
 
@@ -88,7 +89,7 @@ def last_values(found: Found) -> dict[bytes, bytes]:
     return {key: value for key, value in newest.items() if value is not None}
 
 
-@pytest.mark.parametrize("name", ["ours", "apache-kafka"])
+@pytest.mark.parametrize("name", soak_after(1, ["ours", "apache-kafka"]))
 def test_the_newest_value_of_each_key_stays(name: str, tmp_path: Path) -> None:
     with running(name, tmp_path) as (address, data):
         admin = AdminClient({"bootstrap.servers": address})

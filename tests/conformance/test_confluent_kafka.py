@@ -81,6 +81,7 @@ def describe_error(admin: AdminClient, topic: str) -> int | None:
 
 
 @pytest.mark.parametrize("codec", ["none", "gzip", "snappy", "lz4", "zstd"])
+@pytest.mark.quick
 def test_every_codec_comes_back_as_it_was_sent(target: Target, make_topic: MakeTopic, codec: str) -> None:
     topic = make_topic()
     values = [f"값 {number} ".encode() * 20 for number in range(300)]
@@ -93,12 +94,14 @@ def test_every_codec_comes_back_as_it_was_sent(target: Target, make_topic: MakeT
 
 
 @pytest.mark.parametrize("acks", ["0", "1", "all"])
+@pytest.mark.quick
 def test_every_acks(target: Target, make_topic: MakeTopic, acks: str) -> None:
     topic = make_topic()
     send(target, topic, [b"%d" % number for number in range(100)], acks=acks)
     assert len(receive(target, topic, 100)) == 100
 
 
+@pytest.mark.quick
 def test_an_idempotent_producer_keeps_the_order(target: Target, make_topic: MakeTopic) -> None:
     topic = make_topic()
     values = [b"%d" % number for number in range(5000)]

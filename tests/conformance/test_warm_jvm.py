@@ -12,7 +12,7 @@ from peers.java import PROGRAM_FLAGS, compiled, jars, java, run_program
 
 from .conftest import Target
 
-pytestmark = [pytest.mark.usefixtures("kafka_jars"), pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.soak, pytest.mark.usefixtures("kafka_jars"), pytest.mark.timeout(300)]
 SOURCE = Path(__file__).with_name("java") / "Habits.java"
 TIMEOUT_SECONDS = 120
 INPUT = "하나\ntwo"

@@ -21,8 +21,9 @@ PARTITIONS = 4
 OTHER_CLIENT = PARTITIONS - 1
 GROUP = "readers"
 MEMBERS = 2
-BURST = 2
-PAUSE_SECONDS = 0.01
+RECORDS_PER_SECOND = 200  # of each partition
+# Between two bursts. Small ones meet a fault more often in mid-flight; large ones cost the brokers a fraction of the CPU.
+DENSE_SECONDS, SPARSE_SECONDS = 0.01, 0.05
 # Longer than any one fault lasts: a record that is not acknowledged in this time is a failure.
 DELIVERY_TIMEOUT_SECONDS = 120
 END_TIMEOUT_SECONDS = 150.0
@@ -33,8 +34,10 @@ QUIET = {"log_level": 2, "reconnect.backoff.ms": 50, "reconnect.backoff.max.ms":
 class Load:
     """Producers, a group, and the ledger. Numbers of a partition's records are 0, 1, 2, … in the order of sending."""
 
-    def __init__(self, bootstrap_servers: str) -> None:
+    def __init__(self, bootstrap_servers: str, *, dense: bool = True) -> None:
         self._bootstrap = bootstrap_servers
+        self._pause_seconds = DENSE_SECONDS if dense else SPARSE_SECONDS
+        self._burst = round(RECORDS_PER_SECOND * self._pause_seconds)
         self.sent = [0] * PARTITIONS
         # Number -> offset for each partition; an offset is negative when the broker knew the record already and said no more.
         self.acknowledged: list[dict[int, int]] = [{} for _ in range(PARTITIONS)]
@@ -104,7 +107,7 @@ class Load:
         producers = [Producer(settings) for partition in range(PARTITIONS) if partition != OTHER_CLIENT]
         while not self._producing_ends.is_set():
             for partition, producer in enumerate(producers):
-                for _ in range(BURST):
+                for _ in range(self._burst):
                     number = self.sent[partition]
                     try:
                         producer.produce(TOPIC, value_of(partition, number), partition=partition, on_delivery=self._delivered)
@@ -112,7 +115,7 @@ class Load:
                         break
                     self.sent[partition] += 1
                 producer.poll(0)
-            time.sleep(PAUSE_SECONDS)
+            time.sleep(self._pause_seconds)
         for partition, producer in enumerate(producers):
             if left := producer.flush(DELIVERY_TIMEOUT_SECONDS):
                 self.failed.append(f"{left} records for partition {partition} were never answered")
@@ -148,7 +151,7 @@ class Load:
             reconnect_backoff_max_ms=500,
         )
         while not self._producing_ends.is_set():
-            for _ in range(BURST):
+            for _ in range(self._burst):
                 number = self.sent[partition]
                 future = producer.send(TOPIC, value_of(partition, number), partition=partition)
                 self.sent[partition] += 1
@@ -156,7 +159,7 @@ class Load:
                 future.add_errback(
                     lambda error, number=number: self.failed.append(f"record {number} for partition {partition}: {error!r}")
                 )
-            time.sleep(PAUSE_SECONDS)
+            time.sleep(self._pause_seconds)
         producer.flush(DELIVERY_TIMEOUT_SECONDS)
         producer.close(DELIVERY_TIMEOUT_SECONDS)
 

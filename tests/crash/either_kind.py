@@ -16,7 +16,7 @@ from typing import Any
 from confluent_kafka import Message
 from crash.chaos_check import everything
 from peers.apache_kafka import TOOLS, KafkaNode
-from peers.java import java
+from peers.java import PROGRAM_FLAGS, java
 from tinykraft.cli.cluster import Cluster as Connections
 from tinykraft.cli.failures import Failure
 from tinykraft.testing.cluster import Cluster
@@ -106,7 +106,7 @@ class JavaProducer:
         # Without them the tool gives up at the first change of a leader.
         config.write_text(f"enable.idempotence=true\nretries={2**31 - 1}\ndelivery.timeout.ms={int(END_SECONDS * 1000)}\n")
         arguments = ["--bootstrap-server", bootstrap_servers, "--topic", topic, "--throughput", str(per_second)]
-        command = java([TOOLS["verifiable-producer"], *arguments, "--command-config", str(config)])
+        command = java([*PROGRAM_FLAGS, TOOLS["verifiable-producer"], *arguments, "--command-config", str(config)])
         self._output = directory / "java-producer.json"
         with self._output.open("w") as output:
             self._process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output)

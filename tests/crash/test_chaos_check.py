@@ -9,6 +9,7 @@ from crash.chaos_load import PARTITIONS, TOPIC, Load
 from tinykraft.testing.cluster import Cluster
 from tinykraft_wire.record.builder import build_batch
 
+pytestmark = pytest.mark.quick
 RECORDS = 5
 
 

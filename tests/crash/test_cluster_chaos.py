@@ -62,7 +62,7 @@ def test_nothing_acknowledged_is_lost_in_a_cluster(kafka_jars: str, tmp_path: Pa
         admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers, **QUIET})
         for future in admin.create_topics([NewTopic(TOPIC, PARTITIONS, 3)]).values():
             future.result(30)
-        load = Load(cluster.bootstrap_servers)
+        load = Load(cluster.bootstrap_servers, dense=count > len(Faults.KINDS))
         faults = Faults(cluster, rng, load)
         load.start()
         try:

@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from repeats import soak_after
 
 TESTS = Path(__file__).resolve().parents[1]
 LIMIT = 1024
@@ -16,7 +17,7 @@ TIMEOUT_S = 280
 
 
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("brokers", [1, 3])
+@pytest.mark.parametrize("brokers", soak_after(1, [1, 3]))
 def test_more_partitions_than_descriptors(brokers: int) -> None:
     script = f'ulimit -n {LIMIT} && exec "$@"'
     command = ["sh", "-c", script, "sh", sys.executable, "-m", "crash.few_descriptors", str(brokers), str(PARTITIONS)]

@@ -59,6 +59,7 @@ def valkey(board: EmbeddedBoard) -> Redis:
     return Redis(host="127.0.0.1", port=board.layout.valkey_port, socket_timeout=10)
 
 
+@pytest.mark.soak
 def test_the_brokers_are_killed(board: EmbeddedBoard) -> None:
     """One after the other, each as soon as the one before is back."""
     with load(board):
@@ -154,6 +155,7 @@ def test_all_processes_die_at_once(board: EmbeddedBoard) -> None:
     all_is_well(board)
 
 
+@pytest.mark.soak
 def test_it_is_ended_in_order_and_started_again(board: EmbeddedBoard) -> None:
     with load(board, to_the_end=False):
         board.down()

@@ -7,6 +7,7 @@ import pytest
 from peers.apache_kafka import ApacheKafka
 from peers.fixtures import jars  # noqa: F401 - the fixture kafka_jars
 from peers.java import PeerMissing
+from repeats import soak_after
 from running_board import EmbeddedBoard, RunningBoard, embedded_board, given_board
 
 
@@ -28,7 +29,7 @@ def apache_kafka_board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Emb
         yield stack.enter_context(embedded_board(directory, external_broker=kafka.bootstrap_servers))
 
 
-@pytest.fixture(scope="session", params=["given"] if given_board() else ["own_board", "apache_kafka_board"])
+@pytest.fixture(scope="session", params=["given"] if given_board() else soak_after(1, ["own_board", "apache_kafka_board"]))
 def board(request: pytest.FixtureRequest) -> RunningBoard:
     given = given_board()
     if given is not None:

@@ -17,6 +17,7 @@ from running_board import ROOT, EmbeddedBoard, given_board
 
 TIMEOUT_S = 900  # installs first
 pytestmark = [
+    pytest.mark.soak,  # the full tier has the same shell for the launcher alone, and for an installed board
     pytest.mark.skipif(given_board() is not None, reason="the board that runs is not the launcher's"),
     pytest.mark.timeout(TIMEOUT_S),
 ]

@@ -64,7 +64,9 @@ def test_with_one_replica_the_sentence_does_not_hold(board: EmbeddedBoard, name:
 
 
 @pytest.mark.timeout(1800)  # three JVMs, on a busy machine
+@pytest.mark.soak
 def test_the_brokers_become_apache_kafka_and_come_back(board: EmbeddedBoard, kafka_home: Path, kafka_jars: str) -> None:
+    """The full tier has this move in tests/crash, and the drill's steps in demo/tests."""
     (kafka_home / "libs").symlink_to(kafka_jars)
     for name in MOVES:
         check_drill(board, name)

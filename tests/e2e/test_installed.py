@@ -117,6 +117,12 @@ def url(tmp_path_factory: pytest.TempPathFactory) -> str:
     return f"git+{checkout.as_uri()}"
 
 
+def test_a_git_url_gives_the_command(url: str, tmp_path: Path) -> None:
+    """Without the third parties, which `--help` does not need; a soak installs them too."""
+    python = install(tmp_path, "--no-deps", url)
+    assert "usage: board" in must(tmp_path, python.with_name("board"), "--help")
+
+
 @pytest.mark.soak
 @pytest.mark.parametrize(
     ("part", "module"),

@@ -12,6 +12,7 @@ import pytest
 from demo.groups import group_positions
 from demo.services import SERVICES
 from redis import Redis
+from repeats import soak_after
 from running_board import EmbeddedBoard
 from waiting import wait_until
 
@@ -21,7 +22,7 @@ FALSIFIES = re.compile(r"python -c '(import json, redis.*?)' ID$", re.DOTALL | r
 pytestmark = pytest.mark.timeout(300)
 
 
-@pytest.mark.parametrize("kind", ["own_board", "apache_kafka_board"])
+@pytest.mark.parametrize("kind", soak_after(1, ["own_board", "apache_kafka_board"]))
 def test_a_falsified_count_is_right_after_the_next_comparison(kind: str, request: pytest.FixtureRequest) -> None:
     board: EmbeddedBoard = request.getfixturevalue(kind)
     article_id = board.post("거짓 좋아요")["id"]

@@ -11,7 +11,7 @@ from waiting import TIMEOUT_SECONDS
 pytestmark = pytest.mark.skipif(given_board() is not None, reason="the board that runs is not the launcher's")
 
 
-@pytest.fixture
+@pytest.fixture(scope="module")
 def quiet_board(own_board: EmbeddedBoard) -> EmbeddedBoard:
     """With a few posts, all of them taken."""
     own_board.must("seed", "--small")

@@ -37,7 +37,8 @@ def valkey(board: EmbeddedBoard) -> Iterator["Redis"]:
 
 
 def differences(board: EmbeddedBoard) -> str:
-    done = board.run("verify")
+    """No event is under way, so `verify` need not wait long for one that explains them."""
+    done = board.run("verify", "--timeout", "4")
     assert done.returncode == 1, done.stdout + done.stderr
     assert "differs: " in done.stdout
     return done.stdout

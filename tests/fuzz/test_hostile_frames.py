@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from uuid import UUID
 
 import pytest
+from repeats import soak_after
 from sample_messages import STRING_BYTES_MAX, generate, mutate, request_frame, structs_within
 from tinykraft.server.api_table import BROKER, Api, served_on
 from tinykraft.testing import BrokerProcess
@@ -20,8 +21,8 @@ from tinykraft_wire.protocol.message import Request
 from .hostile import answers_in, assert_serves, create_topics, decode_answer, framed, resident_bytes, send_each
 
 pytestmark = pytest.mark.timeout(600)
-MUTATIONS_PER_VERSION = 1000
-MUTATIONS_OF_BODY_PER_VERSION = 200
+MUTATIONS_PER_VERSION = soak_after(1, [150, 1000])
+MUTATIONS_OF_BODY_PER_VERSION = soak_after(1, [50, 200])
 SAMPLES_PER_VERSION = 20
 # How much larger than at its start the broker may be, whatever was sent.
 GROWTH_BYTES_MAX = 150 * 2**20
@@ -100,24 +101,26 @@ def test_a_frame_cut_at_every_byte_gets_no_answer(broker: BrokerProcess, topics:
 
 
 @pytest.mark.parametrize("api", APIS, ids=lambda api: api.key.name)
-def test_damaged_frames(broker: BrokerProcess, topics: dict[str, UUID], api: Api) -> None:
+@pytest.mark.parametrize("mutations", MUTATIONS_PER_VERSION)
+def test_damaged_frames(broker: BrokerProcess, topics: dict[str, UUID], api: Api, mutations: int) -> None:
     """Flipped bits, wrong lengths, huge counts, missing and doubled parts, in header and body."""
     for version in versions(api):
         rng = random.Random(f"{api.key} {version}")
         frames = [sample(api, version, number, topics) for number in range(SAMPLES_PER_VERSION)]
-        damaged = [framed(mutate(rng.choice(frames), rng)) for _ in range(MUTATIONS_PER_VERSION)]
+        damaged = [framed(mutate(rng.choice(frames), rng)) for _ in range(mutations)]
         for answer in send_each(broker.port, damaged):
             assert len(answers_in(answer)) <= 1
 
 
 @pytest.mark.parametrize("api", APIS, ids=lambda api: api.key.name)
+@pytest.mark.parametrize("mutations", MUTATIONS_OF_BODY_PER_VERSION)
 def test_damaged_bodies_are_answered_in_the_right_form_or_not_at_all(
-    broker: BrokerProcess, topics: dict[str, UUID], api: Api
+    broker: BrokerProcess, topics: dict[str, UUID], api: Api, mutations: int
 ) -> None:
     for version in versions(api):
         rng = random.Random(f"body {api.key} {version}")
         frames = []
-        for number in range(MUTATIONS_OF_BODY_PER_VERSION):
+        for number in range(mutations):
             request = good_request(api, version, number, topics)
             frame = request_frame(request, version)
             body = sum(len(part) for part in encode(request, version))
@@ -129,6 +132,7 @@ def test_damaged_bodies_are_answered_in_the_right_form_or_not_at_all(
 
 
 @pytest.mark.parametrize("api", APIS, ids=lambda api: api.key.name)
+@pytest.mark.quick
 def test_values_at_the_edges(broker: BrokerProcess, topics: dict[str, UUID], api: Api) -> None:
     """Well-formed requests with the least and greatest numbers, no and very long strings, nulls, unknown ids."""
     for version in versions(api):
@@ -155,6 +159,7 @@ def test_values_at_the_edges(broker: BrokerProcess, topics: dict[str, UUID], api
         pytest.param(framed(b"\x00\x01\x00\x03\x00\x00\x00\x01\xff\xff"), id="a version that is gone"),
     ],
 )
+@pytest.mark.quick
 def test_what_is_no_request_gets_no_answer(broker: BrokerProcess, payload: bytes) -> None:
     assert send_each(broker.port, [payload] * 20) == [b""] * 20
 

@@ -7,4 +7,6 @@ import pytest
 
 
 def soak_after(count: int, values: Iterable[object]) -> list[Any]:
-    return [pytest.param(value, marks=() if index < count else pytest.mark.soak) for index, value in enumerate(values)]
+    """A tuple holds the values of several parameters."""
+    rows = [value if isinstance(value, tuple) else (value,) for value in values]
+    return [pytest.param(*row, marks=() if index < count else pytest.mark.soak) for index, row in enumerate(rows)]

@@ -108,6 +108,7 @@ def test_only_a_soak_draws_by_chance_and_its_seed_repeats_it(runner: types.Modul
     assert drawn("--soak") == drawn("--soak")
 
 
+@pytest.mark.full
 def test_what_the_shell_has_for_other_programs_changes_no_test(
     runner: types.ModuleType, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -132,6 +133,7 @@ def test_what_the_shell_has_for_other_programs_changes_no_test(
         ("absent", "FAILED  absent: there is no directory absent"),
     ],
 )
+@pytest.mark.full
 def test_what_is_wrong_is_named(runner: types.ModuleType, capsys: pytest.CaptureFixture[str], suite: str, said: str) -> None:
     assert runner.main(["good", suite]) == 1
     out = capsys.readouterr().out
@@ -139,6 +141,7 @@ def test_what_is_wrong_is_named(runner: types.ModuleType, capsys: pytest.Capture
     assert out.splitlines()[-1].endswith(f" passed, {out.count(f'FAILED  {suite}: ')} failed")
 
 
+@pytest.mark.full
 def test_what_did_not_run_fails_only_where_all_is_required(
     runner: types.ModuleType, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -181,6 +184,7 @@ def test_nothing_selected_is_no_success(runner: types.ModuleType, capsys: pytest
     assert capsys.readouterr().out.splitlines()[-1] == "0 passed, 0 failed"
 
 
+@pytest.mark.full
 def test_suites_run_at_once_and_show_their_progress(
     runner: types.ModuleType, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -199,7 +203,7 @@ def test_meets():
     (runner.ROOT / "good/test_good.py").write_text(meets.format(mine=first, other=second))
     (runner.ROOT / "mixed/test_mixed.py").write_text(meets.format(mine=second, other=first))
     assert runner.main(["good", "mixed"]) == 0
-    assert "0 of 2 suites done; good 0%, mixed 0%" in capsys.readouterr().out
+    assert "0 of 2 suites done; tests so far: good 0, mixed 0" in capsys.readouterr().out
     assert all("1 passed in" in (runner.ROOT / f"dist/tests/{name}.log").read_text() for name in ("good", "mixed"))
 
 
@@ -221,6 +225,7 @@ def test_a_suite_that_hangs_is_ended(
     assert "FAILED  good: not finished within 5 s" in capsys.readouterr().out
 
 
+@pytest.mark.full
 def test_two_suites_divide_a_directory(runner: types.ModuleType, monkeypatch: pytest.MonkeyPatch, capsys) -> None:
     (runner.ROOT / "good/test_more.py").write_text("def test_three(): pass\n")
     places = ("test_more.py",)

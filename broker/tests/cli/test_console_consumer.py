@@ -190,6 +190,7 @@ def test_a_signal_ends_it_with_its_offsets_committed(
     assert "has no active members" in described.err
 
 
+@pytest.mark.full
 def test_a_broker_that_is_killed_and_comes_back(run: Run) -> None:
     """The consumer waits for it, and goes on: every record once."""
     with BrokerProcess() as broker:

@@ -192,6 +192,7 @@ def test_what_kafka_knows_and_this_broker_does_not_is_refused_by_name() -> None:
 SOURCES = Path(config.__file__).parents[1]
 
 
+@pytest.mark.full
 def test_what_nothing_reads_says_why_and_stands_in_the_readme() -> None:
     """A setting that is taken has an effect, or a reason in the one place that lists those without."""
     elsewhere = [path for path in SOURCES.rglob("*.py") if path.name not in ("definitions.py", "later.py")]

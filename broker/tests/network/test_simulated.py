@@ -286,6 +286,7 @@ def test_a_full_backlog_does_not_answer_and_does_not_refuse(lab: Lab) -> None:
     assert (len(lab.accepted), client.lost) == (1, [])
 
 
+@pytest.mark.full
 def test_a_paused_node_takes_as_many_connections_as_its_backlog_has_room_for(lab: Lab) -> None:
     lab.two.pause()
     clients = [lab.connect() for _ in range(BACKLOG + 1)]

@@ -78,6 +78,7 @@ def test_several_groups_and_large_batches_have_their_seconds(
     assert behind == [pytest.approx(hours * 3600, abs=TIMEOUT_SECONDS) for hours in (2, 2, 1, 1)]
 
 
+@pytest.mark.full
 def test_many_partitions_and_groups_take_as_few_requests_as_one(
     kafka_broker: BrokerProcess, kafka_topic: Callable[..., str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -117,6 +118,7 @@ def test_many_partitions_and_groups_take_as_few_requests_as_one(
 
 
 @pytest.mark.parametrize("leads", [False, True], ids=["follower", "controller"])
+@pytest.mark.full
 def test_a_broker_that_hangs_hides_no_other(kafka_cluster: Brokers, leads: bool) -> None:
     """Also when the others ask it for the quorum."""
     before = looked(kafka_cluster.bootstrap_servers)

@@ -96,6 +96,7 @@ def end_of_metadata(found: Cluster) -> int:
     return max((voter.log_end for voter in found.quorum.voters), default=0) if found.quorum is not None else 0
 
 
+@pytest.mark.full
 def test_a_broker_that_hangs_holds_no_look_up(kafka_cluster: Brokers) -> None:
     """It would have the whole time of the test to answer, and others are seen to change meanwhile."""
 

@@ -14,6 +14,7 @@ from servicekit import jobs as servicekit_jobs
 from tinykraft.testing import Cluster
 from waiting import wait_until
 
+pytestmark = pytest.mark.full
 MANAGE = Path(__file__).parent / "sample_service/manage.py"
 QUEUE = "sample-service-jobs"
 

@@ -22,6 +22,7 @@ from servicekit import processes
 from servicekit.processes import Worker, make_worker
 from waiting import wait_until
 
+pytestmark = pytest.mark.full
 MANAGE = Path(__file__).parent / "sample_service/manage.py"
 OPTIONS = {"web": ("--port", "--host"), "worker": ("--health-port", "--health-host"), "jobs": ("--health-port", "--health-host")}
 on_sqlite = pytest.mark.parametrize("database", ["sqlite"], indirect=True)

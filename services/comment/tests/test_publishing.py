@@ -19,6 +19,7 @@ from servicekit.outbox.relay import Relay
 from tinykraft.testing import BrokerProcess
 from waiting import wait_until
 
+pytestmark = pytest.mark.full
 MANAGE = Path(__file__).resolve().parents[1] / "manage.py"
 
 

@@ -4,6 +4,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
 import requests
 from board_events import History
 from confluent_kafka import ConsumerGroupTopicPartitions
@@ -13,6 +14,7 @@ from service_suite import ServiceProcess
 from servicekit.consuming.projecting import configured_projection
 from waiting import wait_until
 
+pytestmark = pytest.mark.full
 MANAGE = Path(__file__).resolve().parents[1] / "manage.py"
 
 

@@ -4,12 +4,14 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import pytest
 import requests
 from board_events import History
 from origins import Origins
 from service_suite import ServiceProcess
 from waiting import wait_until
 
+pytestmark = pytest.mark.full
 MANAGE = Path(__file__).resolve().parents[1] / "manage.py"
 NOBODY = "http://127.0.0.1:1"
 

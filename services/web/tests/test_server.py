@@ -15,6 +15,7 @@ from django.core.management import call_command
 from peers.valkey import valkey
 from service_suite import Database, ServiceProcess
 
+pytestmark = pytest.mark.full
 MANAGE = Path(__file__).resolve().parents[1] / "manage.py"
 
 

@@ -44,6 +44,7 @@ def test_a_letter_is_the_record_with_headers_that_say_why(kafka, name, key, valu
     }
 
 
+@pytest.mark.full
 def test_a_letter_that_is_not_acknowledged_is_no_letter(kafka, name, monkeypatch: pytest.MonkeyPatch) -> None:
     """There is no dead letter topic, and nobody makes one; when there is one, the same sender goes on."""
     monkeypatch.setattr(dead_letters, "ACKNOWLEDGE_SECONDS", 3.0)

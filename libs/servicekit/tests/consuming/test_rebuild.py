@@ -42,6 +42,7 @@ def test_the_rebuilt_projection_equals_the_live_one(kafka, topic, name, diary, s
     assert "rebuild" not in _groups(kafka)
 
 
+@pytest.mark.full
 def test_it_can_be_swapped_in_under_load(kafka, topic, name, diary, store, running) -> None:
     """The live consumer goes on behind it: no event is lost or twice."""
     events = posts(60)

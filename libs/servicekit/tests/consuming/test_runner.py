@@ -97,6 +97,7 @@ def test_kafkas_offset_is_never_ahead_of_the_projection(kafka, topic, name, diar
     assert kafka.committed(name) == kafka.ends(topic)
 
 
+@pytest.mark.full
 def test_a_rebalance_neither_repeats_nor_leaves_out(kafka, topic, name, diary, consumer, running) -> None:
     events = posts(60)
     half = len(events) // 2
@@ -115,6 +116,7 @@ def test_a_rebalance_neither_repeats_nor_leaves_out(kafka, topic, name, diary, c
     assert kafka.committed(name) == kafka.ends(topic)
 
 
+@pytest.mark.full
 def test_what_is_revoked_is_committed_before_the_next_owner_has_it(
     kafka, topic, name, diary, consumer, running, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -281,6 +283,7 @@ def test_an_effect_that_always_fails_is_a_dead_letter(kafka, topic, name, diary,
     assert kafka.committed(name) == kafka.ends(topic)
 
 
+@pytest.mark.full
 def test_the_letter_is_acknowledged_before_the_offset_is_committed(
     kafka, name, store, diary, running, monkeypatch: pytest.MonkeyPatch
 ) -> None:

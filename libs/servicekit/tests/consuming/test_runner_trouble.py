@@ -15,6 +15,8 @@ from servicekit.envelope import Envelope, encode
 from tinykraft.testing import BrokerProcess
 from waiting import wait_until
 
+pytestmark = pytest.mark.full
+
 
 def test_while_valkey_is_down_it_waits_and_stays_a_member(
     kafka, topic, name, own_valkey: ValkeyServer, diary_in, running

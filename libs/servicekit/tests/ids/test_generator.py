@@ -167,6 +167,7 @@ def test_threads_get_different_ids_and_each_its_own_in_order(database: Database)
     assert WorkerLease.objects.count() == 1
 
 
+@pytest.mark.full
 def test_processes_get_different_ids(database: Database) -> None:
     program = (
         "import django; django.setup()\nfrom servicekit.ids.generator import next_id\nfor _ in range(3000): print(next_id())"

@@ -84,6 +84,7 @@ def sampling(client: Redis, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 
 @pytest.mark.usefixtures("sampling")
+@pytest.mark.full
 def test_it_looks_only_while_somebody_wants_to_see_it(client: Redis, monkeypatch: pytest.MonkeyPatch) -> None:
     with client.pubsub() as news:
         news.subscribe(CLUSTER_NEWS)

@@ -85,6 +85,7 @@ def test_attacks_are_text(text: str) -> None:
 
 
 @pytest.mark.parametrize("part", ["http://(", "$://", "![", "[", "*a", "<", "`", "> ", "- ", "|a", "https://a.kr ", "a@b.kr "])
+@pytest.mark.full
 def test_no_text_takes_long(part: str) -> None:
     """Of the CPU, which all readers share: some rules look at the rest of the text for each of its parts.
 
