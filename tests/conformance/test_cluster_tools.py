@@ -15,6 +15,7 @@ import pytest
 from peers.apache_kafka import ApacheKafka, tool
 from repeats import soak_after
 from tinykraft.testing import Cluster
+from waiting import wait_until
 
 from .conftest import Target
 from .test_cli import both, lines, ours, output, theirs
@@ -230,7 +231,7 @@ def test_a_broker_dies_is_forgotten_and_comes_back(three: Three) -> None:
     asked("cluster", "unregister", "--bootstrap-server", three.bootstrap_servers, "--id", "3")
     eventually(lambda: len(asked(*endpoints)) == 3)
     three.members.start(3)
-    eventually(three.whole)
+    wait_until(three.whole, "broker 3 to be in sync")  # a JVM starts slowly
     assert three.leaders()[2] != "3"
     done = [f"Successfully completed leader election (PREFERRED) for partitions {TOPIC}-2"]
     assert output(ours("leader-election", three, *preferred)) == done
