@@ -1,6 +1,7 @@
 """The cluster as a table."""
 
-from board_web.console.maps import FOUND_PARTITIONS_MAX, PARTITIONS_MAX, draw, matching
+from board_web.console.maps import FOUND_PARTITIONS_MAX, PARTITIONS_MAX, Folded, draw, matching
+from board_web.console.templatetags.console import FOLDED_MAX, listed
 from tinykraft_cluster.values import Broker, Cluster, Group, Partition, Position
 
 
@@ -48,3 +49,9 @@ def test_what_matches_and_has_no_room_is_folded() -> None:
     drawn = draw(found, matching(found, "orders"))
     assert (len(drawn.rows), [one.topic for one in drawn.folded]) == (2, ["orders"])
     assert draw(found, ["orders"]).rows == ()
+
+
+def test_folded_topics_keep_their_order_and_those_with_trouble_their_room() -> None:
+    names = [f"topic-{number:03}" for number in range(FOLDED_MAX + 1)]
+    folded = [Folded(name, 3, int(name == names[-1])) for name in names]
+    assert [one.topic for one in listed(folded)] == [*names[:-2], names[-1]]

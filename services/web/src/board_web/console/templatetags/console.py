@@ -36,6 +36,12 @@ STATES = {
 }
 
 
+def listed(folded: Collection[maps.Folded]) -> list[maps.Folded]:
+    """Those with trouble get the room first. The order is by name, so that no line moves while replicas catch up."""
+    chosen = sorted(folded, key=lambda one: (not one.short, one.topic))[:FOLDED_MAX]
+    return sorted(chosen, key=lambda one: one.topic)
+
+
 @register.inclusion_tag("console/_map.html", takes_context=True)
 def cluster_map(context: template.Context, look: Look, topics: Collection[str] = ()) -> dict[str, Any]:
     """`topics`: the names of those whose partitions are shown; without any, the board's own."""
@@ -44,8 +50,7 @@ def cluster_map(context: template.Context, look: Look, topics: Collection[str] =
         "request": request,
         "map": drawn,
         "rows": mark_safe("".join(_row(row, language) for row in drawn.rows)),
-        # Those with trouble first.
-        "listed": sorted(drawn.folded, key=lambda one: (not one.short, one.topic))[:FOLDED_MAX],
+        "listed": listed(drawn.folded),
         "is_current": look.is_current,
         "name": f"map{sum(name.startswith('map') for name in noted(request))}",
     }
