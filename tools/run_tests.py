@@ -38,8 +38,8 @@ END_SECONDS = 30
 POLL_SECONDS = 0.1
 # Between two lines of progress where they cannot replace each other, as in a log.
 PROGRESS_SECONDS = 20
-# Suites at a time. Those in real time wait more than they compute: three of them keep two cores busy.
-LANES = 3
+# Suites at a time. Those in real time wait more than they compute: four keep two cores busy, or three if two run whole systems.
+LANES, LANES_OF_SYSTEMS = 4, 3
 # pytest's exit status when no test was found or selected.
 NOTHING_COLLECTED = 5
 # What a shell may have for other programs, and would change what the tests do, by the beginning of its name.
@@ -129,7 +129,9 @@ def run_suites(plan: Plan, directory: Path) -> list[reports.Outcome]:
 
 
 def may_begin(suite: Suite, running: list[Suite], plan: Plan) -> bool:
-    return len(running) < (1 if plan.live else LANES) and all(one.cpu_bound == suite.cpu_bound for one in running)
+    systems = sum(one.tier == FULL for one in (suite, *running)) if plan.tier != QUICK else 0
+    lanes = 1 if plan.live else LANES_OF_SYSTEMS if systems > 1 else LANES
+    return len(running) < lanes and all(one.cpu_bound == suite.cpu_bound for one in running)
 
 
 def is_over(run: Run, plan: Plan) -> bool:

@@ -83,8 +83,8 @@ SUITES = (
     Suite("servicekit", "services", "libs/servicekit"),
     Suite("promises", "promises", "tests/promises"),
     Suite("broker.real-time", "unit", "broker/tests", only=BROKER_IN_REAL_TIME),
-    *(Suite(service.name, "services", f"services/{service.name}") for service in SERVICES.values()),
     Suite("demo", "unit", "demo/tests"),
+    *(Suite(service.name, "services", f"services/{service.name}") for service in SERVICES.values()),
     Suite("fuzz", "fuzz", "tests/fuzz", FULL),
     Suite("cluster", "unit", "libs/cluster/tests"),
 )

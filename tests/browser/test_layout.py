@@ -7,6 +7,7 @@ import pytest
 from browser.conftest import NewVisitor
 from browser.visitor import HEIGHT, Visitor
 from playwright.sync_api import Page, expect
+from repeats import soak_after
 from waiting import wait_until
 
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
@@ -90,7 +91,7 @@ def test_a_phone_shows_which_board_it_is(visitor: NewVisitor, script: bool) -> N
     expect(menu.locator("[aria-current]")).not_to_be_in_viewport()
 
 
-@pytest.mark.parametrize("width", SKETCHES)
+@pytest.mark.parametrize("width", soak_after(1, sorted(SKETCHES)))
 def test_nothing_moves_while_a_page_loads(visitor: NewVisitor, width: int) -> None:
     one = visitor(width=width)
     paths = one.paths()
@@ -106,7 +107,7 @@ def test_nothing_moves_while_a_page_loads(visitor: NewVisitor, width: int) -> No
         assert page.evaluate("shifts.slice(0, -1)") == [], name
 
 
-@pytest.mark.parametrize("width", SKETCHES)
+@pytest.mark.parametrize("width", soak_after(1, sorted(SKETCHES)))
 def test_five_hundred_comments_are_read_page_by_page(visitor: NewVisitor, width: int) -> None:
     one = visitor(width=width)
     page = open_crowded(one)

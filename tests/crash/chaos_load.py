@@ -21,7 +21,6 @@ PARTITIONS = 4
 OTHER_CLIENT = PARTITIONS - 1
 GROUP = "readers"
 MEMBERS = 2
-RECORDS_PER_SECOND = 200  # of each partition
 # Between two bursts. Small ones meet a fault more often in mid-flight; large ones cost the brokers a fraction of the CPU.
 DENSE_SECONDS, SPARSE_SECONDS = 0.01, 0.05
 # Longer than any one fault lasts: a record that is not acknowledged in this time is a failure.
@@ -34,10 +33,11 @@ QUIET = {"log_level": 2, "reconnect.backoff.ms": 50, "reconnect.backoff.max.ms":
 class Load:
     """Producers, a group, and the ledger. Numbers of a partition's records are 0, 1, 2, … in the order of sending."""
 
-    def __init__(self, bootstrap_servers: str, *, dense: bool = True) -> None:
+    def __init__(self, bootstrap_servers: str, *, dense: bool = True, per_second: int = 200) -> None:
+        """`per_second`: records of each partition."""
         self._bootstrap = bootstrap_servers
         self._pause_seconds = DENSE_SECONDS if dense else SPARSE_SECONDS
-        self._burst = round(RECORDS_PER_SECOND * self._pause_seconds)
+        self._burst = round(per_second * self._pause_seconds)
         self.sent = [0] * PARTITIONS
         # Number -> offset for each partition; an offset is negative when the broker knew the record already and said no more.
         self.acknowledged: list[dict[int, int]] = [{} for _ in range(PARTITIONS)]

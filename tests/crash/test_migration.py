@@ -80,8 +80,9 @@ def at_random(nodes: EitherKind, rng: random.Random, migrations: int) -> Iterato
 def test_there_and_back_under_load(nodes: tuple[Cluster, EitherKind], tmp_path: Path, migrations: int) -> None:
     cluster, either = nodes
     say(f"BOARD_SEED={SEED} BOARD_MIGRATIONS={migrations}")
-    load = Load(cluster.bootstrap_servers, dense=migrations > 0)
-    java = JavaProducer(cluster.bootstrap_servers, JAVA_TOPIC, tmp_path, per_second=200 if migrations else 20)
+    per_second = 200 if migrations else 20  # Kafka's dump-log reads every record of every replica
+    load = Load(cluster.bootstrap_servers, dense=migrations > 0, per_second=per_second)
+    java = JavaProducer(cluster.bootstrap_servers, JAVA_TOPIC, tmp_path, per_second)
     load.start()
     try:
         wait_until(lambda: min(load.committed) > 0 and java.acknowledged, "all clients write, and the group commits")

@@ -212,7 +212,9 @@ def test_suites_that_compute_never_run_beside_those_that_wait(runner: types.Modu
     plan = runner.parse([])
     assert runner.may_begin(computes, [computes], plan) and runner.may_begin(waits, [waits], plan)
     assert not runner.may_begin(computes, [waits], plan) and not runner.may_begin(waits, [computes], plan)
-    assert not runner.may_begin(waits, [waits] * runner.LANES, plan)
+    assert runner.may_begin(waits, [waits] * 3, plan) and not runner.may_begin(waits, [waits] * 4, plan)
+    system = Suite("system", "", "", FULL)
+    assert not runner.may_begin(waits, [system, system, waits], runner.parse(["--full"]))
 
 
 @pytest.mark.full
