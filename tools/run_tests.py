@@ -38,7 +38,7 @@ END_SECONDS = 30
 POLL_SECONDS = 0.1
 # Between two lines of progress where they cannot replace each other, as in a log.
 PROGRESS_SECONDS = 20
-# Suites at a time. Those in real time wait more than they compute: four keep two cores busy, or three if two run whole systems.
+# Suites in real time wait more than they compute: four of them keep two cores busy, or three if two run whole systems.
 LANES, LANES_OF_SYSTEMS = 4, 3
 # pytest's exit status when no test was found or selected.
 NOTHING_COLLECTED = 5
@@ -129,9 +129,16 @@ def run_suites(plan: Plan, directory: Path) -> list[reports.Outcome]:
 
 
 def may_begin(suite: Suite, running: list[Suite], plan: Plan) -> bool:
-    systems = sum(one.tier == FULL for one in (suite, *running)) if plan.tier != QUICK else 0
-    lanes = 1 if plan.live else LANES_OF_SYSTEMS if systems > 1 else LANES
-    return len(running) < lanes and all(one.cpu_bound == suite.cpu_bound for one in running)
+    return len(running) < lanes([suite, *running], plan) and all(one.cpu_bound == suite.cpu_bound for one in running)
+
+
+def lanes(suites: list[Suite], plan: Plan) -> int:
+    """How many suites may run at a time, when these are among them."""
+    if plan.live:
+        return 1
+    if suites[0].cpu_bound:
+        return max(2, os.cpu_count() or 1)
+    return LANES_OF_SYSTEMS if plan.tier != QUICK and sum(suite.tier == FULL for suite in suites) > 1 else LANES
 
 
 def is_over(run: Run, plan: Plan) -> bool:
@@ -147,7 +154,7 @@ def begin(suite: Suite, plan: Plan, directory: Path) -> Run:
     # In a session of its own it can be ended with its children; at a terminal it has to stay, for Ctrl-C and a debugger.
     own_session = not (plan.live and sys.stdin.isatty())
     command = [sys.executable, "-m", "pytest", *suite.arguments, f"--tier={plan.tier}", f"--junitxml={report}", "-q"]
-    if suite.parallel and not plan.pytest_options:
+    if suite.parallel and plan.tier != QUICK and not plan.pytest_options:
         command += ["--numprocesses=logical", "--dist=worksteal"]
     with output.open("wb") as file:
         process = subprocess.Popen(

@@ -22,7 +22,7 @@ class Suite:
     tier: str = QUICK
     # It computes and never waits for a clock. Such suites run first, so that they slow no test that has time-outs.
     cpu_bound: bool = False
-    # Its tests are spread over all cores.
+    # Beyond the quick tier, its tests are spread over all cores.
     parallel: bool = False
     # Where two suites divide a directory: the places in it that this one has, or leaves to the other.
     only: tuple[str, ...] = ("",)

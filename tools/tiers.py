@@ -4,6 +4,7 @@ A test's tier is that of its closest mark (`quick`, `full`, `soak`), else that o
 more than Python.
 """
 
+import gc
 import os
 
 import pytest
@@ -39,6 +40,10 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         (kept if tier_of(item) in wanted else left).append(item)
     items[:] = kept
     config.hook.pytest_deselected(items=left)
+
+
+def pytest_collection_finish() -> None:
+    gc.freeze()  # else every full collection of garbage looks at all modules and tests again
 
 
 def tier_of(item: pytest.Item) -> str:
