@@ -82,9 +82,18 @@ class ScriptedCluster(ScriptedScenario):
         return self.key_of(CONSUMER_OFFSETS, partition_of(group, OFFSETS_PARTITIONS))
 
     def partition_away_from_controller(self) -> Key:
-        """A partition of TOPIC whose leader can fail without an election in the quorum. Each begins with another leader."""
+        """A partition of TOPIC whose leader can fail without an election in the quorum."""
         topic_id, count = self.topics[TOPIC]
-        return next((topic_id, index) for index in range(count) if self.leader((topic_id, index)) is not self.controller)
+        keys = [(topic_id, index) for index in range(count)]
+        controller = self.controller
+        # The topic was created while only this broker was unfenced. Its restart hands each partition to another follower.
+        if all(self.leader(key) is controller for key in keys):
+            self.kill(controller)
+            for key in keys:
+                self.wait_for_new_leader(key, controller)
+            controller.start()
+            self.wait_until("all replicas are in sync", lambda: all(self.isr(key) == set(self.hosts) for key in keys))
+        return next(key for key in keys if self.leader(key) is not self.controller)
 
     def wait_for_new_leader(self, key: Key, old: Host) -> None:
         others = [self.id_of(host) for host in self.others(old)]
