@@ -33,6 +33,7 @@ KAFKA_4_3 = {
     "CreatePartitions": (37, 0, 3, 2, "bc"),
     "DeleteGroups": (42, 0, 2, 2, "b"),
     "IncrementalAlterConfigs": (44, 0, 1, 1, "bc"),
+    "ListConfigResources": (74, 0, 1, 0, "b"),
     "ListPartitionReassignments": (46, 0, 0, 0, "bc"),
     "OffsetDelete": (47, 0, 0, None, "b"),
     "Vote": (52, 0, 2, 0, "c"),
