@@ -3,6 +3,7 @@
 import pytest
 from tinykraft.config.broker import BrokerConfig
 from tinykraft.config.definitions import BY_NAME
+from tinykraft.config.files import parse_properties
 from tinykraft.config.later import LATER
 from tinykraft.config.setting import ConfigError
 from tinykraft.config.sources import (
@@ -12,7 +13,6 @@ from tinykraft.config.sources import (
     foreign,
     from_environment,
     parse_override,
-    parse_properties,
 )
 
 FILE = """

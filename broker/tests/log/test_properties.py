@@ -34,3 +34,8 @@ def test_what_is_missing_is_named(missing: str) -> None:
 def test_damage_is_said(data: bytes) -> None:
     with pytest.raises(DirectoryError, match=r"/d/meta\.properties is damaged"):
         MetaProperties.parse(data, "/d")
+
+
+def test_the_escapes_of_java_are_read() -> None:
+    data = META.render().replace(META.cluster_id.encode(), rb"a\:b\=\=")
+    assert MetaProperties.parse(data, "/d").cluster_id == "a:b=="

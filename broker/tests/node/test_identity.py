@@ -28,12 +28,19 @@ def again(storage: SimulatedStorage, logs: LogManager) -> LogManager:
     return claimed(storage)
 
 
-def test_ids_are_spelled_as_kafka_spells_them() -> None:
-    assert check_cluster_id(CLUSTER) == CLUSTER
-    assert check_cluster_id(new_cluster_id(Randomness(3)))
-    for wrong in ("", "x", CLUSTER + "==", CLUSTER[:-1], CLUSTER + "a", "5L6g3nShT+eMCtK//X86sw", "5L6g3nShT-eMCtK--X86sx"):
-        with pytest.raises(DirectoryError, match="is not 22 characters of URL-safe base64; `tinykraft random-uuid` makes one"):
-            check_cluster_id(wrong)
+@pytest.mark.parametrize(
+    "cluster_id",
+    [CLUSTER, "MkU3OEVBNTcwNTJENDM2Qk", "abcdefghijklmnopqrstuv", "1", "a+b/c==", "a b: #1", "a\\n", "게시판🙂"],
+)
+def test_any_text_is_an_id_as_in_kafka(storage: SimulatedStorage, cluster_id: str) -> None:
+    format_directory(claimed(storage), storage, cluster_id, 7, Randomness(1))
+    assert MetaProperties.parse(storage.files(surviving=True)["/data/meta.properties"], "/data").cluster_id == cluster_id
+
+
+@pytest.mark.parametrize("wrong", ["", " ", "a\nb", "\udcff", "x" * 1001], ids=range(5))
+def test_an_id_that_cannot_be_shown_is_refused(wrong: str) -> None:
+    with pytest.raises(DirectoryError, match="it takes 1 to 1000 printable characters; `tinykraft random-uuid` makes one"):
+        check_cluster_id(wrong)
 
 
 def test_new_ids_differ_and_follow_from_the_randomness() -> None:
@@ -70,8 +77,8 @@ def test_what_lies_in_a_directory_is_not_taken_over(storage: SimulatedStorage) -
 
 def test_a_wrong_id_formats_nothing(storage: SimulatedStorage) -> None:
     logs = claimed(storage)
-    with pytest.raises(DirectoryError, match="the cluster id 'nonsense' is not"):
-        identify(logs, storage, "nonsense", 1, Randomness(1), alone=True)
+    with pytest.raises(DirectoryError, match="the cluster id ' ' is not"):
+        identify(logs, storage, " ", 1, Randomness(1), alone=True)
     assert logs.meta is None
     assert not storage.exists("/data/meta.properties")
 

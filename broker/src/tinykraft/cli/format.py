@@ -16,7 +16,7 @@ from tinykraft.storage.real import RealStorage
 
 def main(argv: list[str]) -> int:
     parser = argparse.ArgumentParser(prog="tinykraft format", description=__doc__)
-    parser.add_argument("-t", "--cluster-id", required=True, help="an id from `tinykraft random-uuid`")
+    parser.add_argument("-t", "--cluster-id", required=True, help="any text, such as an id from `tinykraft random-uuid`")
     parser.add_argument("-c", "--config", help="server.properties")
     parser.add_argument(
         "--override", action="append", default=[], metavar="KEY=VALUE", help="a setting that overrides all other sources"

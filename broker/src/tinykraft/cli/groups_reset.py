@@ -11,17 +11,18 @@ import sys
 import time
 from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime, timedelta
-from pathlib import Path
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
 from tinykraft.cli.cluster import Cluster
 from tinykraft.cli.failures import UsageError
+from tinykraft.cli.files import read_text
 from tinykraft.cli.group_offsets import commit, committed
 from tinykraft.cli.groups import DEAD, EMPTY, describe_group
 from tinykraft.cli.offsets import EARLIEST, LATEST, TopicPartition, list_offsets
 from tinykraft.cli.options import partitions_of
 from tinykraft.cli.tables import print_table
+from tinykraft.config.files import BLANKS
 
 SCENARIOS = ("to_offset", "shift_by", "to_datetime", "by_duration", "to_earliest", "to_latest", "to_current", "from_file")
 DURATION = re.compile(
@@ -149,12 +150,12 @@ def duration_ms(text: str) -> int:
 
 def read_plan(file: str, groups: list[str]) -> dict[str, Plan]:
     """A file of --export: `topic,partition,offset`, or with the group before it. UsageError names the line."""
-    try:
-        text = Path(file).read_text(encoding="utf-8")
-    except (OSError, UnicodeDecodeError) as error:
-        raise UsageError(f"cannot read {file}: {getattr(error, 'strerror', None) or error}") from error
     plans: dict[str, Plan] = {}
-    for number, row in enumerate(csv.reader(io.StringIO(text)), 1):
+    for number, written in enumerate(csv.reader(io.StringIO(read_text(file), newline=None)), 1):
+        row = [cell.strip(BLANKS) for cell in written]
+        # Spreadsheets add empty cells and rows.
+        while row and not row[-1]:
+            row.pop()
         if not row:
             continue
         cells = [groups[0], *row] if len(row) == 3 and len(groups) == 1 else row

@@ -8,7 +8,6 @@ import signal
 import sys
 import threading
 from collections.abc import Callable, Collection, Iterator, Mapping
-from pathlib import Path
 from types import FrameType
 from typing import Any, NoReturn
 
@@ -17,8 +16,9 @@ from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft import __version__
 from tinykraft.cli.cluster import BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, Cluster
 from tinykraft.cli.failures import Failure, UsageError, meaning
+from tinykraft.cli.files import read_text
 from tinykraft.cli.wire import REQUEST_TIMEOUT_S
-from tinykraft.config.sources import parse_properties
+from tinykraft.config.files import parse_properties
 
 DEFAULT_BOOTSTRAP = "localhost:9092"
 # As a shell says that a command ended by this signal.
@@ -152,12 +152,7 @@ def client_settings(
 
 def read_properties(file: str | None) -> dict[str, str]:
     """A properties file; none gives nothing. UsageError when it cannot be read."""
-    if file is None:
-        return {}
-    try:
-        return parse_properties(Path(file).read_text(encoding="utf-8"))
-    except (OSError, UnicodeDecodeError) as error:
-        raise UsageError(f"cannot read {file}: {getattr(error, 'strerror', None) or error}") from error
+    return {} if file is None else parse_properties(read_text(file))
 
 
 def key_values(pairs: list[str], option: str) -> dict[str, str]:

@@ -3,10 +3,11 @@
 import json
 from collections import Counter
 from collections.abc import Sequence
-from pathlib import Path
 from typing import Any
 
 from tinykraft.cli.failures import UsageError
+from tinykraft.cli.files import read_text
+from tinykraft.config.files import BLANKS
 
 
 def read_partitions(path: str, form: str, numbers: Sequence[str] = ("partition",)) -> list[dict[str, Any]]:
@@ -15,9 +16,8 @@ def read_partitions(path: str, form: str, numbers: Sequence[str] = ("partition",
     UsageError when the file cannot be read, is not of the `form`, or names a partition twice.
     """
     try:
-        found: Any = json.loads(Path(path).read_text(encoding="utf-8"))
-    except OSError as error:
-        raise UsageError(f"cannot read {path}: {error.strerror or error}") from error
+        # No name of a topic has a blank, so each is one between tokens.
+        found: Any = json.loads(read_text(path).translate(dict.fromkeys(map(ord, BLANKS), " ")))
     except ValueError as error:
         raise UsageError(f"{path} is not valid JSON: {error}") from error
     parts = found.get("partitions") if isinstance(found, dict) else None

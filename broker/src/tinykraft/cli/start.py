@@ -11,8 +11,9 @@ import logging
 import os
 import re
 import sys
-from pathlib import Path
 
+from tinykraft.cli.failures import UsageError
+from tinykraft.cli.files import read_text
 from tinykraft.config import BrokerConfig, ConfigError
 from tinykraft.config.sources import combine, foreign
 from tinykraft.node.broker import Broker
@@ -29,12 +30,10 @@ log = logging.getLogger("tinykraft.config")
 
 def load_config(file: str | None, overrides: list[str]) -> BrokerConfig:
     """ConfigError names what is wrong, and the file when it cannot be read."""
-    text = None
-    if file is not None:
-        try:
-            text = Path(file).read_text(encoding="utf-8")
-        except (OSError, UnicodeDecodeError) as error:
-            raise ConfigError(f"cannot read {file}: {getattr(error, 'strerror', None) or error}") from error
+    try:
+        text = None if file is None else read_text(file)
+    except UsageError as error:
+        raise ConfigError(str(error)) from error
     return BrokerConfig(combine(text, os.environ, overrides))
 
 

@@ -5,10 +5,10 @@ that names no broker setting of Kafka's (an application's KAFKA_BOOTSTRAP_SERVER
 reports it.
 """
 
-import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 
 from tinykraft.config.definitions import BY_NAME
+from tinykraft.config.files import parse_properties
 from tinykraft.config.later import LATER, TUNING
 from tinykraft.config.setting import ConfigError, nearest, shown
 
@@ -49,43 +49,6 @@ NOT_SETTINGS = frozenset(
         "KAFKA_VERSION",
     }
 )
-_LINE = re.compile(r"((?:\\.|[^\\=: \t\f])*)[ \t\f]*[=:]?[ \t\f]*(.*)", re.DOTALL)
-_ESCAPE = re.compile(r"\\(u[0-9a-fA-F]{4}|.)", re.DOTALL)
-_ESCAPED = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
-
-
-def parse_properties(text: str) -> dict[str, str]:
-    """A file of ``java.util.Properties``: comments, `=`, `:` or a space, continued lines, escapes. Values are stripped."""
-    found: dict[str, str] = {}
-    for line in _logical_lines(text):
-        parts = _LINE.fullmatch(line)
-        assert parts is not None, "the pattern takes any line"
-        found[_unescaped(parts.group(1))] = _unescaped(parts.group(2).strip())
-    return found
-
-
-def _logical_lines(text: str) -> Iterator[str]:
-    """Lines without comments; a line that ends with a backslash is joined with the next."""
-    pending: str | None = None
-    for raw in re.split(r"\r\n|\r|\n", text):
-        line = raw.lstrip(" \t\f")
-        if pending is None and (not line or line[0] in "#!"):
-            continue
-        line = (pending or "") + line
-        continued = (len(line) - len(line.rstrip("\\"))) % 2 == 1
-        pending = line[:-1] if continued else None
-        if not continued:
-            yield line
-    if pending:
-        yield pending
-
-
-def _unescaped(text: str) -> str:
-    def replacement(found: re.Match[str]) -> str:
-        escaped = found.group(1)
-        return chr(int(escaped[1:], 16)) if len(escaped) > 1 else _ESCAPED.get(escaped, escaped)
-
-    return _ESCAPE.sub(replacement, text)
 
 
 def from_environment(environment: Mapping[str, str]) -> dict[str, str]:

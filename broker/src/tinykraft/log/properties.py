@@ -6,6 +6,8 @@ from typing import ClassVar
 
 from tinykraft_wire.protocol.types import uuid_from_base64, uuid_to_base64
 
+from tinykraft.config.files import decode, parse_properties, render_properties
+
 
 class DirectoryError(Exception):
     """The directory cannot be used; the message says why and what to change."""
@@ -22,21 +24,16 @@ class MetaProperties:
     directory_id: uuid.UUID
 
     def render(self) -> bytes:
-        lines = (
-            "#",
-            f"cluster.id={self.cluster_id}",
-            f"directory.id={uuid_to_base64(self.directory_id)}",
-            f"node.id={self.node_id}",
-        )
-        return "\n".join([*lines, "version=1", ""]).encode()
+        directory_id = uuid_to_base64(self.directory_id)
+        values = {"cluster.id": self.cluster_id, "directory.id": directory_id, "node.id": str(self.node_id), "version": "1"}
+        return f"#\n{render_properties(values)}".encode()
 
     @classmethod
     def parse(cls, data: bytes, directory: str) -> "MetaProperties":
         """DirectoryError names the file and what it lacks."""
         try:
-            lines = [line for line in data.decode().splitlines() if "=" in line and not line.startswith("#")]
-            found = dict(line.split("=", 1) for line in lines)
-            return cls(found["cluster.id"].strip(), int(found["node.id"]), uuid_from_base64(found["directory.id"].strip()))
+            found = parse_properties(decode(data, f"{directory}/{cls.FILE}"))
+            return cls(found["cluster.id"], int(found["node.id"]), uuid_from_base64(found["directory.id"]))
         except (KeyError, ValueError) as error:
             raise DirectoryError(
                 f"{directory}/{cls.FILE} is damaged ({error!r}); restore it, or format the directory again"

@@ -6,7 +6,7 @@ Source: ``StorageTool``, ``MetaPropertiesEnsemble``.
 import logging
 import uuid
 
-from tinykraft_wire.protocol.types import uuid_from_base64, uuid_to_base64
+from tinykraft_wire.protocol.types import uuid_to_base64
 
 from tinykraft.clock.randomness import Randomness
 from tinykraft.log.log_manager import LogManager
@@ -16,18 +16,17 @@ from tinykraft.storage.port import Storage
 log = logging.getLogger("tinykraft.node")
 # What may be in a directory that counts as empty.
 HARMLESS = frozenset({".lock", "lost+found"})
+CLUSTER_ID_LENGTH_MAX = 1000
 
 
 def check_cluster_id(cluster_id: str) -> str:
-    """DirectoryError when it is not spelled as Kafka spells ids."""
-    try:
-        if uuid_to_base64(uuid_from_base64(cluster_id)) == cluster_id:
-            return cluster_id
-    except ValueError:
-        pass
-    raise DirectoryError(
-        f"the cluster id {cluster_id!r} is not 22 characters of URL-safe base64; `tinykraft random-uuid` makes one"
-    )
+    """Kafka takes any text as an id, not only a UUID. DirectoryError for one that cannot be shown or sent."""
+    if not cluster_id.strip() or not cluster_id.isprintable() or len(cluster_id) > CLUSTER_ID_LENGTH_MAX:
+        raise DirectoryError(
+            f"the cluster id {cluster_id!r} is not allowed: it takes 1 to {CLUSTER_ID_LENGTH_MAX} printable characters; "
+            "`tinykraft random-uuid` makes one"
+        )
+    return cluster_id
 
 
 def format_directory(logs: LogManager, storage: Storage, cluster_id: str, node_id: int, randomness: Randomness) -> MetaProperties:

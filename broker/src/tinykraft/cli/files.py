@@ -1,0 +1,14 @@
+"""The one way in which the commands read a file that a person wrote."""
+
+from pathlib import Path
+
+from tinykraft.cli.failures import UsageError
+from tinykraft.config.files import decode
+
+
+def read_text(file: str) -> str:
+    """The text, in whatever encoding an editor saved it. UsageError when the file cannot be read."""
+    try:
+        return decode(Path(file).read_bytes(), file)
+    except OSError as error:
+        raise UsageError(f"cannot read {file}: {error.strerror or error}") from error

@@ -1,0 +1,58 @@
+"""Every file that a command reads, as editors on Windows save it and as text from web pages is pasted into it."""
+
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+from tinykraft.cli.groups_reset import read_plan
+from tinykraft.cli.options import read_properties
+from tinykraft.cli.partitions_file import read_partitions
+from tinykraft.cli.start import load_config
+
+Save = Callable[[str], bytes]
+SAVED: dict[str, Save] = {
+    "utf-8 with a mark": lambda text: text.encode("utf-8-sig"),
+    "utf-16": lambda text: text.encode("utf-16"),
+    "utf-16-be with a mark": lambda text: f"\ufeff{text}".encode("utf-16-be"),
+    "utf-16-le": lambda text: text.encode("utf-16-le"),
+    "utf-16-be": lambda text: text.encode("utf-16-be"),
+    "utf-32": lambda text: text.encode("utf-32"),
+    "cp949": lambda text: text.encode("cp949", "replace"),
+    "latin-1": lambda text: text.encode("latin-1", "replace"),
+    "crlf": lambda text: text.replace("\n", "\r\n").encode(),
+    "cr": lambda text: text.replace("\n", "\r").encode(),
+    "trailing blanks": lambda text: text.replace("\n", " \t\n").encode(),
+    "no-break spaces": lambda text: text.replace(" ", "\xa0").replace("\n", "\xa0\n\xa0").encode(),
+    "zero-width spaces": lambda text: text.replace("\n", "\u200b\n\ufeff").encode(),
+}
+PROPERTIES = "# 가장 작은 설정, größer\nnode.id = 7\nlisteners=PLAINTEXT://:1,\\\n  CONTROLLER://:2\n"
+
+
+@pytest.fixture(params=SAVED)
+def saved(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[[str], str]:
+    def save(text: str) -> str:
+        (tmp_path / "file").write_bytes(SAVED[request.param](text))
+        return str(tmp_path / "file")
+
+    return save
+
+
+def test_every_kind_of_file(saved: Callable[[str], str], caplog: pytest.LogCaptureFixture) -> None:
+    assert read_properties(saved(PROPERTIES)) == {"node.id": "7", "listeners": "PLAINTEXT://:1,CONTROLLER://:2"}
+    assert load_config(saved("node.id=7\n# 설정, größer\n"), []).node_id == 7
+    partitions = '{"partitions": [\n  {"topic": "t", "partition": 1}\n]}\n'
+    assert read_partitions(saved(partitions), "") == [{"topic": "t", "partition": 1}]
+    assert read_plan(saved("t,0,5\nt, 1, 6,\n,,\n"), ["g"]) == {"g": {("t", 0): 5, ("t", 1): 6}}
+    assert caplog.messages == []
+
+
+def test_a_value_that_is_not_utf_8_is_latin_1_and_that_is_said(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    file = tmp_path / "file"
+    file.write_bytes("a=서울\n".encode() + "b=Zürich\n".encode("latin-1"))
+    assert read_properties(str(file)) == {"a": "서울", "b": "Zürich"}
+    assert caplog.messages == [f"{file}, line 2 is not UTF-8 and is read as Latin-1; if that is wrong, save it as UTF-8"]
+
+
+def test_an_escaped_blank_is_a_value(tmp_path: Path) -> None:
+    (tmp_path / "file").write_text("key.separator=\\  \na=1\n")
+    assert read_properties(str(tmp_path / "file")) == {"key.separator": " ", "a": "1"}
