@@ -4,10 +4,10 @@ import weakref
 
 import pytest
 from tinykraft.metadata.image import TOPIC_RESOURCE
-from tinykraft.replication.follower_session import FollowerSession
+from tinykraft.replication.follower_session import RECHECK_MS, RECHECK_PARTITIONS, FollowerSession
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.fetch import FetchRequest, FetchResponse
-from tinykraft_wire.protocol.messages.metadata_records import ConfigRecord, PartitionRecord, TopicRecord, UnregisterBrokerRecord
+from tinykraft_wire.protocol.messages.metadata_records import ConfigRecord, PartitionRecord, TopicRecord
 
 from .cluster import Cluster
 from .node import batch, topic_id
@@ -189,27 +189,37 @@ def test_a_new_leader_epoch_is_news(cluster: Cluster) -> None:
     assert len(said(response)[1]) == PARTITIONS
 
 
-def test_a_session_that_another_one_has_replaced_is_lost(cluster: Cluster) -> None:
-    """A follower that lost its connection begins a new one; the old one would hear of nothing any more."""
+def test_a_session_that_another_one_has_replaced_looks_at_everything(cluster: Cluster) -> None:
+    """A follower that lost its connection begins a new one; the old one hears of no change any more."""
     old = session(cluster)
     cluster.fetch(2, drop="request")
     cluster.tick(1000)
     rounds(cluster, 3)
     assert session(cluster) is not old
-    assert not cluster[1].replicas.is_informed(old)
+    assert len(old.unread) == PARTITIONS
     append(cluster, 2)
     rounds(cluster, 2)
     assert cluster[2].partition(index=2).log.log_end_offset == 1
 
 
-def test_ids_that_no_broker_has_are_not_remembered(cluster: Cluster) -> None:
+def test_sessions_that_wait_no_longer_are_not_remembered(cluster: Cluster) -> None:
     """Any client can claim to be a follower, under two billion ids."""
-    replicas = cluster[1].replicas
-    claimed, known = (weakref.ref(replicas.open_session(replica_id, by_id=True)) for replica_id in (77, 2))
-    assert claimed() is None
-    assert known() is not None
-    cluster.agree(UnregisterBrokerRecord(broker_id=2, broker_epoch=cluster[2].epoch))
-    assert known() is None
+    replicas, claimed = cluster[1].replicas, FollowerSession(77, by_id=True)
+    replicas.follower_waits(claimed, lambda: None, lambda: None)
+    replicas.follower_left(claimed)
+    remembered = weakref.ref(claimed)
+    del claimed
+    assert remembered() is None
+
+
+def test_all_partitions_are_rechecked_in_turn() -> None:
+    keys = [(topic_id(1), "", index) for index in range(RECHECK_PARTITIONS + 1)]
+    quiet = FollowerSession(2, by_id=True)
+    counts = []
+    for now_ms in (0, RECHECK_MS - 1, RECHECK_MS, RECHECK_MS + 1, 2 * RECHECK_MS):
+        quiet.recheck(keys, now_ms)
+        counts.append(len(quiet.unread))
+    assert counts == [0, 0, RECHECK_PARTITIONS, RECHECK_PARTITIONS, len(keys)]
 
 
 def test_a_fetch_of_a_life_that_is_over_says_nothing(cluster: Cluster) -> None:

@@ -46,9 +46,14 @@ class Follower:
             self.caught_up_ms = self.fetched_ms = max(self.fetched_ms, self.quiet.fetched_ms)
             self.quiet = None
 
-    def is_stale(self, broker_epoch: int) -> bool:
-        """Whether a fetch comes from a life of this replica that is over: it still lay in a connection (KIP-903)."""
-        return NO_BROKER_EPOCH < broker_epoch < self.broker_epoch
+    def is_sender(self, broker_epoch: int, registered_epoch: int) -> bool:
+        """Whether a fetch with `broker_epoch` comes from the registered life of this replica, and so shows what it has.
+
+        Fetches before version 15 have no epoch. They count, as in Kafka, unless this life is known to send its epoch.
+        """
+        if registered_epoch in (broker_epoch, NO_BROKER_EPOCH):
+            return True
+        return broker_epoch == NO_BROKER_EPOCH and self.broker_epoch != registered_epoch
 
     def lag_ms(self, leader_end: int, now_ms: int) -> int:
         """For how long it has not had everything."""

@@ -78,8 +78,6 @@ class LocalPartitions:
             if topic is not before.topics.get(name) or changed or dynamic != self._dynamic:
                 self._update(topic, after, dynamic)
         self._dynamic = dynamic
-        for replica_id in before.brokers.keys() - after.brokers.keys():
-            self._purgatory.sessions.pop(replica_id, None)
         self._fetchers.update(self.partitions.values(), after)
         if not self._begun:
             self._begun = True

@@ -143,22 +143,27 @@ class ReplicaManager:
     ) -> Batches | DivergingEpoch | None:
         """The records that a follower lacks, or where its log diverges. KafkaError."""
         leader = partition.leading(leader_epoch)
-        follower = leader.followers.get(fetch.replica_id)
-        if follower is None:
+        if fetch.replica_id not in leader.followers:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"broker {fetch.replica_id} is not a replica of {partition}")
-        known = self._local.image.brokers.get(fetch.replica_id)
-        registered = known.epoch if known is not None else NO_BROKER_EPOCH
-        if follower.is_stale(fetch.broker_epoch) or NO_BROKER_EPOCH < fetch.broker_epoch < registered:
+        if NO_BROKER_EPOCH < fetch.broker_epoch < self._registered_epoch(fetch.replica_id):
             why = f"broker {fetch.replica_id} fetches with the stale broker epoch {fetch.broker_epoch}"
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, why)
         return partition.read_as_follower(fetch, max_bytes, at_least_one=at_least_one)
 
-    def observe_follower(self, partition: Partition, fetch: FollowerFetch) -> None:
+    def _registered_epoch(self, broker_id: int) -> int:
+        known = self._local.image.brokers.get(broker_id)
+        return known.epoch if known is not None else NO_BROKER_EPOCH
+
+    def observe_follower(self, partition: Partition, fetch: FollowerFetch, session: FollowerSession | None = None) -> None:
         """A fetch was served: the follower has all before its offset. Its log agrees with this one up to there."""
         leader = partition.leader
         follower = leader.followers.get(fetch.replica_id) if leader is not None else None
         if leader is None or follower is None:
             return
+        if not follower.is_sender(fetch.broker_epoch, self._registered_epoch(fetch.replica_id)):
+            return
+        if session is not None:
+            partition.fetched_by(session)
         now = self._clock.monotonic_ms()
         follower.observe_fetch(fetch.offset, fetch.log_start_offset, fetch.broker_epoch, partition.log.log_end_offset, now)
         if partition.advance(now):
@@ -168,21 +173,14 @@ class ReplicaManager:
         if isr is not None:
             self._isr_updates.propose(partition, isr)
 
-    def open_session(self, replica_id: int, *, by_id: bool) -> FollowerSession:
-        """Open a follower's session; an earlier one of the same id ends.
+    def follower_waits(self, session: FollowerSession, look: Callable[[], None], answer: Callable[[], None]) -> None:
+        """Until `follower_left`: call `look` when there may be records, `answer` when the follower should ask again."""
+        session.wait(look, answer)
+        self._purgatory.follower_waits(session)
 
-        Any client can claim any id: only those of registered brokers are remembered.
-        """
-        session = FollowerSession(replica_id, by_id=by_id)
-        if replica_id in self._local.image.brokers:
-            self._purgatory.sessions[replica_id] = session
-        return session
-
-    def is_informed(self, session: FollowerSession) -> bool:
-        """Whether no later session of this follower has taken its place."""
-        if session.replica_id in self._local.image.brokers:
-            return self._purgatory.sessions.setdefault(session.replica_id, session) is session
-        return True
+    def follower_left(self, session: FollowerSession) -> None:
+        session.leave()
+        self._purgatory.follower_left(session)
 
     # Changes of an ISR that no fetch causes.
 

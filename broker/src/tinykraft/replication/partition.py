@@ -88,24 +88,34 @@ class Partition:
         self.deletions = ProduceWaiters()
         # Called once when consumers can read more.
         self.consumers: dict[Waiter, None] = {}
-        # The sessions of followers that have fetched it in this epoch, by their node ids.
+        # By node id of a follower: the session of its last fetch that counted in this epoch.
         self.sessions: dict[int, FollowerSession] = {}
 
     def mark(self) -> None:
-        """The high watermark or log start has changed, which followers must learn."""
+        """Something has changed that followers must learn. Until they show that they have, their fetches prove nothing."""
         for session in self.sessions.values():
             session.changed(self._keys)
+        if self.leader is not None:
+            for follower in self.leader.followers.values():
+                follower.end_quiet()
+
+    def fetched_by(self, session: FollowerSession) -> None:
+        """A fetch of this session counts. The session before may be the live one: it has to say again what the follower has."""
+        before = self.sessions.get(session.replica_id)
+        if before is not session:
+            self.sessions[session.replica_id] = session
+            if before is not None:
+                before.changed(self._keys)
 
     def served(self, session: FollowerSession, offset: int, told: tuple[int, int]) -> None:
         """A follower's fetch from `offset` on read nothing. `told`: the high watermark and log start that it knows."""
         leader, replica_id = self.leader, session.replica_id
-        if leader is None or replica_id not in leader.followers:
+        if leader is None or replica_id not in leader.isr or self.sessions.get(replica_id) is not session:
             return
-        # Quiet or not, the fetch that waits is woken by what is appended from now on.
-        self.sessions[replica_id] = session
-        has_all = offset == self.log.log_end_offset and told == (self.high_watermark, self.log.log_start_offset)
-        if has_all and replica_id in leader.isr:
-            leader.followers[replica_id].quiet = session
+        follower = leader.followers[replica_id]
+        has_all = offset == follower.log_end_offset == self.log.log_end_offset
+        if has_all and told == (self.high_watermark, self.log.log_start_offset):
+            follower.quiet = session
             session.caught_up(self._keys)
 
     def forgotten_by(self, session: FollowerSession) -> None:

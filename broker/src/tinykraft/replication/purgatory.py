@@ -16,8 +16,8 @@ class Purgatory:
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        # The latest session of each broker that follows here.
-        self.sessions: dict[int, FollowerSession] = {}
+        # The sessions in which a fetch waits, by the follower that they claim to be.
+        self._waiting: dict[int, dict[FollowerSession, None]] = {}
         # Whom to wake at the end of this turn: consumers, followers.
         self._woken_consumers: dict[Partition, None] = {}
         self._woken_followers: dict[Partition, None] = {}
@@ -34,10 +34,8 @@ class Purgatory:
     def appended(self, partition: Partition) -> None:
         """Its log has grown: followers can fetch more, and without followers the records are committed."""
         partition.mark()
-        if partition.sessions:
+        if partition.leader is not None and partition.leader.followers:
             self._wake_soon(self._woken_followers, partition)
-        if partition.leader is not None and len(partition.sessions) < len(partition.leader.followers):
-            self.hurry_followers(partition)
         self.progressed(partition)
 
     def progressed(self, partition: Partition) -> None:
@@ -53,13 +51,26 @@ class Purgatory:
 
     # Waking.
 
+    def follower_waits(self, session: FollowerSession) -> None:
+        self._waiting.setdefault(session.replica_id, {})[session] = None
+
+    def follower_left(self, session: FollowerSession) -> None:
+        sessions = self._waiting.get(session.replica_id)
+        if sessions is not None:
+            sessions.pop(session, None)
+            if not sessions:
+                del self._waiting[session.replica_id]
+
     def hurry_followers(self, partition: Partition) -> None:
-        """Answer the fetches of followers that wait without asking for this partition: by now they may know that they should."""
+        """Answer the waiting fetches of followers that this partition does not wake, so that they ask again.
+
+        By now they may know that they should ask for it; or another session has fetched it in their name since.
+        """
         for replica_id in partition.leader.followers if partition.leader is not None else ():
-            session = self.sessions.get(replica_id)
-            answer = session.hurry() if session is not None and replica_id not in partition.sessions else None
-            if answer is not None:
-                self._clock.call_soon(answer)
+            for session in self._waiting.get(replica_id, ()):
+                answer = session.hurry() if session is not partition.sessions.get(replica_id) else None
+                if answer is not None:
+                    self._clock.call_soon(answer)
 
     def _wake_soon(self, woken: dict[Partition, None], partition: Partition) -> None:
         if not self._woken_consumers and not self._woken_followers:
@@ -71,6 +82,8 @@ class Purgatory:
         followers, self._woken_followers = self._woken_followers, {}
         for session in {session: None for partition in followers for session in partition.sessions.values()}:
             session.wake()
+        for partition in followers if self._waiting else ():
+            self.hurry_followers(partition)
         for waiter in {waiter: None for partition in consumers for waiter in partition.take_consumers()}:
             waiter()
 

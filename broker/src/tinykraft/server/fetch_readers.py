@@ -9,11 +9,11 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
-from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.fetch import FetchRequest
 
 from tinykraft.log.file_slice import Batches
-from tinykraft.replication.follower_session import PartitionKey
+from tinykraft.replication.follower_session import FollowerSession, PartitionKey
 from tinykraft.replication.manager import ReplicaManager
 from tinykraft.replication.partition import DivergingEpoch, FollowerFetch, Partition
 from tinykraft.server.fetch_sessions import FetchContext, Wanted
@@ -130,7 +130,7 @@ def _known_size(partition: Partition) -> int:
 
 
 class FollowerReader:
-    """See the module. KafkaError when a newer session of this follower has replaced the one it names."""
+    """See the module."""
 
     is_follower = True
 
@@ -138,13 +138,11 @@ class FollowerReader:
         self, asked: FetchContext, replicas: ReplicaManager, replica_id: int, request: FetchRequest, *, by_id: bool
     ) -> None:
         session = asked.session.follower if asked.session is not None else None
-        if session is None:
-            session = replicas.open_session(replica_id, by_id=by_id)
+        if session is None or session.replica_id != replica_id:
+            session = FollowerSession(replica_id, by_id=by_id)
             session.asked(asked.partitions)
             if asked.session is not None:
                 asked.session.follower = session
-        elif not replicas.is_informed(session):
-            raise KafkaError(ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
         session.asked(asked.named)
         for topic in request.forgotten_topics_data:
             name = replicas.name_of(topic.topic_id) if by_id else topic.topic
@@ -181,8 +179,9 @@ class FollowerReader:
         """A fetch offset shows that the follower has all earlier records, unless its log diverges from ours."""
         for one in found:
             if one.partition is not None and not (one.error or one.diverging):
-                self._replicas.observe_follower(one.partition, self._fetch(one.wanted))
+                self._replicas.observe_follower(one.partition, self._fetch(one.wanted), self._session)
         self._session.fetched_ms = now_ms
+        self._session.recheck(self._asked.partitions, now_ms)
 
     def looked(self, found: Sequence[Found]) -> None:
         for one in found:
@@ -190,7 +189,7 @@ class FollowerReader:
                 one.partition.served(self._session, one.wanted.fetch_offset, one.wanted.told)
 
     def wait(self, found: Sequence[Found], lacking: int, look: Callable[[], None], answer: Callable[[], None]) -> None:
-        self._session.wait(look, answer)
+        self._replicas.follower_waits(self._session, look, answer)
 
     def leave(self) -> None:
-        self._session.leave()
+        self._replicas.follower_left(self._session)

@@ -49,13 +49,13 @@ def handle(request: FetchRequest, context: RequestContext, broker: BrokerService
     replica_id = max(request.replica_id, request.replica_state.replica_id)
     try:
         asked = broker.fetch_sessions.take(request, broker.clock.monotonic_ms(), by_id=by_id)
-        reader: Reader = (
-            FollowerReader(asked, broker.replicas, replica_id, request, by_id=by_id)
-            if replica_id >= 0
-            else ConsumerReader(asked, broker.replicas)
-        )
     except KafkaError as error:
         return FetchResponse(error_code=error.code)
+    reader: Reader = (
+        FollowerReader(asked, broker.replicas, replica_id, request, by_id=by_id)
+        if replica_id >= 0
+        else ConsumerReader(asked, broker.replicas)
+    )
     PendingFetch(request, context, broker, asked, reader).look()
     return DEFERRED
 

@@ -1,0 +1,122 @@
+"""Fetches that claim to be a follower's, and are old, repeated or of another process: replication goes on."""
+
+from typing import Any
+
+import pytest
+from tinykraft.client import ClientConnection
+from tinykraft.replication.follower_session import RECHECK_MS
+from tinykraft.replication.partition import Partition
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, ReplicaState
+
+from .machines import IDS, Machines
+
+WAIT_MS = 3000
+NO_SESSION, NEW_SESSION = -1, 0
+# Far less than replica.fetch.wait.max.ms: no write waits for a follower's next fetch.
+PROMPT_MS = 100
+
+
+def led(machines: Machines) -> Partition:
+    return machines[machines.partition().leader].broker.services.replicas.find("t", 0)
+
+
+def followers(machines: Machines) -> list[int]:
+    return [one for one in IDS if one != machines.partition().leader]
+
+
+def claim(
+    machines: Machines, replica_id: int, offset: int, version: int, session_epoch: int = NO_SESSION, later_by: int = 0
+) -> tuple[ClientConnection, list[Any]]:
+    """Send the leader a follower's Fetch on a connection of its own. `later_by`: added to the follower's broker epoch."""
+    partition = led(machines)
+    wanted = [FetchPartition(partition=0, fetch_offset=offset, partition_max_bytes=1 << 20)]
+    topic = FetchTopic(topic_id=partition.topic_id) if version >= 13 else FetchTopic(topic="t")
+    topic.partitions = wanted
+    request = FetchRequest(max_wait_ms=WAIT_MS, min_bytes=1, session_epoch=session_epoch, topics=[topic])
+    if version >= 15:
+        epoch = machines[replica_id].broker.lifecycle.epoch + later_by
+        request.replica_state = ReplicaState(replica_id=replica_id, replica_epoch=epoch)
+    else:
+        request.replica_id = replica_id
+    answers: list[Any] = []
+    connection = ClientConnection(machines.client, machines.time, machines[machines.partition().leader].host, 9092, "late")
+    connection.submit(request, 2 * WAIT_MS, answers.append, version_max=version)
+    return connection, answers
+
+
+def assert_prompt(machines: Machines) -> None:
+    began = machines.time.now_ms
+    assert machines.produce() is ErrorCode.NONE
+    assert machines.time.now_ms - began < PROMPT_MS
+    assert len(machines.partition().isr) == len(IDS)
+
+
+@pytest.mark.parametrize(
+    ("version", "session_epoch", "later_by"),
+    [
+        (4, NO_SESSION, 0),
+        (12, NEW_SESSION, 0),
+        (17, NO_SESSION, 0),
+        (17, NEW_SESSION, 0),
+        (17, NEW_SESSION, -1),
+        (17, NO_SESSION, 1000),
+    ],
+)
+def test_the_next_write_is_acknowledged_at_once(machines: Machines, version: int, session_epoch: int, later_by: int) -> None:
+    for beyond_end in (0, -1, 5):
+        for ending in ("is answered", "waits", "is closed"):
+            machines.run(1200)
+            offset = led(machines).log.log_end_offset + beyond_end
+            connection, answers = claim(machines, followers(machines)[0], offset, version, session_epoch, later_by)
+            machines.run(WAIT_MS + 100 if ending == "is answered" else 20)
+            assert answers or ending != "is answered"
+            if ending == "is closed":
+                connection.close()
+                machines.run(20)
+            assert_prompt(machines)
+
+
+def test_an_old_offset_does_not_hold_the_high_watermark(machines: Machines) -> None:
+    """No record follows that would make the follower say again what it has."""
+    first, second = followers(machines)
+    machines[second].network.pause()
+    assert machines.produce(acks=1) is ErrorCode.NONE
+    machines.run(1200)
+    claim(machines, first, 0, 17)
+    machines.run(20)
+    machines[second].network.resume()
+    assert machines.until(lambda: led(machines).high_watermark == 2) <= 600
+
+
+@pytest.mark.parametrize(("version", "later_by"), [(4, 0), (17, -1), (17, 1000)])
+def test_another_process_commits_nothing_for_a_follower(machines: Machines, version: int, later_by: int) -> None:
+    slow = followers(machines)[0]
+    machines[slow].network.pause()
+    assert machines.produce(acks=1) is ErrorCode.NONE
+    claim(machines, slow, 2, version, later_by=later_by)
+    machines.run(500)
+    assert led(machines).high_watermark == 1
+
+
+def test_a_change_that_no_session_hears_of_is_found(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
+    machines.run(1200)
+    monkeypatch.setattr("tinykraft.replication.follower_session.FollowerSession.changed", lambda session, keys: None)
+    assert machines.produce(timeout_ms=RECHECK_MS + 1000) is ErrorCode.NONE
+
+
+def test_a_follower_that_fetches_and_does_not_advance_leaves_the_isr(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Whatever keeps its fetches from the partition, they do not count for it."""
+    machines = Machines(replica_lag_time_max_ms="2000")
+    machines.start()
+    machines.create()
+    machines.wait_until_in_sync()
+    machines.run(1200)
+    stuck = followers(machines)[0]
+    monkeypatch.setattr(type(led(machines).sessions[stuck]), "recheck", lambda session, keys, now_ms: None, raising=False)
+    del led(machines).sessions[stuck]
+    assert machines.produce(acks=1) is ErrorCode.NONE
+    assert machines.until(lambda: stuck not in machines.partition().isr) <= 3100
+    leader = led(machines).leader
+    assert leader is not None
+    assert leader.followers[stuck].lag_ms(1, machines.time.now_ms) > 2000
