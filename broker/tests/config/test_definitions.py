@@ -72,6 +72,8 @@ TOPIC_NAMES = {
     "cleanup.policy": "log.cleanup.policy",
     "compression.type": "compression.type",
     "file.delete.delay.ms": "log.segment.delete.delay.ms",
+    "flush.messages": "log.flush.interval.messages",
+    "flush.ms": "log.flush.interval.ms",
     "index.interval.bytes": "log.index.interval.bytes",
     "max.message.bytes": "message.max.bytes",
     "message.timestamp.after.max.ms": "log.message.timestamp.after.max.ms",
@@ -111,7 +113,7 @@ def test_every_setting_is_sound(setting: object) -> None:
     assert setting.doc.endswith(".")
     assert re.fullmatch(r"[a-z]+(\.[a-z]+)*", setting.name)
     if setting.default is None:
-        assert BY_NAME[setting.coarser].unit_ms > setting.unit_ms
+        assert BY_NAME[setting.coarser].unit_ms >= setting.unit_ms
     elif setting.name != "node.id":  # it has no default
         assert setting.parse(setting.render(setting.default)) == setting.default
 

@@ -84,7 +84,7 @@ def test_lists(cluster: Cluster) -> None:
         ),
         ([("retention.ms", SET, "1"), ("retention.ms", SET, "2")], "INVALID_REQUEST", "Error due to duplicate config keys"),
         ([("no.such", SET, "1")], "INVALID_CONFIG", "Unknown topic config name: no.such"),
-        ([("flush.ms", SET, "1")], "INVALID_CONFIG", "flush.ms is not supported yet"),
+        ([("flush.messages", SET, "0")], "INVALID_CONFIG", "flush.messages=0 is not allowed"),
         ([("retention.ms", SET, "x")], "INVALID_CONFIG", "retention.ms=x is not allowed: it takes a whole number from -1"),
         ([("retention.ms", APPEND, "1")], "INVALID_CONFIG", "Can't APPEND to key retention.ms because its type is not LIST."),
         ([("retention.ms", SUBTRACT, "1")], "INVALID_CONFIG", "Can't SUBTRACT to key retention.ms because its type is not LIST."),

@@ -120,7 +120,7 @@ def test_a_topic_that_is_named_twice_is_refused_once() -> None:
         (topic("t", -1, -1, [(0, [1, 1])]), "INVALID_REPLICA_ASSIGNMENT", "includes the broker 1 more than once"),
         (topic("t", -1, -1, [(0, [])]), "INVALID_REPLICA_ASSIGNMENT", "includes an empty replica list"),
         (topic("t", no_such="1"), "INVALID_CONFIG", "Unknown topic config name: no.such"),
-        (topic("t", flush_ms="1"), "INVALID_CONFIG", "flush.ms is not supported yet"),
+        (topic("t", flush_ms="-1"), "INVALID_CONFIG", "flush.ms=-1 is not allowed"),
         (topic("t", retention_ms="soon"), "INVALID_CONFIG", "retention.ms=soon is not allowed: it takes a whole number"),
         (topic("t", retention_ms="-2"), "INVALID_CONFIG", "retention.ms=-2 is not allowed"),
         (topic("t", segment_bytes="10"), "INVALID_CONFIG", "segment.bytes=10 is not allowed"),

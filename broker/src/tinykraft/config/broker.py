@@ -249,6 +249,8 @@ class TopicConfig:
     min_cleanable_dirty_ratio: float
     min_compaction_lag_ms: int
     max_compaction_lag_ms: int
+    flush_messages: int
+    flush_ms: int
     min_insync_replicas: int
     unclean_leader_election_enable: bool
 

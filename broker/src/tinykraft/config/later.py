@@ -36,7 +36,7 @@ group.streams.session.timeout.ms internal.metadata.delete.delay.millis internal.
 internal.metadata.max.batch.size.in.bytes kafka.metrics.polling.interval.secs kafka.metrics.reporters
 log.cleaner.dedupe.buffer.size log.cleaner.enable
 log.cleaner.io.buffer.load.factor log.cleaner.io.buffer.size log.cleaner.io.max.bytes.per.second log.cleaner.threads
-log.dir.failure.timeout.ms log.flush.interval.messages log.flush.interval.ms log.flush.scheduler.interval.ms
+log.dir.failure.timeout.ms
 log.flush.start.offset.checkpoint.interval.ms log.initial.task.delay.ms log.local.retention.bytes log.local.retention.ms
 log.preallocate log.roll.jitter.hours log.roll.jitter.ms max.connection.creation.rate
 max.connections.per.ip.overrides metric.reporters metrics.num.samples metrics.recording.level
@@ -94,7 +94,7 @@ unstable.feature.versions.enable
 _RELIED_ON = """
 alter.config.policy.class.name authorizer.class.name client.quota.callback.class config.providers
 controller.quorum.auto.join.enable cordoned.log.dirs create.topic.policy.class.name delegation.token.secret.key
-log.flush.interval.messages log.flush.interval.ms max.connection.creation.rate max.connections.per.ip.overrides
+max.connection.creation.rate max.connections.per.ip.overrides
 principal.builder.class remote.log.storage.system.enable security.providers
 """
 LATER = frozenset(_NAMES.split())

@@ -59,6 +59,10 @@ class Durability:
         self._flush_target = 0
         # Who waits for the fsync after the one in flight; the callers have one call under way each.
         self._waiting: list[OnDurable] = []
+        # Those of them that are urgent.
+        self._urgent: set[OnDurable] = set()
+        # How often files that a start needs were made, replaced or removed, and how many of these changes are durable.
+        self._name_changes, self._durable_name_changes = 1, 0
         # Sealed segments whose index files were not fsynced yet, oldest first.
         self._loose_indexes = [segment for segment in self._segments[:-1] if not segment.indexes_durable]
         # Whether the checkpoint of the epochs on disk says the same as `epochs`, and how often it was written.
@@ -81,10 +85,12 @@ class Durability:
 
     def sealed(self, segment: Segment) -> None:
         """A segment is closed; its indexes are complete."""
+        self._name_changes += 1
         self._loose_indexes.append(segment)
 
     def dropped(self, segment: Segment) -> None:
         """A segment is gone, or is the active one again."""
+        self._name_changes += 1
         if segment in self._loose_indexes:
             self._loose_indexes.remove(segment)
 
@@ -107,6 +113,7 @@ class Durability:
         """Replace the checkpoint, to be fsynced by the next flush; False when that must try again."""
         self._epochs_durable = False
         self._epochs_written += 1
+        self._name_changes += 1
         try:
             path = f"{self._directory}/{LEADER_EPOCHS}"
             self._storage.write_atomically(path, self._epochs.render(), durable=False)
@@ -123,22 +130,29 @@ class Durability:
         """Whether something of the log would not survive the death of the machine, or is not noted as such."""
         return self.recovery_point < self._end_offset() or self._durable_cuts < self.cuts
 
-    def flush_soon(self, done: OnDurable) -> None:
-        """fsync on the worker what was appended before this call."""
+    def flush_soon(self, done: OnDurable, *, urgent: bool = False) -> None:
+        """fsync on the worker what was appended before this call.
+
+        An `urgent` one goes ahead of other logs, and leaves the directory out while the log's own files keep their names.
+        """
         self._waiting.append(done)
+        if urgent:
+            self._urgent.add(done)
         if not self._flushing:
             self._ask_for_turn()
+        elif urgent:
+            self._files.flush_turns.hurry(self._flush)
 
     def _ask_for_turn(self) -> None:
         self._flushing = True
-        self._files.flush_turns.ask(self._flush)
+        self._files.flush_turns.ask(self._flush, urgent=bool(self._urgent))
 
     def _flush(self) -> None:
         waiting, self._waiting = self._waiting, []
         segments = self._unflushed()
         rest = segments[SEGMENTS_PER_FLUSH:]
         self._flush_target = rest[0].base_offset if rest else self._end_offset()
-        epochs_written, cuts = self._epochs_written, self.cuts
+        epochs_written, name_changes, cuts = self._epochs_written, self._name_changes, self.cuts
         indexed: list[Segment] = []
 
         def finished(error: OSError | None) -> None:
@@ -151,7 +165,7 @@ class Durability:
                 if is_of_directory(error):
                     self._on_error(error)
             elif not self.closed:
-                self._durable_cuts = cuts
+                self._durable_cuts, self._durable_name_changes = cuts, name_changes
                 if cuts == self.cuts:
                     self._shortened = None
                 self._note_durable(indexed, epochs_written)
@@ -162,6 +176,7 @@ class Durability:
             answered = waiting
             if self.closed or error is not None:
                 answered, self._waiting = [*waiting, *self._waiting], []
+            self._urgent.difference_update(answered)
             for done in answered:
                 done(error)
             if self._waiting and not self._flushing:
@@ -171,12 +186,17 @@ class Durability:
             finished(None)
             return
         small = self._small_files()
-        epochs_written = self._epochs_written
+        epochs_written, name_changes = self._epochs_written, self._name_changes
         indexed += self._written_indexes()
         files = [segment.log for segment in segments[:SEGMENTS_PER_FLUSH]]
         files += [index.file for segment in indexed for index in (segment.offset_index, segment.time_index)]
-        directories = [self._directory] if self._names_durable else [self._directory, posixpath.dirname(self._directory)]
+        directories = self._directories(records_only=not indexed and self._urgent.issuperset(waiting))
         self._storage.fsync_soon(self._opened(files, small), finished, directories, lane=self._files.lane)
+
+    def _directories(self, *, records_only: bool) -> list[str]:
+        if not self._names_durable:
+            return [self._directory, posixpath.dirname(self._directory)]
+        return [] if records_only and self._durable_name_changes == self._name_changes else [self._directory]
 
     def _opened(self, files: Sequence[LogFile], small: Sequence[str]) -> Iterator[File]:
         """One file after the other, each open until the next is asked for."""

@@ -18,17 +18,28 @@ FLUSHES_AT_ONCE = 4
 
 
 class FlushTurns:
-    """Who may fsync: some at a time, the others in the order in which they asked."""
+    """Who may fsync: some at a time, the others in the order in which they asked.
+
+    Urgent ones, for which requests wait, have their own queue and every other turn: neither kind can starve the other.
+    """
 
     def __init__(self) -> None:
         self._waiting: deque[Callable[[], None]] = deque()
+        self._urgent: deque[Callable[[], None]] = deque()
+        self._urgent_is_next = True
         self._under_way = 0
         self._giving = False
 
-    def ask(self, begin: Callable[[], None]) -> None:
+    def ask(self, begin: Callable[[], None], *, urgent: bool = False) -> None:
         """Call `begin` when it is this one's turn, which lasts until `end`."""
-        self._waiting.append(begin)
+        (self._urgent if urgent else self._waiting).append(begin)
         self._give()
+
+    def hurry(self, begin: Callable[[], None]) -> None:
+        """One that has asked is urgent now."""
+        if begin in self._waiting:
+            self._waiting.remove(begin)
+            self._urgent.append(begin)
 
     def end(self) -> None:
         self._under_way -= 1
@@ -48,9 +59,11 @@ class FlushTurns:
             return
         self._giving = True
         try:
-            while self._waiting and self._under_way < FLUSHES_AT_ONCE:
+            while (self._waiting or self._urgent) and self._under_way < FLUSHES_AT_ONCE:
                 self._under_way += 1
-                self._waiting.popleft()()
+                is_urgent = bool(self._urgent) and (self._urgent_is_next or not self._waiting)
+                self._urgent_is_next = not is_urgent
+                (self._urgent if is_urgent else self._waiting).popleft()()
         finally:
             self._giving = False
 

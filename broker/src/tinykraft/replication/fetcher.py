@@ -2,7 +2,8 @@
 
 Invariants: a partition fetches from its log end offset, with the epoch of its last record, so that the leader can find where the
 logs diverge; a response is used only if the partition still follows in the leader epoch of the request; records that the leader
-lacks are truncated before an append. After an error a partition pauses before its next fetch.
+lacks are truncated before an append. After an error a partition pauses before its next fetch. A fetch offset
+acknowledges what is before it, so a partition is left out while flush.messages asks for an fsync.
 Source: ``AbstractFetcherThread``, ``ReplicaFetcherThread``, ``FetchSessionHandler``.
 Not done: fetching from followers, throttles.
 """
@@ -43,6 +44,9 @@ SKEW = (
 )
 # Beyond the time the leader may hold a fetch.
 REQUEST_SLACK_MS = 30_000
+# A fetch that waits at the leader cannot be called back when an fsync ends. So the next one is held back this long for the
+# fsyncs, unless other partitions are busy, and while they last the leader may keep it no longer than this.
+FLUSH_WAIT_MS = 5
 Key = tuple[UUID, int]
 # (fetch offset, last fetched epoch, log start offset, leader epoch): as last sent to the leader.
 FetchPosition = tuple[int, int, int, int]
@@ -83,6 +87,11 @@ class ReplicaFetcher:
         self._resting: dict[Key, int] = {}
         # How long those rest next time that rested because metadata comes to nodes at different moments.
         self._skew_ms: dict[Key, int] = {}
+        # Partitions that wait for an fsync, and what ends the time for which the next fetch waits with them.
+        self._flushing: set[Key] = set()
+        self._hold: Timer | None = None
+        # Hears of a partition whose log may have grown.
+        self.on_fetched: Callable[[Partition], None] = lambda partition: None
         # Changes for the next request: partitions with a new position, and partitions to forget.
         self._changed: dict[Key, None] = {}
         self._dropped: dict[Key, None] = {}
@@ -112,6 +121,23 @@ class ReplicaFetcher:
             del self._partitions[key]
             self._resting.pop(key, None)
             self._skew_ms.pop(key, None)
+            self._flushing.discard(key)
+            self._drop(key)
+
+    def flushed(self, partition: Partition) -> None:
+        """Fetch for a partition again if it was waiting for an fsync that is no longer due."""
+        key = (partition.topic_id, partition.index)
+        if key in self._flushing and not partition.is_flush_due:
+            self._flushing.remove(key)
+            self._changed[key] = None
+            if self._hold is None:
+                self._schedule()
+            elif not self._flushing:
+                self._send()
+
+    def _leave_out_unflushed(self, keys: Iterable[Key]) -> None:
+        for key in [key for key in keys if key not in self._resting and self._partitions[key].is_flush_due]:
+            self._flushing.add(key)
             self._drop(key)
 
     def _drop(self, key: Key) -> None:
@@ -134,14 +160,19 @@ class ReplicaFetcher:
             self._timer = self._clock.call_at(self._clock.monotonic_ms() + delay_ms, self._send)
 
     def _send(self) -> None:
-        self._timer = None
+        for timer in (self._timer, self._hold):
+            if timer is not None:
+                timer.cancel()
+        self._timer = self._hold = None
         if self._closed or self._under_way:
             return
         if self._resting:
             self._wake_rested()
-        if len(self._resting) == len(self._partitions):
+        self._leave_out_unflushed(self._partitions if self._session_id == NO_SESSION else self._changed)
+        if len(self._resting) + len(self._flushing) == len(self._partitions):
             if self._resting:
-                self._schedule(max(1, min(self._resting.values()) - self._clock.monotonic_ms()))
+                rest_ms = max(1, min(self._resting.values()) - self._clock.monotonic_ms())
+                self._schedule(min(rest_ms, FLUSH_WAIT_MS) if self._flushing else rest_ms)
             return
         self._under_way = True
         timeout_ms = self._limits.max_wait_ms + REQUEST_SLACK_MS
@@ -157,7 +188,7 @@ class ReplicaFetcher:
         """In a session only what changed is said."""
         if self._session_id == NO_SESSION:
             self._told, self._dropped = {}, {}
-            self._changed = {key: None for key in self._partitions if key not in self._resting}
+            self._changed = {key: None for key in self._partitions if key not in self._resting and key not in self._flushing}
         changed, self._changed = self._changed, {}
         dropped, self._dropped = self._dropped, {}
         topics: dict[UUID, FetchTopic] = {}
@@ -183,7 +214,7 @@ class ReplicaFetcher:
             forgotten.setdefault(key[0], ForgottenTopic(topic_id=key[0])).partitions.append(key[1])
         return FetchRequest(
             replica_state=ReplicaState(replica_id=self._node_id, replica_epoch=self._own_epoch()),
-            max_wait_ms=self._limits.max_wait_ms,
+            max_wait_ms=min(self._limits.max_wait_ms, FLUSH_WAIT_MS) if self._flushing else self._limits.max_wait_ms,
             min_bytes=self._limits.min_bytes,
             max_bytes=self._limits.response_max_bytes,
             session_id=self._session_id,
@@ -209,10 +240,18 @@ class ReplicaFetcher:
             self._schedule(0 if lost_track else self._limits.backoff_ms)
             return
         self._go_on_in(outcome.session_id)
+        to_flush = busy = False
         for topic in outcome.responses:
             for data in topic.partitions:
                 self._take(topic.topic_id, data)
-        self._send()
+                if data.records and (partition := self._partitions.get((topic.topic_id, data.partition_index))) is not None:
+                    to_flush |= partition.is_flush_due
+                    busy |= not partition.is_flush_due
+        if to_flush and not busy:
+            self._leave_out_unflushed(self._changed)
+            self._hold = self._clock.call_at(self._clock.monotonic_ms() + FLUSH_WAIT_MS, self._send)
+        else:
+            self._send()
 
     def _lose_session(self) -> None:
         self._session_id, self._session_epoch = NO_SESSION, INITIAL_EPOCH
@@ -229,7 +268,7 @@ class ReplicaFetcher:
         """One partition's part of an answer."""
         key = (topic_id, data.partition_index)
         partition, question = self._partitions.get(key), self._told.get(key)
-        if partition is None or question is None or key in self._resting:
+        if partition is None or question is None or key in self._resting or key in self._flushing:
             return
         self._changed[key] = None
         offset, _, _, epoch = question
@@ -259,6 +298,7 @@ class ReplicaFetcher:
                 partition.take_from_leader(data.records or b"", data.high_watermark, data.log_start_offset)  # type: ignore[arg-type]
         except KafkaError as error:
             self._rest(key, partition, f"{error.code.name}: {error.message}")
+        self.on_fetched(partition)
 
     def _backoff_ms(self, key: Key, code: ErrorCode) -> int:
         """The next one's is twice as long when only one side has heard of a new leader yet, and never longer than the usual."""

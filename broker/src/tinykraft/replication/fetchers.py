@@ -11,9 +11,12 @@ MakeFetcher = Callable[[int, str, int], ReplicaFetcher]
 
 
 class Fetchers:
-    """See the module. `make_fetcher(leader, host, port)` opens nothing yet."""
+    """See the module. `make_fetcher(leader, host, port)` opens nothing yet; `on_fetched` hears of a log that may have grown."""
 
-    def __init__(self, config: BrokerConfig, make_fetcher: MakeFetcher) -> None:
+    def __init__(
+        self, config: BrokerConfig, make_fetcher: MakeFetcher, on_fetched: Callable[[Partition], None] = lambda partition: None
+    ) -> None:
+        self._on_fetched = on_fetched
         self._config = config
         self._make_fetcher = make_fetcher
         self._fetchers: dict[int, ReplicaFetcher] = {}
@@ -42,6 +45,11 @@ class Fetchers:
         for fetcher in self._fetchers.values():
             fetcher.remove(partition)
 
+    def flushed(self, partition: Partition) -> None:
+        fetcher = self._fetchers.get(partition.image.leader) if partition.image is not None else None
+        if fetcher is not None:
+            fetcher.flushed(partition)
+
     def close(self) -> None:
         for fetcher in self._fetchers.values():
             fetcher.close()
@@ -59,4 +67,5 @@ class Fetchers:
             return None
         self._addresses[leader_id] = address
         self._fetchers[leader_id] = self._make_fetcher(leader_id, *address)
+        self._fetchers[leader_id].on_fetched = self._on_fetched
         return self._fetchers[leader_id]

@@ -4,7 +4,7 @@ Many new partitions are opened in slices, so that heartbeats continue. Leaves ou
 (`hosting`), requests (`manager`). Source: ``ReplicaManager.applyDelta``.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
@@ -35,6 +35,7 @@ class LocalPartitions:
         fetchers: Fetchers,
         purgatory: Purgatory,
         figures: PartitionFigures,
+        on_configured: Callable[[Partition], None] = lambda partition: None,
     ) -> None:
         self._config = config
         self._clock = clock
@@ -43,6 +44,7 @@ class LocalPartitions:
         self._fetchers = fetchers
         self._purgatory = purgatory
         self._figures = figures
+        self._on_configured = on_configured
         self._hosting = Hosting(logs, slices)
         self.partitions: dict[Key, Partition] = {}
         self.topic_configs: dict[str, TopicConfig] = {}
@@ -104,9 +106,14 @@ class LocalPartitions:
                 return
         if partition.log.config is not config:
             partition.log.configure(config)
-            partition.limits.min_insync_replicas = config.min_insync_replicas
+            if (limits := self._limits(config)) != partition.limits:
+                partition.limits = limits
+                self._on_configured(partition)
         if state is not partition.image:
             self._change_role(partition, state)
+
+    def _limits(self, config: TopicConfig) -> Limits:
+        return Limits(config.min_insync_replicas, self._config.replica_lag_time_max_ms, config.flush_messages, config.flush_ms)
 
     def _may_open(self, topic: str) -> bool:
         """Whether this turn has time for it. Nothing waits at the start, and no group coordinator for its partition."""
@@ -141,10 +148,11 @@ class LocalPartitions:
             index,
             opened,
             self._config.node_id,
-            limits=Limits(config.min_insync_replicas, self._config.replica_lag_time_max_ms),
+            limits=self._limits(config),
             eligible=self._is_eligible,
             high_watermark=self._logs.high_watermarks.get(key, 0),
         )
+        self._on_configured(partition)
         return partition
 
     def _change_role(self, partition: Partition, state: PartitionImage) -> None:

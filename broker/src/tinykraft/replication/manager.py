@@ -20,6 +20,7 @@ from tinykraft.log.partition_log import AppendInfo
 from tinykraft.metadata.image import MetadataImage
 from tinykraft.replication.fetchers import Fetchers, MakeFetcher
 from tinykraft.replication.figures import PartitionFigures
+from tinykraft.replication.flushing import Flusher
 from tinykraft.replication.follower_session import FollowerSession
 from tinykraft.replication.hosting import Key
 from tinykraft.replication.isr_updates import ControllerChannel, IsrUpdates
@@ -56,9 +57,17 @@ class ReplicaManager:
         self.figures = PartitionFigures()
         self._isr_updates = IsrUpdates(config.node_id, clock, controller, own_epoch, self._settled)
         self._purgatory = Purgatory(clock)
-        self._fetchers = Fetchers(config, make_fetcher)
+        self._flusher = Flusher(clock, self._flushed)
+        self._fetchers = Fetchers(config, make_fetcher, self._flusher.check)
         self._local = LocalPartitions(
-            config, clock, logs, slices=slices, fetchers=self._fetchers, purgatory=self._purgatory, figures=self.figures
+            config,
+            clock,
+            logs,
+            slices=slices,
+            fetchers=self._fetchers,
+            purgatory=self._purgatory,
+            figures=self.figures,
+            on_configured=self._configured,
         )
         # To read only: `LocalPartitions` keeps both current.
         self.partitions = self._local.partitions
@@ -77,6 +86,7 @@ class ReplicaManager:
         self._local.stop()
         for partition in self.partitions.values():
             partition.produces.fail(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+            partition.flushes.fail(ErrorCode.NOT_LEADER_OR_FOLLOWER)
             partition.deletions.fail(ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
     def apply(self, before: MetadataImage, after: MetadataImage) -> None:
@@ -102,6 +112,7 @@ class ReplicaManager:
         info = partition.append(batch, required_acks, self._clock.monotonic_ms(), self._clock.wall_ms())
         self.figures.appended(info, len(batch))
         self._purgatory.appended(partition)
+        self._flusher.check(partition)
         return info
 
     def append_own(self, partition: Partition, batch: Buffer) -> AppendInfo:
@@ -109,7 +120,29 @@ class ReplicaManager:
         info = partition.append_own(batch, ALL_REPLICAS, self._clock.monotonic_ms(), self._clock.wall_ms())
         self.figures.appended(info, len(batch))
         self._purgatory.appended(partition)
+        self._flusher.check(partition)
         return info
+
+    def when_flushed(self, partition: Partition, info: AppendInfo, timeout_ms: int, answer: OnAnswer) -> None:
+        """`answer(NONE)` when this node has fsynced the records, if flush.messages asks for that; else at once."""
+        if partition.flushed_offset > info.last_offset:
+            answer(ErrorCode.NONE)
+        else:
+            self._purgatory.wait(partition, partition.flushes, info.last_offset + 1, timeout_ms, answer)
+
+    def _configured(self, partition: Partition) -> None:
+        """It was opened or has other settings: an fsync may be due now, or no longer."""
+        self._flusher.check(partition)
+        self._flushed(partition)
+
+    def _flushed(self, partition: Partition) -> None:
+        """What waited for an fsync goes on."""
+        if partition.is_leader:
+            partition.flushes.advance(partition.flushed_offset, ErrorCode.NONE)
+            if partition.advance(self._clock.monotonic_ms()):
+                self._purgatory.progressed(partition)
+        else:
+            self._fetchers.flushed(partition)
 
     def when_committed(self, partition: Partition, info: AppendInfo, timeout_ms: int, answer: OnAnswer) -> None:
         """`answer(NONE)` when the records are below the high watermark: at once, or when the followers have them."""

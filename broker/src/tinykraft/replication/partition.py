@@ -24,6 +24,8 @@ from tinykraft.storage.port import Buffer
 
 ALL_REPLICAS = -1
 NO_EPOCH = -1
+# The default of flush.messages and flush.ms.
+NEVER = 2**63 - 1
 Waiter = Callable[[], None]
 
 
@@ -51,6 +53,8 @@ class Limits:
 
     min_insync_replicas: int
     lag_max_ms: int
+    flush_messages: int = NEVER
+    flush_ms: int = NEVER
 
 
 class Partition:
@@ -82,6 +86,8 @@ class Partition:
         self._node_id = node_id
         self._eligible = eligible
         self.produces = ProduceWaiters()
+        # Those with acks=1, while flush.messages makes them wait for an fsync.
+        self.flushes = ProduceWaiters()
         # What this node does itself when its own appends are committed; before their answers.
         self.commits = ProduceWaiters()
         # DeleteRecords requests, by where the log began then: until the live replicas begin there as well.
@@ -166,6 +172,7 @@ class Partition:
     def _fail_waiting(self) -> None:
         self.commits.fail(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         self.produces.fail(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        self.flushes.fail(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         self.deletions.fail(ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
     @property
@@ -209,14 +216,24 @@ class Partition:
                 f"the ISR {list(leader.isr)} is smaller than min.insync.replicas={self.limits.min_insync_replicas}",
             )
 
+    @property
+    def is_flush_due(self) -> bool:
+        """Whether flush.messages records or more are not fsynced."""
+        return self.log.log_end_offset - self.log.durability.persisted_end_offset >= self.limits.flush_messages
+
+    @property
+    def flushed_offset(self) -> int:
+        """How far this replica may acknowledge: all of its log, unless an fsync is due."""
+        return self.log.persisted_end_offset if self.is_flush_due else self.log.log_end_offset
+
     def advance(self, now_ms: int) -> bool:
-        """Move the high watermark as far as the followers let it; whether it moved."""
+        """Move the high watermark as far as the followers and flush.messages let it; whether it moved."""
         if self.leader is None:
             return False
         after = self.leader.next_high_watermark(
             self.high_watermark, self.log.log_end_offset, self.limits.min_insync_replicas, now_ms
         )
-        if after == self.high_watermark:
+        if after == self.high_watermark or (after := min(after, self.flushed_offset)) <= self.high_watermark:
             return False
         self.high_watermark = after
         self.mark()

@@ -104,9 +104,10 @@ class Purgatory:
         now = self._clock.monotonic_ms()
         for partition in list(self._waited_for):
             partition.produces.expire(now)
+            partition.flushes.expire(now)
             partition.answer_deletions()
             partition.deletions.expire(now)
-            if not partition.produces and not partition.deletions:
+            if not (partition.produces or partition.flushes or partition.deletions):
                 del self._waited_for[partition]
         self._sweep_timer = None
         if self._waited_for:

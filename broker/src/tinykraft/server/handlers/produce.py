@@ -1,7 +1,8 @@
 """Produce (API key 0), versions 3-13: append one batch per partition, answer when enough replicas have it.
 
 acks=0: no response is sent, and after an error the connection is closed, so that the client refreshes its metadata. acks=1 is
-answered after the append, acks=all when every partition's high watermark has passed its batch, or the timeout has expired.
+answered after the append, and after the fsync if flush.messages asks for one; acks=all when every partition's high watermark has
+passed its batch, or the timeout has expired.
 Batches whose records must be checked (`log.validation`) are checked first, in steps; then all are appended at once.
 Not done: transactions, quotas; a batch that belongs to a transaction is refused.
 """
@@ -93,21 +94,24 @@ def _append_all(request: ProduceRequest, context: RequestContext, broker: Broker
         if failed:
             raise CloseConnection(f"an acks=0 produce failed with {ErrorCode(failed[0]).name}")
         return NO_RESPONSE
-    waiting = [one for one in appended if one[0].high_watermark <= one[1].last_offset] if request.acks == ALL_REPLICAS else []
+    if request.acks == ALL_REPLICAS:
+        waiting = [one for one in appended if one[0].high_watermark <= one[1].last_offset]
+    else:
+        waiting = [one for one in appended if one[0].is_flush_due]
     if not waiting:
         return ProduceResponse(responses=answers, node_endpoints=_leaders(answers, context, broker))
-    _answer_when_committed(waiting, answers, request.timeout_ms, context, broker)
+    _answer_when_committed(waiting, answers, request, context, broker)
     return DEFERRED
 
 
 def _answer_when_committed(
     waiting: list[Appended],
     answers: list[TopicProduceResponse],
-    timeout_ms: int,
+    request: ProduceRequest,
     context: RequestContext,
     broker: BrokerServices,
 ) -> None:
-    """Answer when every partition has committed its batch or failed."""
+    """Answer when every partition has committed its batch (with acks=1: fsynced it) or failed."""
     left = len(waiting)
 
     def settled(partition: Partition, answer: PartitionProduceResponse, code: ErrorCode) -> None:
@@ -121,8 +125,9 @@ def _answer_when_committed(
         if left == 0:
             context.respond(ProduceResponse(responses=answers, node_endpoints=_leaders(answers, context, broker)))
 
+    wait = broker.replicas.when_committed if request.acks == ALL_REPLICAS else broker.replicas.when_flushed
     for partition, info, answer in waiting:
-        broker.replicas.when_committed(partition, info, timeout_ms, partial(settled, partition, answer))
+        wait(partition, info, request.timeout_ms, partial(settled, partition, answer))
 
 
 def _append_topic(

@@ -1,0 +1,138 @@
+"""flush.messages and flush.ms in whole brokers: what waits for an fsync, what does not, and what survives a power cut."""
+
+import pytest
+from tinykraft.client import ClientConnection
+from tinykraft.log.partition_log import PartitionLog
+from tinykraft.storage.port import Lane
+from tinykraft_wire.client.exchange import Outcome
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.incremental_alter_configs import (
+    AlterableConfig,
+    AlterConfigsResource,
+    IncrementalAlterConfigsRequest,
+)
+from tinykraft_wire.protocol.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
+from tinykraft_wire.record.builder import build_batch
+
+from .machines import IDS, Machines
+
+TOPIC, SET = 2, 0
+LEADER, FOLLOWER = 1, 2
+SLOW_MS = 300
+NEVER = str(2**63 - 1)
+
+
+def configure(machines: Machines, name: str, value: str) -> None:
+    change = AlterableConfig(name=name, config_operation=SET, value=value)
+    resource = AlterConfigsResource(resource_type=TOPIC, resource_name="t", configs=[change])
+    assert machines.ask(LEADER, IncrementalAlterConfigsRequest(resources=[resource])).responses[0].error_code == ErrorCode.NONE
+    machines.run(1000)
+
+
+def log_of(machines: Machines, node_id: int) -> PartitionLog:
+    return machines[node_id].broker.services.replicas.find("t", 0).log
+
+
+def unflushed(machines: Machines) -> list[int]:
+    return [log_of(machines, one).log_end_offset - log_of(machines, one).persisted_end_offset for one in IDS]
+
+
+def time_of_produce(machines: Machines, name: str = "t", acks: int = -1) -> int:
+    began = machines.time.now_ms
+    assert machines.produce(name, acks) is ErrorCode.NONE
+    return machines.time.now_ms - began
+
+
+def send(machines: Machines, answers: list[Outcome], acks: int) -> None:
+    """One record over a connection of its own."""
+    data = PartitionProduceData(index=0, records=build_batch([(b"k", b"v")], 1_700_000_000_000))
+    topic = TopicProduceData(topic_id=machines[LEADER].broker.metadata.image.topics["t"].topic_id, partition_data=[data])
+    connection = ClientConnection(machines.client, machines.time, machines[LEADER].host, 9092, "client")
+    connection.submit(ProduceRequest(acks=acks, timeout_ms=20_000, topic_data=[topic]), 30_000, answers.append)
+
+
+def codes(answers: list[Outcome]) -> list[int]:
+    return [one.responses[0].partition_responses[0].error_code for one in answers if isinstance(one, ProduceResponse)]
+
+
+@pytest.mark.parametrize(
+    ("slow", "acks", "waits"), [(LEADER, -1, True), (LEADER, 1, True), (FOLLOWER, -1, True), (FOLLOWER, 1, False)]
+)
+def test_a_record_is_acknowledged_after_the_fsyncs(machines: Machines, slow: int, acks: int, *, waits: bool) -> None:
+    configure(machines, "flush.messages", "1")
+    machines[slow].storage.fsync_delay_ms = SLOW_MS
+    took_ms = time_of_produce(machines, acks=acks)
+    assert (took_ms >= SLOW_MS) == waits
+    assert took_ms < SLOW_MS + 100, "nobody waits for a fetch to time out"
+
+
+def test_a_power_cut_of_all_loses_nothing_with_the_setting_of_the_broker() -> None:
+    machines = Machines(log_flush_interval_messages="1")
+    machines.start()
+    machines.create()
+    for _ in range(20):
+        assert machines.produce() is ErrorCode.NONE
+        assert unflushed(machines) == [0, 0, 0]
+    for one in IDS:
+        machines[one].kill("torn")
+    machines.start()
+    machines.until(lambda: machines.partition().leader >= 0)
+    machines.wait_until_in_sync()
+    assert [log_of(machines, one).log_end_offset for one in IDS] == [20, 20, 20]
+
+
+@pytest.mark.parametrize("acks", [-1, 1])
+def test_one_fsync_serves_many_requests(machines: Machines, acks: int) -> None:
+    configure(machines, "flush.messages", "1")
+    machines[LEADER].storage.fsync_delay_ms = SLOW_MS
+    before = machines[LEADER].storage.fsyncs(Lane.PARTITIONS)
+    answers: list[Outcome] = []
+    for _ in range(40):
+        send(machines, answers, acks)
+    machines.until(lambda: len(answers) == 40)
+    assert codes(answers) == [ErrorCode.NONE] * 40
+    assert machines[LEADER].storage.fsyncs(Lane.PARTITIONS)[1] - before[1] <= 2, "and none of a directory"
+
+
+def test_fewer_records_than_flush_messages_wait_for_nothing(machines: Machines) -> None:
+    machines[LEADER].broker.logs.flush_soon()
+    configure(machines, "flush.messages", "3")
+    machines[LEADER].storage.fsync_delay_ms = SLOW_MS
+    assert [time_of_produce(machines, acks=1) >= SLOW_MS for _ in range(6)] == [False, False, True] * 2
+
+
+def test_a_topic_without_the_setting_does_not_wait_for_one_with_it(machines: Machines) -> None:
+    machines.create("u")
+    machines.wait_until_in_sync("u")
+    configure(machines, "flush.messages", "1")
+    assert machines.produce("u") is ErrorCode.NONE
+    machines[FOLLOWER].storage.fsync_delay_ms = 2000
+    answers: list[Outcome] = []
+    send(machines, answers, -1)
+    assert max(time_of_produce(machines, "u") for _ in range(10)) < 50
+    assert answers == []
+
+
+def test_those_who_wait_go_on_when_the_setting_is_taken_back(machines: Machines) -> None:
+    configure(machines, "flush.messages", "1")
+    for one in IDS:
+        machines[one].storage.delay_fsyncs(8000)
+    answers: list[Outcome] = []
+    send(machines, answers, -1)
+    send(machines, answers, 1)
+    machines.run(500)
+    assert answers == []
+    configure(machines, "flush.messages", NEVER)
+    assert codes(answers) == [ErrorCode.NONE] * 2
+
+
+def test_flush_ms_bounds_the_age_of_what_is_not_fsynced_and_delays_nobody(machines: Machines) -> None:
+    assert unflushed(machines) == [1, 1, 1]
+    configure(machines, "flush.ms", "400")
+    assert unflushed(machines) == [0, 0, 0]
+    assert time_of_produce(machines) < 50
+    machines.run(300)
+    assert time_of_produce(machines) < 50
+    assert unflushed(machines) == [2, 2, 2]
+    machines.run(150)
+    assert unflushed(machines) == [0, 0, 0]
