@@ -6,7 +6,8 @@ safe: the next heartbeat unfences the broker. Source: ``ClusterControlManager``,
 """
 
 import logging
-from dataclasses import dataclass
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
 
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.message import Record
@@ -85,6 +86,10 @@ def register(request: BrokerRegistrationRequest, context: DecisionContext) -> Re
     if known is not None and not same_life and context.sessions.is_valid(known.broker_id, known.epoch, context.now_ms):
         # Either it has just died, or two brokers have one id; the end of the session tells.
         return Result(BrokerRegistrationResponse(error_code=ErrorCode.DUPLICATE_BROKER_REGISTRATION))
+    has_moved = known is not None and not same_life and _has_moved(known, request)
+    if known is not None and has_moved and not known.fenced and known.broker_id != context.config.node_id:
+        # The broker at the old address may be alive and not heard yet. Only of its own node does a controller know better.
+        return Result(BrokerRegistrationResponse(error_code=ErrorCode.DUPLICATE_BROKER_REGISTRATION))
     records: list[Record] = []
     if not same_life:
         clean = known is None or request.previous_broker_epoch == known.epoch
@@ -92,7 +97,35 @@ def register(request: BrokerRegistrationRequest, context: DecisionContext) -> Re
     epoch = known.epoch if known is not None and same_life else context.next_offset
     records.append(_registration(request, known if same_life else None, epoch))
     context.sessions.open(request.broker_id, epoch, context.now_ms)
+    if has_moved:
+        records += _fence_unheard(context, records)
     return Result(BrokerRegistrationResponse(broker_epoch=epoch), records)
+
+
+def _has_moved(known: BrokerImage, request: BrokerRegistrationRequest) -> bool:
+    """Whether the broker has left an address at which others know it."""
+    addresses = {(one.host, one.port) for one in request.listeners}
+    return any((one.host, one.port) not in addresses for one in known.endpoints)
+
+
+def _fence_unheard(context: DecisionContext, decided: Sequence[Record]) -> list[Record]:
+    """Fence the brokers that this controller does not hear, after the records that are `decided`.
+
+    A broker that has moved may be part of a copy of a cluster, and then their addresses are those of the originals. It begins to
+    follow the metadata at its registration, so neither its fetchers nor its clients ever get them (docs/adr/0039).
+    """
+    records: list[Record] = []
+    for broker_id in sorted(context.image.brokers):
+        if decided:
+            next_offset = context.next_offset + len(decided)
+            context = replace(context, image=context.image.apply(decided, next_offset - 1), next_offset=next_offset)
+        known = context.image.brokers[broker_id]
+        decided = []
+        if not known.fenced and not context.sessions.is_valid(broker_id, known.epoch, context.now_ms):
+            log.warning("fencing broker %d: it is not heard, and may have moved as another broker has", broker_id)
+            decided = fence(known, context)
+        records += decided
+    return records
 
 
 def _refusal_to_register(request: BrokerRegistrationRequest, context: DecisionContext) -> ErrorCode:

@@ -36,6 +36,7 @@ from tinykraft.node.identity import identify
 from tinykraft.node.lifecycle import Lifecycle, Phase
 from tinykraft.node.metadata_log import METADATA_TOPIC_ID, MetadataLogConfig
 from tinykraft.node.offsets_log import NodeOffsetsLog
+from tinykraft.node.origin import check_origin
 from tinykraft.node.registration import ControllerRegistration, controller_registration_request, registration_request
 from tinykraft.node.upkeep import Upkeep
 from tinykraft.raft.driver import RaftDriver
@@ -103,6 +104,7 @@ class Broker:
         alone = len(config.voters) <= 1
         meta = identify(self.logs, self.world.storage, self.cluster_id, config.node_id, self.world.randomness, alone=alone)
         self.cluster_id = meta.cluster_id
+        check_origin(config, self.world.storage)
         self.logs.open()
         self.disk_watch.start()
         self._make_quorum(meta.cluster_id)

@@ -1,0 +1,77 @@
+"""Where a log directory last ran, so that a copy of it does not join the cluster that it came from.
+
+A copy has the ids of its original. In the original's quorum it would count as that voter, and acknowledge metadata that the voter
+lacks. So a directory is refused when all three hold: it is a copy, its controller listens elsewhere, and another voter is where
+it was. A restored backup, a node with other listeners, and a copy of a whole cluster on other addresses each lack one of them.
+Not in Kafka, which ignores the file (docs/adr/0039).
+"""
+
+import json
+import logging
+import posixpath
+from dataclasses import asdict, dataclass
+
+from tinykraft.config import BrokerConfig
+from tinykraft.log.properties import DirectoryError, MetaProperties
+from tinykraft.storage.port import Storage
+
+log = logging.getLogger("tinykraft.node")
+FILE = "origin.json"
+# Two names of one host.
+ALIASES = {"localhost": "127.0.0.1"}
+
+
+@dataclass(frozen=True)
+class Origin:
+    """A copy has another `directory`, or another `formatted_ms`: the time at which its meta.properties was written.
+
+    `own`: the addresses of this node's controller. `others`: the other voters, as id@host:port.
+    """
+
+    directory: str
+    formatted_ms: int
+    own: list[str]
+    others: list[str]
+
+
+def check_origin(config: BrokerConfig, storage: Storage) -> None:
+    """Note where the formatted directory runs now. DirectoryError when it is a copy that would join the original's cluster."""
+    path = posixpath.join(config.log_directory, FILE)
+    before, now = _read(storage, path), _present(config, storage)
+    if before == now:
+        return
+    if before is not None:
+        is_copy = (before.directory, before.formatted_ms) != (now.directory, now.formatted_ms)
+        shared = [voter for voter in now.others if voter in before.others]
+        if is_copy and shared and before.own != now.own:
+            raise DirectoryError(
+                f"{config.log_directory} is a copy of the directory of node {config.node_id} at {', '.join(before.own)}, and "
+                f"controller.quorum.voters still names {', '.join(shared)} of that cluster, which would have this node twice. "
+                f"To run a copy, name only copies in controller.quorum.voters. If the node has moved here for good, remove {path}"
+            )
+    try:
+        storage.write_atomically(path, json.dumps(asdict(now)).encode(), durable=False)
+    except OSError as error:
+        # A broker starts on a full disk, too.
+        log.warning("failed to write %s: %s", path, error)
+
+
+def _present(config: BrokerConfig, storage: Storage) -> Origin:
+    own = {_address(one.host, one.port) for one in config.listeners if one.name in config.controller_listener_names}
+    own |= {_address(one.host, one.port) for one in config.voters if one.node_id == config.node_id}
+    others = [f"{one.node_id}@{_address(one.host, one.port)}" for one in config.voters if one.node_id != config.node_id]
+    formatted_ms = storage.modified_ms(posixpath.join(config.log_directory, MetaProperties.FILE))
+    return Origin(posixpath.normpath(config.log_directory), formatted_ms, sorted(own), sorted(others))
+
+
+def _address(host: str, port: int) -> str:
+    return f"{ALIASES.get(host, host)}:{port}"
+
+
+def _read(storage: Storage, path: str) -> Origin | None:
+    """None when there is no file, or a power cut has torn it."""
+    try:
+        found = json.loads(storage.read(path))
+        return Origin(found["directory"], found["formatted_ms"], [*map(str, found["own"])], [*map(str, found["others"])])
+    except (FileNotFoundError, ValueError, KeyError, TypeError):
+        return None

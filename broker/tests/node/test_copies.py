@@ -1,0 +1,113 @@
+"""Directories that were copied and started elsewhere: the copy and the cluster that it came from leave each other alone."""
+
+import posixpath
+
+import pytest
+from tinykraft.log.properties import DirectoryError
+from tinykraft.network.simulated import SimulatedNetwork
+from tinykraft.node import origin
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.metadata import MetadataRequest
+
+from .machines import IDS, Machine, Machines
+
+
+def voters(**hosts: tuple[int, ...]) -> str:
+    """By the letter that their hosts begin with: b for the originals, c for copies."""
+    return ",".join(f"{one}@{letter}{one}:9093" for letter, node_ids in hosts.items() for one in node_ids)
+
+
+def copy_of(original: Machines, node_ids: tuple[int, ...], quorum: str, directory: str = "/copy") -> Machines:
+    """Machines on the same wires, with the files of these nodes."""
+    copies = Machines(controller_quorum_voters=quorum, log_dirs=directory)
+    copies.time, copies.wires = original.time, original.wires
+    copies.client = SimulatedNetwork(original.wires, "client-of-copies")
+    copies.machines = {one: Machine(copies, one) for one in node_ids}
+    for one, copy in copies.machines.items():
+        copy.host = f"c{one}"
+        copy.network = SimulatedNetwork(original.wires, copy.host)
+        copy._lives = 100
+        for path, content in original[one].storage.files().items():
+            target = directory + path.removeprefix("/data")
+            copy.storage.make_directory(posixpath.dirname(target))
+            copy.storage.write_atomically(target, content)
+    return copies
+
+
+def registrations(machines: Machines) -> dict[int, tuple[int, bool]]:
+    known = machines[machines.controller].broker.metadata.image.brokers
+    return {node_id: (one.epoch, one.fenced) for node_id, one in known.items()}
+
+
+@pytest.mark.parametrize(("started", "quorum"), [(IDS, IDS), ((2, 3), IDS), ((1,), (1,)), ((2,), (2,))])
+@pytest.mark.parametrize("is_running", [True, False])
+def test_copies_and_their_clients_never_reach_the_original(
+    machines: Machines, started: tuple[int, ...], quorum: tuple[int, ...], *, is_running: bool
+) -> None:
+    machines.create("u", (3, 1, 2))
+    for one in () if is_running else IDS:
+        machines[one].stop()
+    copies = copy_of(machines, started, voters(c=quorum))
+    if not is_running:
+        for one in IDS:
+            machines[one].kill()
+        machines.start()
+    lines: list[str] = []
+    machines.wires.watch = lines.append
+    for one in started:
+        copies[one].start()
+    assert copies.until(lambda: any(one.ready for one in copies.up)) < 4000
+    first = next(one.node_id for one in copies.up if one.ready)
+    assert {one.host[0] for one in copies.ask(first, MetadataRequest(topics=None)).brokers} == {"c"}
+    copies.until(lambda: all(one.ready for one in copies.up))
+    machines.run(1000)
+    if started == IDS:
+        copies.wait_until_in_sync()
+        assert copies.produce() is ErrorCode.NONE
+    assert [line for line in lines if line.startswith(("c1", "c2", "c3")) and " to b" in line] == []
+    assert machines.produce() is ErrorCode.NONE
+
+
+@pytest.mark.parametrize("directory", ["/copy", "/data"])
+@pytest.mark.parametrize("quorum", [voters(b=IDS), voters(b=(1, 3), c=(2,)), voters(b=(1,), c=(2, 3))])
+def test_a_copy_does_not_join_the_quorum_of_the_original(machines: Machines, quorum: str, directory: str) -> None:
+    copy = copy_of(machines, (2,), quorum, directory)[2]
+    with pytest.raises(DirectoryError, match=f"is a copy of .* node 2 at b2:9093, .* names 1@b1:9093.* remove {directory}/"):
+        copy.start()
+
+
+def test_a_backup_is_restored_in_the_place_of_its_node(machines: Machines) -> None:
+    machines[2].kill()
+    restored = copy_of(machines, (2,), voters(b=IDS))[2]
+    restored.host, restored.network = machines[2].host, machines[2].network
+    restored.start()
+    machines.until(lambda: restored.ready)
+
+
+@pytest.mark.parametrize("content", [b"", b"\0\xff", b"[]", b'{"directory": 1, "formatted_ms": 1, "own": 1, "others": 1}'])
+def test_a_damaged_file_is_written_again(machines: Machines, content: bytes) -> None:
+    path = f"/data/{origin.FILE}"
+    written = machines[2].storage.read(path)
+    machines[2].kill()
+    machines[2].storage.write_atomically(path, content)
+    machines.start(2)
+    assert machines[2].storage.read(path) == written
+
+
+def test_a_second_process_does_not_take_the_registration_of_a_live_broker(machines: Machines) -> None:
+    """Not when its connections end, which look like those of the broker, and not from a controller that is new."""
+    controller = machines.controller
+    node_id = next(one for one in IDS if one != controller)
+    before = registrations(machines)
+    second = copy_of(machines, (node_id,), voters(b=IDS))[node_id]
+    second.storage.remove(f"/copy/{origin.FILE}")
+    second.start()
+    for _ in range(5):
+        machines.run(700)
+        machines.wires.cut_connections(second.host, machines[controller].host)
+        machines.wires.cut_connections(machines[node_id].host, machines[controller].host)
+    machines[controller].broker.driver.core.resign(machines.time.now_ms)
+    machines.run(5000)
+    assert not second.ready
+    assert registrations(machines) == before
+    assert machines.produce() is ErrorCode.NONE
