@@ -1,6 +1,7 @@
 """Only processes that a drill has suspended are continued, also by others than the drill."""
 
 import os
+import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -46,6 +47,20 @@ def test_a_later_process_with_the_same_id_is_left_alone(
     journal.restore(path)
     assert os.waitid(os.P_PID, child.pid, os.WCONTINUED | os.WNOHANG) is None
     assert not path.exists()
+
+
+def test_a_copy_of_the_directory_leaves_the_processes_of_the_original_alone(
+    tmp_path: Path, child: "subprocess.Popen[bytes]"
+) -> None:
+    (tmp_path / "original").mkdir()
+    Journal(tmp_path / "original" / "changes.json").suspend(child.pid)
+    assert became(child, os.WSTOPPED)
+    copy = shutil.copytree(tmp_path / "original", tmp_path / "copy") / "changes.json"
+    journal.restore(copy)
+    assert os.waitid(os.P_PID, child.pid, os.WCONTINUED | os.WNOHANG) is None
+    assert not copy.exists()
+    journal.restore((tmp_path / "original").rename(tmp_path / "renamed") / "changes.json")
+    assert became(child, os.WCONTINUED)
 
 
 def test_what_cannot_be_written_down_is_not_changed(tmp_path: Path, child: "subprocess.Popen[bytes]") -> None:

@@ -1,7 +1,7 @@
 """What a drill has changed and not yet restored: a file that is written before each change, and that outlives the drill.
 
 A drill restores everything itself. When it has died, the supervisor or the next drill does (`turn`). Only holders of the drills'
-lock write the file. Without changes there is no file.
+lock write the file. Without changes there is no file. A copy of the file names the processes of another board, and is ignored.
 """
 
 import contextlib
@@ -54,7 +54,7 @@ class Journal:
             return
         temporary = self._path.with_suffix(".tmp")
         try:
-            temporary.write_text(json.dumps({"suspended": self._suspended, "held": self._held}))
+            temporary.write_text(json.dumps({"suspended": self._suspended, "held": self._held, "place": _place(self._path)}))
             temporary.replace(self._path)
         except OSError as error:
             raise DemoError(f"{self._path} cannot be written: {error.strerror}") from error
@@ -96,10 +96,18 @@ def _resume(pid: int, started: str) -> None:
             os.kill(pid, signal.SIGCONT)
 
 
+def _place(path: Path) -> list[int]:
+    """Device and inode of the file's directory: they stay when that is renamed, and no copy has them."""
+    found = path.parent.stat()
+    return [found.st_dev, found.st_ino]
+
+
 def _read(path: Path) -> tuple[dict[str, str], list[str]]:
     """Suspended and held processes; none when a power cut has damaged the file, which has ended them as well."""
     try:
         found = json.loads(path.read_text())
+        if "place" in found and found["place"] != _place(path):
+            return {}, []
         return dict(found["suspended"]), list(found["held"])
     except (FileNotFoundError, ValueError):
         return {}, []
