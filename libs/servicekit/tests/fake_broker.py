@@ -41,7 +41,7 @@ class FakeProducer:
         self._waiting: list[tuple[Sent, Report]] = []
         self.purged = False
 
-    def produce(self, topic: str, *, key: bytes, value: bytes, on_delivery: Report) -> None:
+    def produce(self, topic: str, *, key: bytes, value: bytes, headers: list[tuple[str, str]], on_delivery: Report) -> None:
         assert not self.purged, "a producer that was thrown away is used"
         self._waiting.append((Sent(topic, key.decode(), value), on_delivery))
 

@@ -20,6 +20,8 @@ if TYPE_CHECKING:
     from jsonschema.protocols import Validator
 
 SPEC_VERSION = "1.0"
+# By this header of a record the Kafka binding of CloudEvents knows that the value is the whole event ("structured mode").
+CONTENT_TYPE = "application/cloudevents+json; charset=UTF-8"
 ERROR_TEXT_MAX = 300
 _TEXTS = ("specversion", "id", "source", "type", "time", "subject", "aggregate", "correlationid", "causationid")
 _NUMBERS = ("dataversion", "aggregateversion")

@@ -65,10 +65,10 @@ def _report(problems: Problems) -> dict[str, object]:
 
 
 class HealthServer:
-    """A worker's /livez and /readyz, in a thread of its own."""
+    """A worker's /livez and /readyz, in a thread of its own. `warnings` are shown, but leave the worker ready."""
 
-    def __init__(self, host: str, port: int, check: Callable[[], Problems]) -> None:
-        handler = _handler(check)
+    def __init__(self, host: str, port: int, check: Callable[[], Problems], warnings: Callable[[], Problems] = dict) -> None:
+        handler = _handler(check, warnings)
         self._server = ThreadingHTTPServer((host, port), handler)
         self._server.daemon_threads = True
         self._thread = threading.Thread(target=self._server.serve_forever, name="health", daemon=True)
@@ -96,14 +96,14 @@ def _checked(check: Callable[[], Problems]) -> Problems:
         connections.close_all()
 
 
-def _handler(check: Callable[[], Problems]) -> type[BaseHTTPRequestHandler]:
+def _handler(check: Callable[[], Problems], warnings: Callable[[], Problems]) -> type[BaseHTTPRequestHandler]:
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
             if self.path == "/livez":
                 self._answer(200, {"status": "ok"})
             elif self.path == "/readyz":
-                problems = _checked(check)
-                self._answer(503 if problems else 200, _report(problems))
+                problems, warned = _checked(check), warnings()
+                self._answer(503 if problems else 200, _report(problems) | ({"warnings": warned} if warned else {}))
             else:
                 self._answer(404, {"status": "only /livez and /readyz are served"})
 

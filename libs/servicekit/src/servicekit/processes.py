@@ -12,7 +12,7 @@ from argparse import ArgumentTypeError
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from types import FrameType
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 from django.apps import apps
 from django.conf import settings
@@ -44,6 +44,14 @@ class Component(Protocol):
 
     def problem(self) -> str | None:
         """The reason why it cannot work right now; None when it can."""
+
+
+@runtime_checkable
+class Warns(Protocol):
+    """A component that can work although something needs an operator."""
+
+    def warning(self) -> str | None:
+        """What needs an operator; None when nothing does."""
 
 
 class CannotListen(Exception):
@@ -111,7 +119,7 @@ class Worker:
         health = None
         if port is not None:
             with bound(host, port):
-                health = HealthServer(host, port, self.problems)
+                health = HealthServer(host, port, self.problems, self.warnings)
             health.start()
         for thread in self._threads:
             thread.start()
@@ -143,6 +151,10 @@ class Worker:
         """The problems of the worker, by component."""
         found = {component.name: component.problem() for component in self._components}
         return {name: text for name, text in found.items() if text is not None} | check_database()
+
+    def warnings(self) -> Problems:
+        """What needs an operator while the worker is ready, by component."""
+        return {one.name: text for one in self._components if isinstance(one, Warns) and (text := one.warning()) is not None}
 
 
 def make_worker() -> Worker:

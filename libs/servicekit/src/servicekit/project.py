@@ -35,6 +35,11 @@ def kafka_options() -> dict[str, Any]:
     return dict(getattr(settings, "KAFKA_OPTIONS", {}))
 
 
+def outbox_creates_topics() -> bool:
+    """OUTBOX_CREATES_TOPICS: whether the relay lets the broker create a missing topic, with the broker's default settings."""
+    return bool(getattr(settings, "OUTBOX_CREATES_TOPICS", True))
+
+
 def valkey_url() -> str | None:
     """VALKEY_URL. Without it the relay polls the outbox every half second."""
     return getattr(settings, "VALKEY_URL", None)

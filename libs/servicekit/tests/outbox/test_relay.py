@@ -92,11 +92,10 @@ def test_an_error_stops_its_key_and_no_other(relay: Relay, broker: FakeBroker) -
     broker.refuse = lambda sent: TIMED_OUT if sent.value == b"a2" else None
     with pytest.raises(DeliveryFailed, match=r"2 events wait: .*timed out"):
         relay.drain_once()
-    # a3 is with the broker, but before a2: it does not count.
     assert unsent() == ["a2", "a3"]
     broker.refuse = lambda sent: None
     assert relay.drain_once() == 2
-    assert broker.values("a") == ["a1", "a3", "a2", "a3"]
+    assert broker.values("a") == ["a1", "a2", "a3"]
     assert broker.values("b") == ["b1", "b2"]
     assert unsent() == []
 

@@ -4,7 +4,7 @@ from django.db import models
 
 
 class OutboxEvent(models.Model):
-    """One event. Rows of one key have ids in the order of their commits, because the key's aggregate is locked."""
+    """One event. Rows of one key have ids in the order of their commits, if the publisher has locked the key's aggregate."""
 
     id = models.BigAutoField(primary_key=True)
     topic = models.CharField(max_length=249)
@@ -12,12 +12,16 @@ class OutboxEvent(models.Model):
     value = models.BinaryField()
     created_at = models.DateTimeField(auto_now_add=True)
     sent_at = models.DateTimeField(null=True)
+    # While Kafka refuses the event: the name of the error, and when it is tried again.
+    refusal = models.CharField(max_length=64, default="", db_default="")
+    retry_at = models.DateTimeField(null=True)
 
     class Meta:
         db_table = "outbox_event"
         indexes = [  # noqa: RUF012 - Django's own shape
             models.Index(fields=["id"], name="outbox_unsent", condition=models.Q(sent_at__isnull=True)),
             models.Index(fields=["sent_at"], name="outbox_sent"),
+            models.Index(fields=["topic", "key"], name="outbox_refused", condition=models.Q(retry_at__isnull=False)),
         ]
 
 

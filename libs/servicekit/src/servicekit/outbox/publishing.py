@@ -1,5 +1,6 @@
 """The one way to write: rows and their events in one transaction."""
 
+import re
 import uuid
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -12,11 +13,17 @@ from django.db.transaction import TransactionManagementError
 
 from servicekit import crash_points
 from servicekit.correlation import require_id
-from servicekit.envelope import Envelope, encode, topic_of
+from servicekit.envelope import BadEvent, Envelope, encode, topic_of
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.waking import wake_relay
-from servicekit.project import service_name
+from servicekit.project import kafka_options, service_name
 from servicekit.sqlite_turns import turn
+
+# librdkafka's default of message.max.bytes, and what a record needs of it besides its key and value.
+MESSAGE_MAX_BYTES = 1_000_000
+RECORD_OVERHEAD_BYTES = 200
+# Kafka's rule (org.apache.kafka.common.internals.Topic).
+_TOPIC_NAME = re.compile(r"(?!\.\.?$)[A-Za-z0-9._-]{1,249}")
 
 
 @dataclass(frozen=True)
@@ -57,7 +64,7 @@ def publish(event: NewEvent | str, *after_topic: NewEvent, time: datetime | None
     """Write the event, as of now unless `time` says more. It is sent once the transaction has committed, never after a rollback.
 
     `publish(topic, event)` is the same as an event with that `topic`.
-    TransactionManagementError outside of a transaction; ValueError, BadEvent.
+    TransactionManagementError outside of a transaction; ValueError; BadEvent, also for an event that is too large to be sent.
     """
     if len(after_topic) != (1 if isinstance(event, str) else 0):
         raise TypeError("publish takes one event: publish(event) or publish(topic, event)")
@@ -80,5 +87,18 @@ def publish(event: NewEvent | str, *after_topic: NewEvent, time: datetime | None
         correlationid=require_id(),
         data=event.data,
     )
-    OutboxEvent.objects.create(topic=topic_of(event.type, event.topic), key=envelope.subject, value=encode(envelope))
+    row = OutboxEvent(topic=topic_of(event.type, event.topic), key=envelope.subject, value=encode(envelope))
+    _check_sendable(row)
+    row.save()
     transaction.on_commit(wake_relay, robust=True)
+
+
+def _check_sendable(row: OutboxEvent) -> None:
+    """Refuse what the producer would refuse, while the caller can still roll back."""
+    if not _TOPIC_NAME.fullmatch(row.topic):
+        raise ValueError(f"the name of a topic has 1 to 249 ASCII letters, digits, '.', '_' and '-', found {row.topic!r}")
+    size = len(row.key.encode()) + len(row.value)
+    allowed = int(kafka_options().get("message.max.bytes", MESSAGE_MAX_BYTES)) - RECORD_OVERHEAD_BYTES
+    if size > allowed:
+        remedy = "publish less, or raise message.max.bytes in KAFKA_OPTIONS and the topic's max.message.bytes"
+        raise BadEvent("data", f"the event has {size:,} bytes, and {allowed:,} are allowed; {remedy}")

@@ -1,12 +1,14 @@
 """The relay: sends what the outbox holds, oldest first, and marks what the broker has acknowledged.
 
 Invariants: it reads *unsent* rows, never "newer than the last" (an id is taken before its commit, so a lower one can appear
-later); one relay per service, by lease; a row is marked only after the acknowledgement of acks=all, and only while no older
-row of its key is unsent. After a delivery error the producer is discarded with its queue, and the relay starts again
-at the oldest unsent row: an event can be sent twice, but is never lost, and never finally before an older one of its key.
+later); one relay per service, by lease; a row is marked only after the acknowledgement of acks=all, and sent only when all older
+rows of its topic and key are acknowledged. A row that Kafka refuses holds back no others than those (`refusals`). After any
+other error the producer is discarded with its queue, and the relay starts again at the oldest unsent row: an event can be sent
+twice, but is never lost.
 """
 
 import logging
+import math
 import threading
 import time
 import uuid
@@ -14,15 +16,17 @@ from collections.abc import Callable, Sequence
 from datetime import timedelta
 from typing import Any
 
-from confluent_kafka import KafkaError, KafkaException, Message, Producer
+from confluent_kafka import KafkaException, Producer
 from django.db import Error, close_old_connections, connection
 from django.utils import timezone
 
 from servicekit import crash_points
+from servicekit.outbox import refusals
+from servicekit.outbox.delivery import Delivery
 from servicekit.outbox.lease import hold, release
 from servicekit.outbox.models import IdempotencyKey, OutboxEvent
 from servicekit.outbox.waking import RelayBell
-from servicekit.project import bootstrap_servers, kafka_options, service_name
+from servicekit.project import bootstrap_servers, kafka_options, outbox_creates_topics, service_name
 from servicekit.pruning import Pruning
 from servicekit.sqlite_turns import turn
 
@@ -35,6 +39,10 @@ BACK_OFF_SECONDS = (0.1, 0.5, 1.0, 2.0)
 # How long sent events and idempotency keys are kept.
 KEEP = KEEP_SENT = timedelta(days=1)
 DELIVERY_TIMEOUT_MS = 10_000
+# How long a topic may be unknown before it counts as missing. Beyond the delivery time-out it would look like an outage.
+MISSING_AFTER_MS = 2000
+# The producer refuses the events of a missing topic until it has asked again.
+METADATA_REFRESH_MS = 5000
 
 
 def make_producer() -> Producer:
@@ -42,13 +50,15 @@ def make_producer() -> Producer:
     return Producer(
         {
             "bootstrap.servers": bootstrap_servers(),
+            "allow.auto.create.topics": outbox_creates_topics(),
             **kafka_options(),
             "client.id": f"{service_name()}-relay",
             "enable.idempotence": True,
             "acks": "all",
-            "linger.ms": 2,
+            "linger.ms": 1,
             "delivery.timeout.ms": DELIVERY_TIMEOUT_MS,
-            "topic.metadata.refresh.interval.ms": 60_000,
+            "topic.metadata.refresh.interval.ms": METADATA_REFRESH_MS,
+            "topic.metadata.propagation.max.ms": MISSING_AFTER_MS,
             "reconnect.backoff.max.ms": 1000,
             "error_cb": lambda error: log.warning("the broker: %s", error.str()),
             # librdkafka's own partitioner differs from Java's; every producer of these topics must agree.
@@ -67,12 +77,18 @@ class Relay:
         self._producer: Any = None
         self._holder = uuid.uuid4()
         self._problem: str | None = None
+        self._refused: list[refusals.Refused] = []
         self._failures = 0
         self._pruning = Pruning(KEEP, {OutboxEvent: "sent_at", IdempotencyKey: "created_at"})
         self._stop = threading.Event()
 
     def problem(self) -> str | None:
-        return self._problem
+        """An outage, or topics that take no event at all."""
+        return self._problem or _describe([one for one in self._refused if one.error in refusals.OF_TOPIC])
+
+    def warning(self) -> str | None:
+        """Single events that are refused, while all others are sent."""
+        return _describe([one for one in self._refused if one.error not in refusals.OF_TOPIC])
 
     def run(self, stop: threading.Event) -> None:
         self._stop = stop
@@ -90,11 +106,11 @@ class Relay:
             close_old_connections()
             if not hold(self._holder):
                 # Another relay sends; this one has nothing to do and no problem.
-                self._problem, self._failures = None, 0
+                self._problem, self._refused, self._failures = None, [], 0
                 return 0
             count = self.drain_once()
             self._pruning.turn()
-        except (KafkaException, BufferError, Error, DeliveryFailed) as error:
+        except (KafkaException, Error, DeliveryFailed) as error:
             self._problem = str(error)
             log.warning("the relay restarts at the oldest unsent event: %s", error)
             self._drop_producer()
@@ -105,58 +121,47 @@ class Relay:
         return count
 
     def drain_once(self) -> int:
-        """Send one batch of unsent events and mark the acknowledged ones; returns how many were read.
+        """Send one batch of unsent events, and mark the acknowledged and the refused ones; returns how many were read.
 
-        DeliveryFailed when one was not acknowledged; earlier ones are marked nevertheless.
+        DeliveryFailed when one was neither; the others are marked nevertheless.
         """
-        rows = list(OutboxEvent.objects.filter(sent_at__isnull=True).order_by("id")[:BATCH_ROWS])
+        rows = refusals.sendable(BATCH_ROWS)
         if not rows:
+            self._refused = refusals.summary()
             return 0
         crash_points.reach("outbox.before-send")
-        delivered, error = self._send(rows)
-        if delivered:
+        delivery = self._send(rows)
+        if delivery.acknowledged:
             crash_points.reach("outbox.after-send-before-mark")
-        acknowledged, stopped = [], set()
-        for row in rows:
-            if row.id in delivered and row.key not in stopped:
-                acknowledged.append(row.id)
-            else:
-                stopped.add(row.key)
         with turn():
-            OutboxEvent.objects.filter(id__in=acknowledged).update(sent_at=timezone.now())
-        if stopped:
-            raise DeliveryFailed(error or "no acknowledgement within the time-out", len(rows) - len(acknowledged))
+            OutboxEvent.objects.filter(id__in=delivery.acknowledged).update(sent_at=timezone.now(), refusal="", retry_at=None)
+            refusals.mark(delivery.refused)
+        if delivery.refused or self._refused:
+            self._refused = refusals.summary()
+        if delivery.errors:
+            raise DeliveryFailed(delivery.errors[0], len(rows) - len(delivery.acknowledged))
         return len(rows)
 
-    def _send(self, rows: Sequence[OutboxEvent]) -> tuple[set[int], str | None]:
-        """Ids of the rows that were acknowledged, and the first error."""
+    def _send(self, rows: Sequence[OutboxEvent]) -> Delivery:
+        """Until each row is acknowledged, has failed, or is behind one that has."""
         if self._producer is None:
             self._producer = self._producer_factory()
-        delivered: set[int] = set()
-        errors: list[str] = []
-
-        def report(row_id: int) -> Callable[[KafkaError | None, Message], None]:
-            def told(error: KafkaError | None, message: Message) -> None:
-                if error is None:
-                    delivered.add(row_id)
-                else:
-                    errors.append(error.str())
-
-            return told
-
-        for row in rows:
-            self._producer.produce(row.topic, key=row.key.encode(), value=bytes(row.value), on_delivery=report(row.id))
-        deadline = time.monotonic() + FLUSH_SECONDS
-        while len(delivered) + len(errors) < len(rows) and time.monotonic() < deadline:
-            self._producer.poll(0.05)
+        delivery = Delivery(self._producer, rows)
+        heard_at, stop_at = time.monotonic(), math.inf
+        while not delivery.is_done():
+            if time.monotonic() > min(heard_at + FLUSH_SECONDS, stop_at):
+                delivery.errors.append("no acknowledgement within the time-out")
+                break
+            if delivery.advance():
+                heard_at = time.monotonic()
             if self._stop.is_set():
                 # What is on its way may still arrive; what does not is sent again by the next relay.
-                deadline = min(deadline, time.monotonic() + STOP_FLUSH_SECONDS)
+                stop_at = min(stop_at, time.monotonic() + STOP_FLUSH_SECONDS)
             if not hold(self._holder):
                 # Another relay sends these rows now; what is on its way from here is a duplicate at worst.
-                errors.append("the lease was lost to another relay")
+                delivery.errors.append("the lease was lost to another relay")
                 break
-        return delivered, errors[0] if errors else None
+        return delivery
 
     def _drop_producer(self) -> None:
         """Discard the producer and its queue: events after a failed one must not overtake its retry."""
@@ -164,6 +169,10 @@ class Relay:
         if producer is not None:
             producer.purge()
             producer.flush(0)
+
+
+def _describe(refused: Sequence[refusals.Refused]) -> str | None:
+    return f"events wait, see `manage.py outbox`. {'. '.join(map(str, refused))}" if refused else None
 
 
 class DeliveryFailed(Exception):

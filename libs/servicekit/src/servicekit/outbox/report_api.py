@@ -1,4 +1,4 @@
-"""`GET /v1/outbox`: how many events wait, and for how long; with `?key=` also when those of a key were written and sent."""
+"""`GET /v1/outbox`: how many events wait, for how long and why; with `?key=` also when those of a key were written and sent."""
 
 from typing import Any
 
@@ -9,7 +9,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from servicekit.fields import IdField, TimeField
-from servicekit.outbox import looking
+from servicekit.outbox import looking, refusals
 from servicekit.parsing import query_of
 
 
@@ -22,9 +22,17 @@ class EventOutput(serializers.Serializer[Any]):
     sent_at = TimeField(allow_null=True, help_text="When all in-sync replicas had it; null while it waits.")
 
 
+class RefusedOutput(serializers.Serializer[Any]):
+    topic = serializers.CharField()
+    error = serializers.CharField(help_text="librdkafka's name of the error.")
+    reason = serializers.CharField(help_text="The cause and its remedy.")
+    count = serializers.IntegerField()
+
+
 class OutboxOutput(serializers.Serializer[Any]):
     unsent = serializers.IntegerField()
     oldest_at = TimeField(allow_null=True, help_text="When the oldest unsent event was written.")
+    refused = RefusedOutput(many=True, help_text="The unsent events that Kafka refuses, by topic and error.")
     events = EventOutput(many=True, help_text="Those of `key` among the latest events, oldest first.")
 
 
@@ -35,4 +43,5 @@ class OutboxView(APIView):
     def get(self, request: Request) -> Response:
         query, waiting = query_of(request, OutboxQuery), looking.waiting()
         events = looking.events_of(str(query["key"])) if "key" in query else []
-        return Response(OutboxOutput({"unsent": waiting.unsent, "oldest_at": waiting.oldest_at, "events": events}).data)
+        found = {"unsent": waiting.unsent, "oldest_at": waiting.oldest_at, "refused": refusals.summary(), "events": events}
+        return Response(OutboxOutput(found).data)

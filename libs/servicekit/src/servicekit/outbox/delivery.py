@@ -1,0 +1,85 @@
+"""One batch of rows on its way to Kafka.
+
+Invariant: a row is produced only after Kafka has acknowledged the one before it of the same topic and key, so none overtakes a
+row that fails. Rows of different keys travel together.
+"""
+
+from collections import defaultdict, deque
+from collections.abc import Sequence
+from functools import partial
+
+from confluent_kafka import KafkaError, KafkaException, Message, Producer
+
+from servicekit.envelope import CONTENT_TYPE
+from servicekit.outbox.models import OutboxEvent
+from servicekit.outbox.refusals import OF_EVENT, OF_TOPIC
+
+POLL_SECONDS = 0.05
+# The rows of one topic and key that are not acknowledged yet, oldest first.
+Rows = deque[OutboxEvent]
+
+
+class Delivery:
+    """Call `advance` until `is_done`. `refused`: rows with the name of their error. `errors`: those that may pass."""
+
+    def __init__(self, producer: Producer, rows: Sequence[OutboxEvent]) -> None:
+        self.acknowledged: list[int] = []
+        self.refused: dict[OutboxEvent, str] = {}
+        self.errors: list[str] = []
+        self._producer = producer
+        by_key: dict[tuple[str, str], Rows] = defaultdict(deque)
+        for row in rows:
+            by_key[row.topic, row.key].append(row)
+        self._ready = deque(by_key.values())
+        # A broker refuses a whole record batch. Which of its rows is the cause shows when each is sent alone.
+        self._suspects: deque[Rows] = deque()
+        self._in_flight = 0
+
+    def is_done(self) -> bool:
+        return not (self._ready or self._suspects or self._in_flight)
+
+    def advance(self) -> bool:
+        """Produce what may go now, and wait a moment; whether anything was reported. KafkaException after a fatal error."""
+        while self._ready:
+            self._produce(self._ready.popleft(), is_alone=False)
+        if self._suspects and not self._in_flight:
+            self._produce(self._suspects.popleft(), is_alone=True)
+        before = self._in_flight
+        if before:
+            self._producer.poll(POLL_SECONDS)
+        return self._in_flight < before
+
+    def _produce(self, rows: Rows, *, is_alone: bool) -> None:
+        row = rows[0]
+        try:
+            self._producer.produce(
+                row.topic,
+                key=row.key.encode(),
+                value=bytes(row.value),
+                headers=[("content-type", CONTENT_TYPE)],
+                on_delivery=partial(self._reported, rows, is_alone),
+            )
+        except KafkaException as error:
+            self._failed(rows, error.args[0], is_alone=True)
+        except BufferError as error:
+            self.errors.append(str(error))
+        else:
+            self._in_flight += 1
+
+    def _reported(self, rows: Rows, is_alone: bool, error: KafkaError | None, message: Message) -> None:
+        self._in_flight -= 1
+        if error is not None:
+            self._failed(rows, error, is_alone=is_alone)
+            return
+        self.acknowledged.append(rows.popleft().id)
+        if rows:
+            self._ready.append(rows)
+
+    def _failed(self, rows: Rows, error: KafkaError, *, is_alone: bool) -> None:
+        name = error.name()
+        if name in OF_TOPIC or (name in OF_EVENT and is_alone):
+            self.refused[rows[0]] = name
+        elif name in OF_EVENT:
+            self._suspects.append(rows)
+        else:
+            self.errors.append(f"{rows[0].topic}: {error.str()}")

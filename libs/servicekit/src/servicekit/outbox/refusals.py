@@ -1,0 +1,93 @@
+"""Events that Kafka refuses: which errors those are, and the rows that are marked with one.
+
+Invariants: a refused row stays in the outbox until Kafka takes it or an operator drops it. Later rows of its topic and key wait
+behind it; no other row does. It is tried again now and then, because a topic, a right or a higher limit may have been added.
+"""
+
+import logging
+from collections import defaultdict
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import timedelta
+
+from django.db.models import Count, Exists, OuterRef, QuerySet
+from django.utils import timezone
+
+from servicekit.outbox.models import OutboxEvent
+
+log = logging.getLogger(__name__)
+TOPIC_RETRY_SECONDS = 5.0
+EVENT_RETRY_SECONDS = 60.0
+SUMMARY_MAX = 20
+_MISSING = "the topic does not exist; create it"
+_TOO_LARGE = "the event is too large; raise the topic's max.message.bytes, or message.max.bytes in KAFKA_OPTIONS"
+# By librdkafka's names of errors. Any other error is an outage, which passes by itself.
+OF_TOPIC = {
+    "UNKNOWN_TOPIC_OR_PART": _MISSING,
+    "UNKNOWN_TOPIC_ID": _MISSING,
+    "_UNKNOWN_TOPIC": _MISSING,
+    "_UNKNOWN_PARTITION": _MISSING,
+    "TOPIC_AUTHORIZATION_FAILED": "this client may not write to the topic; grant it WRITE",
+}
+OF_EVENT = {
+    "MSG_SIZE_TOO_LARGE": _TOO_LARGE,
+    "RECORD_LIST_TOO_LARGE": _TOO_LARGE,
+    "INVALID_RECORD": "the broker finds the record invalid; see its log",
+    "INVALID_TIMESTAMP": "the record's time is out of the topic's range; check the clocks",
+    "POLICY_VIOLATION": "a policy of the cluster forbids the record",
+    "TOPIC_EXCEPTION": "the topic is internal, or its name is not valid",
+    "_INVALID_ARG": "the topic's name is not valid",
+}
+
+
+@dataclass(frozen=True)
+class Refused:
+    """The events that one topic refuses with one error."""
+
+    topic: str
+    error: str
+    count: int
+
+    @property
+    def reason(self) -> str:
+        return reason_of(self.error)
+
+    def __str__(self) -> str:
+        return f"{self.count} refused by {self.topic}: {self.reason}"
+
+
+def reason_of(error: str) -> str:
+    """The cause of an error, and its remedy."""
+    return OF_TOPIC.get(error) or OF_EVENT.get(error, error)
+
+
+def refused() -> QuerySet[OutboxEvent]:
+    return OutboxEvent.objects.filter(retry_at__isnull=False)
+
+
+def summary() -> list[Refused]:
+    groups = refused().values_list("topic", "refusal").annotate(count=Count("id")).order_by("topic", "refusal")
+    return [Refused(*group) for group in groups[:SUMMARY_MAX]]
+
+
+def sendable(limit: int) -> list[OutboxEvent]:
+    """The oldest unsent rows that no refusal holds back, and the refused ones that are due; `limit` of each, by id."""
+    unsent = OutboxEvent.objects.filter(sent_at__isnull=True).order_by("id")
+    if not refused().exists():
+        return list(unsent[:limit])
+    is_held = Exists(refused().filter(topic=OuterRef("topic"), key=OuterRef("key"), id__lte=OuterRef("id")))
+    due = refused().filter(retry_at__lte=timezone.now()).order_by("retry_at")
+    return sorted([*unsent.filter(~is_held)[:limit], *due[:limit]], key=lambda row: row.id)
+
+
+def mark(errors: Mapping[OutboxEvent, str]) -> None:
+    """Note the error of each row, and when it is tried again. Only a row's first refusal is logged."""
+    groups: dict[tuple[str, str], list[OutboxEvent]] = defaultdict(list)
+    for row, error in errors.items():
+        groups[row.topic, error].append(row)
+    for (topic, error), rows in groups.items():
+        retry_at = timezone.now() + timedelta(seconds=TOPIC_RETRY_SECONDS if error in OF_TOPIC else EVENT_RETRY_SECONDS)
+        unsent = OutboxEvent.objects.filter(id__in=[row.id for row in rows], sent_at__isnull=True)
+        unsent.update(refusal=error, retry_at=retry_at)
+        if count := sum(row.retry_at is None for row in rows):
+            log.error("%s. Later events of the same key wait; see `manage.py outbox`", Refused(topic, error, count))

@@ -1,0 +1,181 @@
+"""An event that Kafka refuses holds back the later ones of its key and topic, and nothing else; it is kept, shown and retried."""
+
+import io
+import threading
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+from confluent_kafka import Consumer, KafkaError, TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic
+from django.core.management import CommandError, call_command
+from django.db import transaction
+from fake_broker import FakeBroker
+from rest_framework.test import APIRequestFactory
+from servicekit.envelope import BadEvent
+from servicekit.outbox import refusals
+from servicekit.outbox import relay as module
+from servicekit.outbox.models import OutboxEvent
+from servicekit.outbox.publishing import NewEvent, publish
+from servicekit.outbox.relay import Relay
+from servicekit.outbox.report_api import OutboxView
+from tinykraft.testing import BrokerThread
+from waiting import wait_until
+
+pytestmark = pytest.mark.usefixtures("database")
+on_sqlite = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+
+
+def write(value: str, topic: str = "orders", size: int = 0) -> int:
+    """The first letter is the key."""
+    return OutboxEvent.objects.create(topic=topic, key=value[0], value=value.encode().ljust(size)).id
+
+
+def unsent() -> list[str]:
+    return [bytes(row.value).decode().strip() for row in OutboxEvent.objects.filter(sent_at__isnull=True).order_by("id")]
+
+
+def drain(relay: Relay) -> None:
+    for _ in range(10):
+        relay._turn(threading.Event())
+
+
+def outbox(*arguments: str) -> str:
+    output = io.StringIO()
+    call_command("outbox", *arguments, stdout=output, stderr=io.StringIO())
+    return output.getvalue()
+
+
+def refusing(code: int, *values: bytes) -> FakeBroker:
+    return FakeBroker(refuse=lambda sent: KafkaError(code) if sent.value in values else None)
+
+
+@pytest.mark.parametrize("code", [KafkaError.MSG_SIZE_TOO_LARGE, KafkaError.INVALID_RECORD])
+def test_it_holds_back_its_key_in_its_topic_until_it_is_retried(code: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(module, "BATCH_ROWS", 2)
+    broker = refusing(code, b"a2")
+    relay = Relay(broker.make_producer)
+    for value in ("a1", "a2", "a3", "a4", "a5", "b1"):
+        write(value)
+    write("a parcel", "parcels")
+    drain(relay)
+    assert [sent.value for sent in broker.log] == [b"a1", b"b1", b"a parcel"]
+    assert unsent() == ["a2", "a3", "a4", "a5"]
+    # The worker stays ready, or a board with such an event could not be started.
+    assert relay.problem() is None
+    assert "1 refused by orders" in (relay.warning() or "")
+    report = OutboxView.as_view()(APIRequestFactory().get("/v1/outbox")).data
+    assert [(one["topic"], one["error"], one["count"]) for one in report["refused"]] == [("orders", KafkaError(code).name(), 1)]
+    broker.refuse = lambda sent: None
+    outbox("--retry")
+    drain(relay)
+    assert broker.values("a") == ["a1", "a parcel", "a2", "a3", "a4", "a5"]
+    assert (unsent(), relay.warning(), outbox()) == ([], None, "no event is refused\n")
+
+
+def test_an_operator_sees_it_and_drops_it() -> None:
+    broker = refusing(KafkaError.MSG_SIZE_TOO_LARGE, b"a1")
+    relay, refused, behind = Relay(broker.make_producer), write("a1"), write("a2")
+    drain(relay)
+    assert outbox().startswith(f"{refused}: topic orders, key a, 2 bytes, 1 behind it: ")
+    with pytest.raises(CommandError, match=f"{behind} is not the id of a refused event"):
+        outbox("--drop", str(behind))
+    assert outbox("--drop", str(refused)) == "a1\n"
+    drain(relay)
+    assert (broker.values("a"), unsent()) == (["a2"], [])
+
+
+def test_a_forbidden_topic_is_named_and_starves_no_other(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(module, "BATCH_ROWS", 2)
+    monkeypatch.setattr(refusals, "TOPIC_RETRY_SECONDS", 0)
+    forbidden = KafkaError(KafkaError.TOPIC_AUTHORIZATION_FAILED)
+    broker = FakeBroker(refuse=lambda sent: forbidden if sent.topic == "secrets" else None)
+    relay = Relay(broker.make_producer)
+    for value in ("a1", "b1", "c1", "d1", "a2"):
+        write(value, "secrets")
+    write("e1")
+    drain(relay)
+    assert [sent.value for sent in broker.log] == [b"e1"]
+    assert "4 refused by secrets: this client may not write" in (relay.problem() or "")
+    broker.refuse = lambda sent: None
+    drain(relay)
+    assert (broker.values("a"), unsent(), relay.problem()) == (["a1", "a2"], [], None)
+
+
+@on_sqlite
+def test_what_can_never_be_sent_is_refused_in_its_transaction(settings: Any) -> None:
+    def place(size: int, topic: str = "orders") -> None:
+        with transaction.atomic():
+            publish(NewEvent("order.placed", 7, {"item": "차" * (size // 3)}, topic=topic))
+
+    with pytest.raises(BadEvent, match=r"data: the event has 1,100,\d+ bytes.*message\.max\.bytes"):
+        place(1_100_000)
+    for topic in ("", "..", "my orders", "주문", "o" * 250):
+        with pytest.raises(ValueError, match="the name of a topic"):
+            place(3, topic)
+    assert OutboxEvent.objects.count() == 0
+    place(999_000)
+    settings.KAFKA_OPTIONS = {"message.max.bytes": "2000000"}
+    place(1_100_000)
+    assert OutboxEvent.objects.count() == 2
+
+
+@pytest.fixture
+def admin(settings: Any) -> Iterator[AdminClient]:
+    """Of a broker that would create any topic that a client asks for."""
+    with BrokerThread() as broker:
+        settings.KAFKA_BOOTSTRAP_SERVERS, settings.OUTBOX_CREATES_TOPICS = broker.bootstrap_servers, False
+        yield AdminClient({"bootstrap.servers": broker.bootstrap_servers})
+
+
+def records(bootstrap_servers: str, topic: str) -> list[Any]:
+    consumer = Consumer({"bootstrap.servers": bootstrap_servers, "group.id": "reader"})
+    try:
+        end = consumer.get_watermark_offsets(TopicPartition(topic, 0), timeout=30)[1]
+        consumer.assign([TopicPartition(topic, 0, 0)])
+        return consumer.consume(end, timeout=30)
+    finally:
+        consumer.close()
+
+
+def drain_until(relay: Relay, left: list[str]) -> None:
+    wait_until(lambda: relay._turn(threading.Event()) == 0 and unsent() == left, f"only {left} to be unsent")
+
+
+@pytest.mark.full
+@on_sqlite
+def test_a_real_broker_refuses_whole_batches_and_only_the_cause_waits(admin: AdminClient, settings: Any) -> None:
+    admin.create_topics([NewTopic("orders", 1, config={"max.message.bytes": "2000"})])["orders"].result(30)
+    for value, size in (("a1", 0), ("b1", 1_100_000), ("a2", 3000), ("a3", 0), ("b2", 0), ("c1", 1500), ("d1", 1500), ("c2", 0)):
+        write(value, size=size)
+    relay = Relay()
+    drain_until(relay, ["b1", "a2", "a3", "b2"])
+    found = records(settings.KAFKA_BOOTSTRAP_SERVERS, "orders")
+    assert sorted(one.value().strip() for one in found) == [b"a1", b"c1", b"c2", b"d1"]
+    assert found[0].headers() == [("content-type", b"application/cloudevents+json; charset=UTF-8")]
+    assert [(one.error, one.count) for one in refusals.summary()] == [("MSG_SIZE_TOO_LARGE", 2)]
+
+
+@pytest.mark.full
+@on_sqlite
+def test_a_deleted_topic_is_named_and_not_created_and_its_events_wait(
+    admin: AdminClient, settings: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(refusals, "TOPIC_RETRY_SECONDS", 0.2)
+    monkeypatch.setattr(module, "METADATA_REFRESH_MS", 500)
+    for future in admin.create_topics([NewTopic("orders", 1), NewTopic("parcels", 1)]).values():
+        future.result(30)
+    relay = Relay()
+    write("a1")
+    drain_until(relay, [])
+    admin.delete_topics(["orders"])["orders"].result(30)
+    write("a2")
+    write("a3")
+    write("a parcel", "parcels")
+    drain_until(relay, ["a2", "a3"])
+    assert "1 refused by orders: the topic does not exist" in (relay.problem() or "")
+    assert "orders" not in admin.list_topics(timeout=30).topics
+    admin.create_topics([NewTopic("orders", 1)])["orders"].result(30)
+    drain_until(relay, [])
+    assert [one.value() for one in records(settings.KAFKA_BOOTSTRAP_SERVERS, "orders")] == [b"a2", b"a3"]
+    assert relay.problem() is None
