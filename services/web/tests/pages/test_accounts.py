@@ -9,6 +9,8 @@ from board_services import BoardServices
 from django.conf import settings
 from page_visitor import PASSWORD, Page
 
+# As a browser says it of every form on the board's pages.
+FROM_THE_BOARD = {"Origin": "http://testserver"}
 Join = Callable[..., Any]
 
 
@@ -109,7 +111,7 @@ def test_a_session_from_before_the_log_in_is_worth_nothing(guest: Any, join: Joi
 def test_a_form_without_its_token_is_shown_again_with_its_text(join: Join, services: BoardServices) -> None:
     """As after a log-in in another tab. Nothing has happened until it is sent again."""
     minji = join("minji")
-    answer = minji.client.post("/b/free/new", {"board": "free", "title": "제목", "content": "긴 글"})
+    answer = minji.client.post("/b/free/new", {"board": "free", "title": "제목", "content": "긴 글"}, headers=FROM_THE_BOARD)
     page = answer.content.decode()
     assert answer.status_code == 403 and "만료되었습니다" in page and "긴 글</textarea>" in page and 'value="제목"' in page
     assert services.now.articles == {}
@@ -119,7 +121,7 @@ def test_with_all_cookies_gone_one_page_is_enough(join: Join, services: BoardSer
     minji = join("minji")
     minji.client.cookies.clear()
     fields = {"board": "free", "title": "제목", "content": "긴 글"}
-    page = Page(minji.client.post("/b/free/new", fields))
+    page = Page(minji.client.post("/b/free/new", fields, headers=FROM_THE_BOARD))
     assert page.status == 403 and "긴 글</textarea>" in page.html and 'name="login-password"' in page.html
     sent = minji.post("/b/free/new", form_at="/login", **fields, **{"login-name": "minji", "login-password": PASSWORD})
     assert sent.status == 303 and len(services.now.articles) == 1
@@ -127,7 +129,7 @@ def test_with_all_cookies_gone_one_page_is_enough(join: Join, services: BoardSer
 
 def test_a_log_in_without_its_token_is_asked_for_again(guest: Any, join: Join) -> None:
     join("minji")
-    page = Page(guest.client.post("/login", {"name": "minji", "password": PASSWORD, "next": "/b/free"}))
+    page = Page(guest.client.post("/login", {"name": "minji", "password": PASSWORD, "next": "/b/free"}, headers=FROM_THE_BOARD))
     assert page.status == 422 and "쿠키" in page.text and PASSWORD not in page.html
     assert 'value="minji"' in page.html and 'name="next" value="/b/free"' in page.html
     assert "로그인" in guest.get("/").text
@@ -137,7 +139,7 @@ def test_a_proxy_that_is_not_named_is_named_in_the_log(guest: Any, caplog: pytes
     """The browser speaks HTTPS, and this process does not know."""
     guest.get("/login")
     answer = guest.client.post("/login", {"name": "minji", "password": PASSWORD}, headers={"Origin": "https://testserver"})
-    assert answer.status_code == 422 and "BOARD_PROXY" in caplog.text
+    assert answer.status_code == 403 and "BOARD_PROXY" in caplog.text
 
 
 def test_a_form_after_the_session_has_ended_is_sent_with_the_log_in(join: Join, services: BoardServices) -> None:

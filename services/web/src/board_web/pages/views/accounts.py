@@ -20,9 +20,10 @@ from board_web.accounts.models import User
 from board_web.pages import board
 from board_web.pages.forms import LogInForm, PasswordForm, SignUpForm, explain
 from board_web.pages.own_writes import OwnWrites
+from board_web.pages.senders import Sender, sender_of
 from board_web.pages.upstream import Refused
 from board_web.pages.views.answers import form_page, see_other
-from board_web.pages.views.errors import kept
+from board_web.pages.views.errors import kept, not_accepted
 from board_web.pages.views.signed_in import PREFIX, enter, signed_in, user_of
 
 log = logging.getLogger(__name__)
@@ -128,13 +129,14 @@ def change_password(request: HttpRequest, user: User) -> HttpResponse:
 
 
 def csrf_failure(request: HttpRequest, reason: str = "") -> HttpResponse:
-    """Django's CSRF_FAILURE_VIEW: a form from before a log-in in another tab, mostly. Nothing was done yet."""
+    """Django's CSRF_FAILURE_VIEW: a form from before a log-in in another tab, or one of another site. Nothing was done yet."""
     if request.headers.get("Origin") == f"https://{request.get_host()}" and not request.is_secure():
         log.warning("a form came over HTTPS, but not to this process: name the proxy in between in BOARD_PROXY")
+    if sender_of(request) != Sender.THIS_BOARD or not (request.path in PASSWORD_FORMS or "content" in request.POST):
+        return not_accepted(request)
     if request.path not in PASSWORD_FORMS:
         # With all cookies gone the session is as well.
-        is_guest = user_of(request) is None and "content" in request.POST
-        return kept(request, _("This page has expired."), LogInForm(prefix=PREFIX) if is_guest else None)
+        return kept(request, _("This page has expired."), LogInForm(prefix=PREFIX) if user_of(request) is None else None)
     template, kind = PASSWORD_FORMS[request.path]
     form = kind(request.POST)
     form.add_error(

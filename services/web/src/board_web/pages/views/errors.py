@@ -15,6 +15,7 @@ from django.utils.translation import gettext as _
 from servicekit import problems
 
 from board_web.pages.forms import Form
+from board_web.pages.senders import Sender, sender_of
 from board_web.pages.upstream import Refused
 
 log = logging.getLogger(__name__)
@@ -25,14 +26,17 @@ NOT_TEXT = ("csrfmiddlewaretoken", "password", "new_password", "login-")
 
 def _page(request: HttpRequest, status: int, title: str, text: str, *, alone: bool = False) -> HttpResponse:
     """What happened; a text that was sent comes back with it."""
-    if "content" in request.POST:
+    if "content" in request.POST and sender_of(request) != Sender.ANOTHER_SITE:
         return kept(request, title, status=status, alone=alone, is_final=status < HTTPStatus.INTERNAL_SERVER_ERROR)
     return _render(request, "pages/error.html", {"title": title, "text": text}, status, alone=alone)
 
 
 def _render(request: HttpRequest, template: str, context: dict[str, Any], status: int, *, alone: bool) -> HttpResponse:
-    """`alone`: without what a database or a service is needed for, such as the menu. They may be the trouble."""
-    if alone:
+    """`alone`: without what a database or a service is needed for, such as the menu. They may be the trouble.
+
+    So is every answer to a form that may be of another site: the menu has a token as well.
+    """
+    if alone or sender_of(request) != Sender.THIS_BOARD:
         page = render_to_string(template, context | {"language": get_language()})
     else:
         page = render_to_string(template, context, request)
@@ -62,6 +66,13 @@ def _nothing_here(request: HttpRequest) -> HttpResponse:
 
 def _not_allowed(request: HttpRequest) -> HttpResponse:
     return _page(request, 403, _("You don't have permission to do this."), _("Only the author can edit or delete it."))
+
+
+def not_accepted(request: HttpRequest) -> HttpResponse:
+    """For a form without a valid token that is not offered again."""
+    if sender_of(request) == Sender.ANOTHER_SITE:
+        return _page(request, 403, _("This form came from another site."), _("Nothing has been changed."))
+    return _page(request, 403, _("This page has expired."), _("Go back, reload the page and try again."))
 
 
 def unavailable(request: HttpRequest) -> HttpResponse:
@@ -122,14 +133,15 @@ def kept(
 ) -> HttpResponse:
     """What was typed, to be sent again with one click; with fields to log in when that is what was missing.
 
-    `is_final`: to be copied, because it would be refused again.
+    `is_final`: to be copied, because it would be refused again. So is what may have come from another site.
     """
+    is_final = is_final or sender_of(request) != Sender.THIS_BOARD
     context = {
         "title": title,
         "typed": {name: value for name, value in request.POST.items() if not name.startswith(NOT_TEXT)},
         "login": login,
         "is_final": is_final,
         "has_cookies": settings.CSRF_COOKIE_NAME in request.COOKIES,
-        "csrf_token": get_token(request),
+        "csrf_token": None if is_final else get_token(request),
     }
     return _render(request, "pages/kept.html", context, status, alone=alone)
