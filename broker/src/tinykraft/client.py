@@ -63,7 +63,10 @@ class _Link(asyncio.BufferedProtocol):
 
 
 class ClientConnection:
-    """Requests to one address. `on_lost` gets the reason each time a connection fails, or ends without `close`."""
+    """Requests to one address. `on_lost` gets the reason each time a connection fails, or ends without `close`.
+
+    `reuse_buffer` is that of `Exchange`.
+    """
 
     def __init__(
         self,
@@ -76,6 +79,7 @@ class ClientConnection:
         on_lost: Callable[[str], None] = lambda reason: None,
         in_flight_max: int = IN_FLIGHT_MAX,
         connect_ms: int = CONNECT_MS,
+        reuse_buffer: bool = False,
     ) -> None:
         self._network = network
         self._clock = clock
@@ -84,6 +88,7 @@ class ClientConnection:
         self._on_lost = on_lost
         self._in_flight_max = in_flight_max
         self._connect_ms = connect_ms
+        self._reuse_buffer = reuse_buffer
         self._link: _Link | None = None
         self._timer: Timer | None = None
         self._timer_at_ms = 0
@@ -130,9 +135,8 @@ class ClientConnection:
         self._drop(link, reason)
 
     def _open(self) -> _Link:
-        link = self._link = _Link(
-            self, Exchange(self._client_id, in_flight_max=self._in_flight_max), self._clock.monotonic_ms() + self._connect_ms
-        )
+        exchange = Exchange(self._client_id, in_flight_max=self._in_flight_max, reuse_buffer=self._reuse_buffer)
+        link = self._link = _Link(self, exchange, self._clock.monotonic_ms() + self._connect_ms)
         host, port = self._address
         self._network.connect(
             host, port, lambda: link, lambda error: self._drop(link, f"cannot connect to {host}:{port}: {error}")

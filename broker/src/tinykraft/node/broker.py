@@ -224,6 +224,7 @@ class Broker:
             f"broker-{config.node_id}-fetcher",
             on_lost=lambda reason: self._peer_lost(leader_id),
             connect_ms=PEER_CONNECT_MS,
+            reuse_buffer=True,
         )
         limits = FetchLimits(
             config.replica_fetch_max_bytes,

@@ -68,3 +68,10 @@ def test_the_bound_is_the_readers() -> None:
 def test_the_http_that_somebody_speaks_to_us_is_no_frame() -> None:
     with pytest.raises(BadFrame):
         list(FrameReader().feed(b"HTTP/1.1 400 Bad Request\r\n\r\n"))
+
+
+@pytest.mark.parametrize(("reuse_buffer", "buffers"), [(False, 4), (True, 3)])
+def test_a_buffer_that_is_large_enough_may_be_used_again(reuse_buffer: bool, buffers: int) -> None:
+    found = [(bytes(frame), frame.obj) for frame in FrameReader(reuse_buffer=reuse_buffer).feed(STREAM)]
+    assert [body for body, _ in found] == BODIES
+    assert len({id(buffer) for _, buffer in found}) == buffers

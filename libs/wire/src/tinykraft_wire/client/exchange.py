@@ -75,6 +75,7 @@ class Exchange:
     into `room` and calls `filled`.
 
     `encode` and `decode` are those of the codec; a client that repeats its requests may remember what they returned.
+    With `reuse_buffer` the records in a response are valid only until its callback returns.
     """
 
     def __init__(
@@ -84,12 +85,13 @@ class Exchange:
         in_flight_max: int = IN_FLIGHT_MAX,
         encode: Callable[[Request, int], list[Buffer]] = codec.encode,
         decode: Callable[[type[Response], int, Buffer, int], Response] = codec.decode,
+        reuse_buffer: bool = False,
     ) -> None:
         self._client_id = client_id
         self._in_flight_max = in_flight_max
         self._encode = encode
         self._decode = decode
-        self._frames = FrameReader()
+        self._frames = FrameReader(reuse_buffer=reuse_buffer)
         self._output: list[Buffer] = []
         self._waiting: deque[_Asked] = deque()
         self._in_flight: deque[_Asked] = deque()

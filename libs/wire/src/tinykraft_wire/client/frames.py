@@ -19,9 +19,14 @@ class BadFrame(Exception):
 
 
 class FrameReader:
-    """Collects received bytes, in any pieces, and returns complete frames."""
+    """Collects received bytes, in any pieces, and returns complete frames.
 
-    def __init__(self, frame_bytes_max: int = FRAME_BYTES_MAX) -> None:
+    With `reuse_buffer` a frame is valid only until the next one begins: a new buffer of megabytes has to be cleared first.
+    """
+
+    def __init__(self, frame_bytes_max: int = FRAME_BYTES_MAX, *, reuse_buffer: bool = False) -> None:
+        self._reuse_buffer = reuse_buffer
+        self._buffer = bytearray()
         self._frame_bytes_max = frame_bytes_max
         self._head = bytearray()
         self._frame: memoryview | None = None
@@ -70,5 +75,8 @@ class FrameReader:
         if not FRAME_BYTES_MIN <= length <= self._frame_bytes_max:
             raise BadFrame(f"invalid response size {length}; {FRAME_BYTES_MIN} to {self._frame_bytes_max} are allowed")
         self._head.clear()
-        self._frame = memoryview(bytearray(length))
+        buffer = self._buffer if length <= len(self._buffer) else bytearray(length)
+        if self._reuse_buffer:
+            self._buffer = buffer
+        self._frame = memoryview(buffer)[:length]
         self._filled = 0
