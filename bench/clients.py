@@ -5,6 +5,7 @@ import time
 from brokers import Broker
 from confluent_kafka import KafkaError, Message, Producer
 from measurements import PRODUCER, TIMEOUT_SECONDS, create_topic, delete_topic, percentile, send
+from memory import resident_free_memory, settle_disk
 from processes import together, wait_for_start
 from table import Figures
 
@@ -12,6 +13,8 @@ PROCESSES = (1, 4, 8)
 RECORD_BYTES = 1000
 # The buffer of a client, as in Kafka's own (buffer.memory). With more, latencies would measure the client's queue.
 BUFFER_KILOBYTES = 32768
+# The memory of eight clients with full buffers, and some to spare.
+CLIENTS_BYTES = 1_500_000_000
 # One record of this many is timed.
 TIMED = 16
 
@@ -19,19 +22,26 @@ TIMED = 16
 def produce_at_once(broker: Broker, topic: str, total_bytes: int) -> Figures:
     """The same number of bytes from one client process, from four, and from eight."""
     figures: Figures = {}
-    for processes in PROCESSES:
-        create_topic(broker, f"{topic}-{processes}")
-        count = total_bytes // RECORD_BYTES // processes
-        with together(processes, _produce, broker.bootstrap_servers, f"{topic}-{processes}", count) as jobs:
-            pass
-        delete_topic(broker, f"{topic}-{processes}")
-        shares = [job.result() for job in jobs]
-        seconds = max(ended for _, ended, _ in shares) - min(began for began, _, _ in shares)
-        waits = [wait for _, _, some in shares for wait in some]
-        who = "1 process" if processes == 1 else f"{processes} processes"
-        figures[f"produce 1 kB from {who}, MB/s"] = count * processes * RECORD_BYTES / 1e6 / seconds
-        figures[f"acknowledged p99 to {who}, ms"] = percentile(waits, 0.99)
+    with resident_free_memory(total_bytes * broker.replication_factor + CLIENTS_BYTES):
+        for processes in PROCESSES:
+            settle_disk()
+            figures |= _produce_from(processes, broker, f"{topic}-{processes}", total_bytes // RECORD_BYTES // processes)
     return figures
+
+
+def _produce_from(processes: int, broker: Broker, topic: str, count: int) -> Figures:
+    create_topic(broker, topic)
+    with together(processes, _produce, broker.bootstrap_servers, topic, count) as jobs:
+        pass
+    delete_topic(broker, topic)
+    shares = [job.result() for job in jobs]
+    seconds = max(ended for _, ended, _ in shares) - min(began for began, _, _ in shares)
+    waits = [wait for _, _, some in shares for wait in some]
+    who = "1 process" if processes == 1 else f"{processes} processes"
+    return {
+        f"produce 1 kB from {who}, MB/s": count * processes * RECORD_BYTES / 1e6 / seconds,
+        f"acknowledged p99 to {who}, ms": percentile(waits, 0.99),
+    }
 
 
 def _produce(bootstrap_servers: str, topic: str, count: int) -> tuple[float, float, list[float]]:

@@ -23,6 +23,17 @@ def table(header: Sequence[str], rows: Sequence[Sequence[str]], numbers: int) ->
     return "\n".join([f"| {' | '.join(header)} |", f"|{'|'.join(aligned)}|", *(f"| {' | '.join(row)} |" for row in rows)])
 
 
+def update_rows(title: str, rows: Sequence[Sequence[str]], note: str) -> None:
+    """Replace these rows in the table of a section, or add them at its end. `note` follows the table, with those before."""
+    section = PATH.read_text("utf-8").partition(f"\n## {title}\n")[2].partition("\n## ")[0]
+    paragraphs = section.strip("\n").split("\n\n")
+    place = next(number for number, paragraph in enumerate(paragraphs) if paragraph.startswith("|"))
+    lines = {line.split("|")[1].strip(): line for line in paragraphs[place].splitlines()}
+    lines |= {row[0]: f"| {' | '.join(row)} |" for row in rows}
+    paragraphs[place] = "\n".join(lines.values())
+    write_section(title, *paragraphs, *([] if note in paragraphs else [note]))
+
+
 def write_section(title: str, *paragraphs: str) -> None:
     """Replace the section with this title, or add it at the end."""
     introduction, *sections = PATH.read_text("utf-8").split("\n## ")

@@ -191,9 +191,9 @@ def _receive(broker: Broker, topic: str, received: dict[bytes, float], stop: thr
     consumer.close()
 
 
-def create_topic(broker: Broker, topic: str) -> None:
+def create_topic(broker: Broker, topic: str, *, partitions: int = PARTITIONS, settings: dict[str, str] | None = None) -> None:
     admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers, "log_level": 0})
-    for future in admin.create_topics([NewTopic(topic, PARTITIONS, broker.replication_factor)]).values():
+    for future in admin.create_topics([NewTopic(topic, partitions, broker.replication_factor, config=settings or {})]).values():
         future.result()
 
 

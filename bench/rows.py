@@ -5,19 +5,19 @@ The modules called here do the measuring.
 """
 
 import argparse
-import contextlib
-import os
 from collections.abc import Callable
 from dataclasses import dataclass
-from pathlib import Path
 
 import clients
 import failover
+import flushing
+import large_requests
 import measurements as measure
 import network
 import perf_tools
 import readers
 from brokers import Breakable, Broker, OurBroker, OurCluster, TheirBroker, TheirCluster
+from memory import settle_disk
 from table import OURS, Figures
 
 MEGABYTE = 1_000_000
@@ -70,17 +70,6 @@ class Side:
             broker.__exit__(None, None, None)
 
 
-def settle_disk() -> None:
-    """Write back and drop the page cache, so that neither side pays for the other's data.
-
-    Virtual machines are slow to provide memory on first use. Where the page cache cannot be emptied, later measurements use new
-    memory, and writing costs several times as much on both sides.
-    """
-    os.sync()
-    with contextlib.suppress(OSError):
-        Path("/proc/sys/vm/drop_caches").write_text("1")
-
-
 # One function for each measurement; `number` is the round, and each round has its own topics.
 
 
@@ -109,6 +98,16 @@ def cold_readers(side: Side, number: int) -> Figures:
 
 def producers(side: Side, number: int) -> Figures:
     return clients.produce_at_once(side.warm(), f"producers-{number}", side.options.megabytes * MEGABYTE)
+
+
+def flush(side: Side, number: int) -> Figures:
+    return flushing.flush_each_record(side.warm(), f"flush-{number}", side.options.seconds)
+
+
+def many_partitions(side: Side, number: int) -> Figures:
+    with side.fresh() as broker:
+        measure.first_record(broker)
+        return large_requests.longest_waits(broker)
 
 
 def kafka_tools(side: Side, number: int) -> Figures:
@@ -176,6 +175,11 @@ def once(options: argparse.Namespace, side: str) -> int:
     return 1
 
 
+def ours_alone(options: argparse.Namespace, side: str) -> int:
+    """For a bound that needs no comparison."""
+    return int(options.rounds) if side == OURS else 0
+
+
 def kills(options: argparse.Namespace, side: str) -> int:
     """How many brokers to kill: a quarter for Apache Kafka, which takes much longer."""
     return int(options.kills if side == OURS else max(1, options.kills // 4))
@@ -198,9 +202,11 @@ MEASUREMENTS = {
     "single-records": Measurement(single_records),
     "cold-readers": Measurement(cold_readers),
     "producers": Measurement(producers),
+    "flush": Measurement(flush),
     "kafka-tools": Measurement(kafka_tools),
     "memory": Measurement(memory, once),
     "stalled-readers": Measurement(stalled_readers, once),
+    "large-requests": Measurement(many_partitions, ours_alone),
     "kill": Measurement(kill, kills, (3,)),
     "kill-controller": Measurement(kill_controller, kills, (3,)),
     "stop": Measurement(stop, once, (3,)),

@@ -37,7 +37,7 @@ def arguments() -> argparse.Namespace:
         choices=MEASUREMENTS,
         default=[],
         metavar="NAME",
-        help=f"measure these alone, and write nothing: {', '.join(MEASUREMENTS)}",
+        help=f"measure these alone, and write nothing without --update: {', '.join(MEASUREMENTS)}",
     )
     parser.add_argument(
         "--kills", type=int, default=8, help="leaders killed of ours, with three; a quarter of Apache Kafka's (default 8)"
@@ -47,11 +47,14 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--seconds", type=float, default=8.0, help="of single records per round and side (default 8)")
     parser.add_argument("--warm-up", type=int, default=2000, help="megabytes produced on each side first (default 2000)")
     parser.add_argument("--ours-only", action="store_true", help="without Apache Kafka: no ratios, nothing is written")
+    parser.add_argument("--update", action="store_true", help="with --only: replace these rows in docs/benchmarks.md")
     parser.add_argument("--no-write", action="store_true", help="do not write docs/benchmarks.md")
     options = parser.parse_args()
     lacking = [name for name in options.only if options.brokers not in MEASUREMENTS[name].brokers]
     if lacking:
         parser.error(f"argument --only: {', '.join(lacking)} needs --brokers 3")
+    if options.update and not options.only:
+        parser.error("argument --update: needs --only; a run without it writes the whole table")
     return options
 
 
@@ -119,6 +122,9 @@ def main() -> int:
     console.print(shown)
     if not (options.no_write or options.ours_only or options.only):
         document.write_section(TITLES[options.brokers], circumstances(options), document.table(table.HEADER, made, numbers=3))
+    elif options.update and not options.no_write:
+        names = ", ".join(f"`{name}`" for name in options.only)
+        document.update_rows(TITLES[options.brokers], made, f"Measured separately, {names}: {circumstances(options)}")
     return 1 if any(row[-1] in {table.MISSED, table.FAILED} for row in made) else 0
 
 

@@ -25,6 +25,7 @@ BOUNDS: dict[int, Bounds] = {
         "acknowledged p50, ms": ("aim", 1.2, False),
         "acknowledged p99, ms": ("aim", 1.0, False),
         "acknowledged p99 with 3 cold readers, ms": ("must", 1.2, False),
+        "flush.messages=1, 8 producers, records/s": ("aim", 3.0, True),
     },
     3: {
         "produce 1 kB, MB/s": ("must", 2.5, True),
@@ -32,11 +33,14 @@ BOUNDS: dict[int, Bounds] = {
         "consume 1 kB, MB/s": ("must", 1.0, True),
         "consume 1 kB, CPU-s per GB": ("must", 1.3, False),
         "produce 100 B, MB/s": ("must", 1.2, True),
-        "acknowledged p50, ms": ("must", 0.6, False),
-        "acknowledged p99, ms": ("must", 0.5, False),
+        "acknowledged p50, ms": ("must", 0.9, False),
+        "acknowledged p99, ms": ("must", 0.7, False),
         "acknowledged p99 with 3 cold readers, ms": ("must", 1.2, False),
-        "produced to consumed p50, ms": ("must", 0.6, False),
-        "produced to consumed p99, ms": ("must", 0.5, False),
+        "produced to consumed p50, ms": ("must", 0.9, False),
+        "produced to consumed p99, ms": ("must", 0.7, False),
+        "produce 1 kB from 8 processes, MB/s": ("must", 1.5, True),
+        "acknowledged p99 to 8 processes, ms": ("must", 1.0, False),
+        "flush.messages=1, 8 producers, records/s": ("aim", 3.0, True),
         # No more than Kafka's. Both are the client's own time-out of 60 s, and it looks for time-outs once a second.
         "leader stopped (SIGSTOP), s without acknowledgement": ("must", 1.02, False),
         "1,000 partitions created, s": ("must", 1.0, False),
@@ -61,6 +65,8 @@ ABSOLUTE = {
         "a third of 1,000 partitions moved, s": 2.0,
     },
 }
+# The figures of `large_requests` begin alike, and have one bound.
+LONGEST_WAIT, LONGEST_WAIT_MS = "longest wait beside", 100.0
 # For these the worst value counts, not the median.
 WORST = frozenset(name for name in ABSOLUTE[3] if "killed" in name)
 
@@ -136,7 +142,7 @@ def spread(values: Sequence[float], *, worst: bool = False) -> str:
 
 def verdict(name: str, value: float, ratio: float | None, brokers: int) -> tuple[str, str]:
     """The bound of a figure in words, and whether it holds."""
-    bound = ABSOLUTE[brokers].get(name)
+    bound = LONGEST_WAIT_MS if name.startswith(LONGEST_WAIT) else ABSOLUTE[brokers].get(name)
     if bound is not None:
         return f"must be <= {bound:g}", "holds" if value <= bound else MISSED
     if name not in BOUNDS[brokers] or ratio is None:

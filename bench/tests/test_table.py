@@ -97,3 +97,7 @@ def test_an_aim_that_is_missed_is_no_failure() -> None:
 def test_a_reason_fits_into_a_cell() -> None:
     assert reason(RuntimeError("a | b\nmore")) == "RuntimeError: a / b"
     assert len(reason(RuntimeError("x" * 1000))) == REASON_LENGTH
+
+
+def test_every_longest_wait_has_one_bound() -> None:
+    assert verdict("longest wait beside Fetch, ms", 101, None, 3) == ("must be <= 100", MISSED)
