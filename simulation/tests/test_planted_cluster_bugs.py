@@ -30,10 +30,12 @@ from tinykraft.network import names
 from tinykraft.node import doors
 from tinykraft.node.offsets_log import NodeOffsetsLog
 from tinykraft.raft.election_store import ElectionState, ElectionStore
+from tinykraft.replication.follower_session import FollowerSession
 from tinykraft.replication.leader_state import PartitionLeader
 from tinykraft.replication.manager import ReplicaManager
 from tinykraft.replication.partition import Partition
 from tinykraft.server.connection_quotas import ConnectionQuotas
+from tinykraft.server.handlers import metadata
 from tinykraft.storage.replacing import TEMPORARY
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.broker_registration import BrokerRegistrationRequest
@@ -178,6 +180,29 @@ def newcomers_are_refused_when_clients_are_too_many(patch: pytest.MonkeyPatch) -
     patch.setattr(ConnectionQuotas, "enforce", lambda self, connections, now_ms: None)
 
 
+def a_late_fetch_takes_the_partition_from_the_live_session(patch: pytest.MonkeyPatch) -> None:
+    """Changes are told to the session that fetched last; the one before stays quiet, and is never rechecked."""
+    patch.setattr(Partition, "fetched_by", lambda self, session: self.sessions.update({session.replica_id: session}))
+    patch.setattr(FollowerSession, "recheck", lambda self, keys, now_ms: None)
+
+
+def a_copy_trusts_the_addresses_in_its_metadata(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(brokers, "_fence_unheard", lambda context, decided: [])
+
+
+def a_topic_is_hidden_from_one_client(patch: pytest.MonkeyPatch) -> None:
+    """While brokers may lag behind, that cannot be told from a late answer."""
+    answer = metadata._answer
+
+    def short(request: Any, context: Any, broker: Any) -> Any:
+        response = answer(request, context, broker)
+        if context.client_id == "observer":
+            response.topics = [topic for topic in response.topics if topic.name != "comment-topic"]
+        return response
+
+    patch.setattr(metadata, "_answer", short)
+
+
 def tombstones_go_at_once(patch: pytest.MonkeyPatch) -> None:
     """The round that removes what a tombstone replaces removes the tombstone as well."""
     patch.setattr(Compaction, "_stays", lambda self, record, expired: COMPACTION_STAYS(self, record, expired=True))
@@ -238,6 +263,13 @@ BUGS = [
     (more_is_deleted_than_was_asked_for, "records-are-deleted", "nobody has deleted so much|group .* stands at"),
     (what_cannot_be_looked_up_is_dead, "names-fail", "was fenced, though it was alive"),
     (newcomers_are_refused_when_clients_are_too_many, "clients-crowd-a-broker", "was fenced, though it was alive"),
+    (
+        a_late_fetch_takes_the_partition_from_the_live_session,
+        "late-fetches-reach-an-idle-partition",
+        "after the last fault, .* and ISR",
+    ),
+    (a_copy_trusts_the_addresses_in_its_metadata, "second-process-has-the-id-of-a-broker", "a copy of a broker, sends requests"),
+    (a_topic_is_hidden_from_one_client, "records-are-deleted", "comment-topic .* was made, and is gone"),
     (tombstones_go_at_once, "key-is-deleted-behind-a-reader", "compacted: .* was deleted at"),
     (the_oldest_value_of_each_key_stays, "keys-are-written-twice", "compacted: .* was acknowledged at"),
     (

@@ -6,7 +6,7 @@ Each is broker and controller, on a host of its own. Time-outs are shorter than 
 from collections.abc import Mapping
 
 from simulation import cluster_faults as faults
-from simulation import disk_faults, network_faults
+from simulation import disk_faults, impostors, network_faults
 from simulation.audit import Audit
 from simulation.calm import Calm
 from simulation.cluster_faults import ClusterFaultPlan
@@ -58,6 +58,7 @@ _PROCESSES = (
     *faults.RESTARTS,
     *faults.NETWORK,
     *network_faults.FAULTS,
+    *impostors.FAULTS,
     *disk_faults.NAMES,
     *faults.PAUSES,
     *faults.TOGETHER,

@@ -12,6 +12,7 @@ from tinykraft.storage.simulated import CrashMode
 from simulation import disk_faults
 from simulation.audit import Audit, is_clean
 from simulation.faults import OPERATIONS_MAX, USUAL_FSYNC_MS, FaultPlan
+from simulation.impostors import Impostors
 from simulation.network_faults import NetworkFaults
 from simulation.world import Host, Simulation
 
@@ -52,10 +53,11 @@ class ClusterFaultPlan(FaultPlan):
         self.pause_ms = PAUSE_MS
         self._usual_delay_ms = simulation.wires.delay_ms_max
         self._network_faults = NetworkFaults(simulation, self._rng)
+        self.impostors = Impostors(simulation, audit, self._rng)
         simulation.may_tear = lambda host: beyond_budget or is_clean(host) or audit.budget.allows(host, "torn")
 
     def _strikes(self) -> dict[str, Callable[[Host], None]]:
-        others = super()._strikes() | self._network_faults.strikes()
+        others = super()._strikes() | self._network_faults.strikes() | self.impostors.strikes()
         return others | {
             "kill": self._die,
             "cut-kill": self._cut_and_kill,
@@ -225,6 +227,7 @@ class ClusterFaultPlan(FaultPlan):
     def mend(self) -> None:
         super().mend()
         self._network_faults.mend()
+        self.impostors.mend()
         self._simulation.wires.delay_ms_max = self._usual_delay_ms
         for host in self._hosts:
             host.storage.fsync_delay_ms = USUAL_FSYNC_MS

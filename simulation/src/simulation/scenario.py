@@ -207,10 +207,28 @@ class Scenario:
             if simulation.clock.now_ms >= deadline_ms:
                 raise InvariantBroken(f"{self.house.served_within_ms} ms after the last fault, {missing}")
             simulation.run_until(simulation.clock.now_ms + LOOK_EVERY_MS)
+        if self.ledger.answers_lag:
+            self._wait_for_current_answers()
         # The last check.
-        looks = self.observer.looks
-        simulation.run_until(deadline_ms, lambda: self.observer.looks > looks + 1)
+        self._wait_for_looks(2)
         self.house.check_end()
+
+    def _wait_for_current_answers(self) -> None:
+        """Topics and settings change no more: once all brokers know that much, the observer checks their answers too."""
+
+        def offsets() -> list[int]:
+            return [host.broker.metadata.image.offset if host.broker is not None else -1 for host in self.hosts]
+
+        newest, limit_ms = max(offsets()), self.house.served_within_ms
+        if not self.simulation.run_until(self.simulation.clock.now_ms + limit_ms, lambda: min(offsets()) >= newest):
+            raise InvariantBroken(f"in peace, the brokers' metadata stays at the offsets {offsets()} for {limit_ms} ms")
+        # A response from before may be on its way.
+        self._wait_for_looks(1)
+        self.ledger.answers_lag = False
+
+    def _wait_for_looks(self, count: int) -> None:
+        wanted, deadline_ms = self.observer.looks + count, self.simulation.clock.now_ms + self.house.served_within_ms
+        self.simulation.run_until(deadline_ms, lambda: self.observer.looks >= wanted)
 
     def waits_for(self) -> str | None:
         """The first thing that is not finished yet."""

@@ -87,7 +87,7 @@ class Host:
         self.clock = NodeClock(simulation.clock)
         self.storage = SimulatedStorage(self.clock)
         self.network = SimulatedNetwork(simulation.wires, name)
-        self.config = BrokerConfig(
+        self.settings = (
             SHIPPED
             | {
                 "node.id": str(node_id),
@@ -97,6 +97,7 @@ class Host:
             }
             | dict(settings)
         )
+        self.config = BrokerConfig(self.settings)
         self.broker: Broker | None = None
         self.ready = False
         self.paused = False

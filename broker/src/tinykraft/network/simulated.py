@@ -14,7 +14,7 @@ import asyncio
 import errno
 from collections import deque
 from collections.abc import Callable
-from typing import Protocol
+from typing import Any, Protocol
 
 from tinykraft.network.names import Addresses, Names, OnFound
 from tinykraft.network.port import ProtocolFactory
@@ -59,6 +59,8 @@ class Wires:
         self.rng = rng
         self.delay_ms_max = delay_ms_max
         self.watch = watch
+        # Gets each list of buffers that is written, with the end that writes it.
+        self.tap: Callable[[SimulatedTransport, Any], None] | None = None
         self.listeners: dict[Address, SimulatedListener] = {}
         # By the addresses of their ends, in the order of their making.
         self.transports: dict[tuple[Address, Address], SimulatedTransport] = {}

@@ -26,6 +26,7 @@ class Medium(Protocol):
 
     transports: "dict[tuple[Address, Address], SimulatedTransport]"
     watch: Callable[[str], None]
+    tap: "Callable[[SimulatedTransport, Any], None] | None"
 
     def later(self, callback: Callable[[], None], delay_ms: int | None = None) -> None: ...
 
@@ -112,6 +113,8 @@ class SimulatedTransport(asyncio.Transport):
     def writelines(self, list_of_data: Any) -> None:
         if self._closing or self._ending:
             return
+        if self._medium.tap is not None:
+            self._medium.tap(self, list_of_data)
         for data in list_of_data:
             self._buffer += data
         self._fill_socket()

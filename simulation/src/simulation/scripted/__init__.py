@@ -8,7 +8,7 @@ from collections.abc import Callable
 from functools import partial
 
 from simulation.scenario import Outcome, Scenario
-from simulation.scripted import cluster_scripts, compaction_scripts, single_broker_scripts
+from simulation.scripted import cluster_scripts, compaction_scripts, impostor_scripts, single_broker_scripts
 from simulation.scripted.cluster_scenario import ScriptedCluster
 from simulation.scripted.scenario import ScriptedScenario, name_of
 
@@ -16,6 +16,7 @@ from simulation.scripted.scenario import ScriptedScenario, name_of
 SCRIPTS: dict[str, Callable[[int | str], Scenario]] = {
     **{name_of(one): partial(ScriptedScenario, one, "machine") for one in single_broker_scripts.SCRIPTS},
     **{name_of(one): partial(ScriptedCluster, one, "cluster") for one in cluster_scripts.SCRIPTS},
+    **{name_of(one): partial(ScriptedCluster, one, "cluster") for one in impostor_scripts.SCRIPTS},
     **{name_of(one): partial(ScriptedCluster, one, "cluster-beyond") for one in cluster_scripts.BEYOND_BUDGET},
     **{name_of(one): partial(ScriptedCluster, one, "cluster-compacted") for one in compaction_scripts.SCRIPTS},
 }

@@ -11,6 +11,7 @@ from tinykraft.group.manager import partition_of
 from tinykraft.metadata.topic_names import CLUSTER_METADATA, CONSUMER_OFFSETS
 
 from simulation.cluster import OFFSETS_PARTITIONS, Cluster
+from simulation.cluster_faults import ClusterFaultPlan
 from simulation.disk_view import Key
 from simulation.replicas import LogView
 from simulation.scripted.scenario import TOPIC, ScriptedScenario
@@ -21,6 +22,7 @@ class ScriptedCluster(ScriptedScenario):
     """See the module."""
 
     house: Cluster
+    plan: ClusterFaultPlan
 
     def __init__(self, script: Callable[[Self], None], kind: str, seed: int | str) -> None:
         super().__init__(script, kind, seed)

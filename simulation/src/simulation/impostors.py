@@ -1,0 +1,178 @@
+"""Faults in which somebody else speaks in a broker's name: its own requests of earlier connections, and a second process.
+
+Not done at random: a second process that gets into the quorum, where it counts as the voter, and the registration of an earlier
+life, which counts as an unclean stop. Both exceed what replication survives (`budget`), in Apache Kafka as well.
+"""
+
+import asyncio
+import posixpath
+import random
+from collections.abc import Callable, Sequence
+from typing import cast
+
+from tinykraft.client import ClientConnection
+from tinykraft.clock.randomness import Randomness
+from tinykraft.clock.simulated import NodeClock
+from tinykraft.config import BrokerConfig
+from tinykraft.network.simulated import SimulatedNetwork
+from tinykraft.network.simulated_transport import Address, SimulatedTransport
+from tinykraft.node import origin
+from tinykraft.node.broker import START_ERRORS, Broker, World
+from tinykraft.storage.port import Buffer
+from tinykraft.storage.simulated import SimulatedStorage
+from tinykraft_wire.protocol.api_keys import ApiKey
+from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, ReplicaState
+
+from simulation.audit import Audit
+from simulation.disk_view import Key
+from simulation.ledger import broken
+from simulation.world import CLUSTER_ID, DATA, PORT, Host, Simulation
+
+FAULTS = ("late-requests", "fetch-in-its-name", "second-process")
+PORTS = (PORT, PORT + 1)
+# An envelope has a client's request, and clients repeat their own.
+NOT_REPEATED = frozenset({ApiKey.API_VERSIONS, ApiKey.ENVELOPE, ApiKey.BROKER_REGISTRATION})
+CONNECTIONS_KEPT = 100
+REPEATED_MAX = 8
+WAIT_MS = 3000
+TOPIC_IDS_SINCE, BROKER_EPOCHS_SINCE = 13, 15
+COPY = "/copy"
+
+
+class _Repeater(asyncio.BufferedProtocol):
+    """A connection on which old bytes arrive; nobody looks at the response."""
+
+    def __init__(self, data: bytes) -> None:
+        self._data = data
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        cast(asyncio.Transport, transport).write(self._data)
+
+    def get_buffer(self, sizehint: int) -> memoryview:
+        return memoryview(bytearray(1 << 16))
+
+    def buffer_updated(self, nbytes: int) -> None:
+        """The sender has given this connection up."""
+
+
+class Impostors:
+    """See the module."""
+
+    def __init__(self, simulation: Simulation, audit: Audit, rng: random.Random) -> None:
+        self._simulation = simulation
+        self._audit = audit
+        self._rng = rng
+        # The first and the last request of the latest connections between brokers, by their two ends.
+        self._sent: dict[tuple[Address, Address], tuple[bytes, bytes]] = {}
+        # What ends each impostor, by the name of its machine; and those that have no business with the cluster.
+        self._endings: dict[str, Callable[[], None]] = {}
+        self._apart: set[str] = set()
+        self._count = 0
+        simulation.wires.tap = self._overhear
+
+    def strikes(self) -> dict[str, Callable[[Host], None]]:
+        """Fault names -> their effects on a host."""
+        return {
+            "late-requests": self.repeat_requests,
+            "fetch-in-its-name": self._fetch_at_random,
+            "second-process": lambda one: self.start_copy(one, alone=self._rng.randrange(4) > 0),
+        }
+
+    def mend(self) -> None:
+        """End all impostors."""
+        for name in list(self._endings):
+            self._end(name)
+
+    def _machine(self, kind: str, lasts_ms: int) -> SimulatedNetwork:
+        self._count += 1
+        network = SimulatedNetwork(self._simulation.wires, f"{kind}-{self._count}")
+        self._endings[network.host] = network.crash
+        self._simulation.later(lasts_ms, lambda: self._end(network.host))
+        return network
+
+    def _end(self, name: str) -> None:
+        if name in self._endings:
+            self._endings.pop(name)()
+
+    def _overhear(self, transport: SimulatedTransport, parts: Sequence[Buffer]) -> None:
+        source, (target, port) = transport.local[0], transport.remote
+        if port not in PORTS or target not in self._simulation.hosts:
+            return
+        if source in self._apart:
+            raise broken(f"{source}, a copy of a broker, sends requests to {target}")
+        if source in self._simulation.hosts and int.from_bytes(parts[0][4:6]) not in NOT_REPEATED:
+            ends, data = (transport.local, transport.remote), b"".join(parts)
+            first, _ = self._sent.pop(ends, (data, data))
+            self._sent[ends] = first, data
+            if len(self._sent) > CONNECTIONS_KEPT:
+                del self._sent[next(iter(self._sent))]
+
+    # Late requests.
+
+    def repeat_requests(self, host: Host) -> None:
+        """Requests that other brokers have sent to this one arrive again, each on a connection that ends sooner or later."""
+        sent = [(remote, data) for (_, remote), both in self._sent.items() if remote[0] == host.name for data in both]
+        for remote, data in self._rng.sample(sent, min(len(sent), REPEATED_MAX)):
+            network = self._machine("late", self._rng.randint(20, WAIT_MS))
+            network.connect(*remote, lambda data=data: _Repeater(data), lambda error: None)  # type: ignore[misc]
+
+    def _fetch_at_random(self, host: Host) -> None:
+        """For each partition that the host follows in sync. Without a broker epoch a leader may believe it, so it never lies."""
+        self._audit.look()
+        node_id = host.config.node_id
+        for key, partition in self._audit.view.partitions.items():
+            log, committed = self._audit.disks[node_id].logs.get(key), self._audit.committed.get(key)
+            if log is not None and committed and node_id in partition.isr and partition.leader not in (node_id, -1):
+                end = min(log.end, max(committed) + 1)
+                offset = self._rng.choice((end, self._rng.randint(0, end)))
+                self.fetch_as(host, key, offset, self._rng.choice((4, 12, 17)), lasts_ms=self._rng.randint(20, 2 * WAIT_MS))
+
+    def fetch_as(self, follower: Host, key: Key, offset: int, version: int, *, lasts_ms: int = 2 * WAIT_MS) -> None:
+        """Send the leader of a partition one Fetch with the id of a follower, on a connection that lasts so long."""
+        partition, node_id = self._audit.view.partitions[key], follower.config.node_id
+        topic = FetchTopic(topic_id=key[0]) if version >= TOPIC_IDS_SINCE else FetchTopic(topic=partition.topic)
+        topic.partitions = [FetchPartition(partition=key[1], fetch_offset=offset, partition_max_bytes=1 << 16)]
+        request = FetchRequest(max_wait_ms=WAIT_MS, min_bytes=1, topics=[topic])
+        if version >= BROKER_EPOCHS_SINCE:
+            request.replica_state = ReplicaState(replica_id=node_id, replica_epoch=self._audit.view.brokers[node_id].epoch)
+        else:
+            request.replica_id = node_id
+        network, leader = self._machine("late", lasts_ms), self._audit.hosts[partition.leader]
+        connection = ClientConnection(network, self._simulation.clock, leader.name, PORT, network.host)
+        connection.submit(request, 2 * WAIT_MS, lambda outcome: None, version_max=version)
+
+    # A second process.
+
+    def start_copy(self, host: Host, *, alone: bool, disguised: bool = False, lasts_ms: int = 2 * WAIT_MS) -> None:
+        """Start a broker on a copy of the host's disk, on another machine.
+
+        `alone`: as a quorum of one, or else with the cluster's voters. `disguised`: without the file that shows it to be a copy.
+        """
+        clock, network = NodeClock(self._simulation.clock), self._machine("copy", lasts_ms)
+        name, storage = network.host, SimulatedStorage(clock)
+        for path, content in host.storage.files().items():
+            if not (disguised and path.endswith(origin.FILE)):
+                target = COPY + path.removeprefix(DATA)
+                storage.make_directory(posixpath.dirname(target))
+                storage.write_atomically(target, content)
+        own = {"listeners": f"PLAINTEXT://{name}:{PORT},CONTROLLER://{name}:{PORT + 1}", "log.dirs": COPY}
+        if alone:
+            own["controller.quorum.voters"] = f"{host.config.node_id}@{name}:{PORT + 1}"
+        if not disguised:
+            self._apart.add(name)
+
+        def die() -> None:
+            clock.crash()
+            network.crash()
+
+        def give_up(reason: str) -> None:
+            self._simulation.note(name, f"gave up: {reason}")
+            self._simulation.later(0, lambda: self._end(name))
+
+        self._endings[name] = die
+        world = World(clock, Randomness(f"{self._simulation.seed} {name}"), storage, network)
+        try:
+            broker = Broker(BrokerConfig(host.settings | own), world, give_up, CLUSTER_ID)
+            broker.start(lambda: self._simulation.note(name, "is ready"))
+        except START_ERRORS as error:
+            give_up(str(error))
