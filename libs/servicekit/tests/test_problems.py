@@ -105,15 +105,22 @@ def test_an_empty_body_lacks_every_field(client: Client) -> None:
 
 
 def test_a_body_over_the_bound_is_refused(client: Client) -> None:
-    problem(post(client, {"id": "7", "name": "a" * (1 << 20)}), 413)
+    assert "1048576 bytes" in problem(post(client, {"id": "7", "name": "a" * (1 << 20)}), 413)["title"]
+
+
+def test_a_problem_repeats_little_of_what_was_sent(client: Client) -> None:
+    name = "a" * 50_000
+    answers = [post(client, f'{{"{name}": 1, "{name}": 2}}'), client.get(f"/{name}")]
+    assert [(one.status_code, len(one.content) < 1000) for one in answers] == [(400, True), (404, True)]
 
 
 def test_a_query_with_too_many_parameters_is_refused(client: Client) -> None:
-    problem(client.get(f"/v1/things?{'a&' * 2000}"), 400)
+    assert "1000 parameters" in problem(client.get(f"/v1/things?{'a&' * 2000}"), 400)["title"]
 
 
 def test_another_content_type_is_refused(client: Client) -> None:
-    assert "text/plain" in problem(client.post("/v1/things", "name=a", content_type="text/plain"), 415)["title"]
+    title = problem(client.post("/v1/things", "name=a", content_type="text/plain"), 415)["title"]
+    assert "text/plain" in title and "application/json" in title
     problem(client.post("/v1/things", {"name": "a"}), 415)
 
 

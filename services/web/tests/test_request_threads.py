@@ -68,3 +68,10 @@ def test_the_answer_is_sent_whole_and_closed() -> None:
     _, sent, answer = request([])
     assert (sent[0]["status"], sent[0]["headers"]) == (201, [(b"Set-Cookie", b"a=1"), (b"Set-Cookie", b"b=2")])
     assert sent[1] == {"type": "http.response.body", "body": b"done"} and answer.is_closed
+
+
+@pytest.mark.parametrize(("path", "words"), [("/b/free/new", "65,536 characters"), ("/v1/tokens", '"code": "too_large"')])
+def test_a_large_body_is_refused_with_what_is_allowed(path: str, words: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(SCOPE, "path", path)
+    seen, sent, _ = request([], b"a" * ((1 << 20) + 1))
+    assert not seen and sent[0]["status"] == 413 and words in sent[1]["body"].decode()

@@ -5,7 +5,6 @@ fits into those as a number.
 """
 
 import re
-import unicodedata
 from collections.abc import Sequence
 from datetime import datetime
 from typing import Any
@@ -17,6 +16,7 @@ from drf_spectacular.utils import extend_schema_field
 from rest_framework import serializers
 
 from servicekit.envelope import format_time
+from servicekit.normalizing import COMPOSED_MAX, MARKS_MAX, TooManyMarks, nfc
 from servicekit.pagination import PAGE_SIZE_MAX
 
 # Below 2**63, which no short pattern could say; ids reach it in 2092.
@@ -114,12 +114,19 @@ class StringField(serializers.CharField):
 class TextField(StringField):
     """What a person writes: in Unicode's NFC, where a Hangul syllable is one character; blank when nothing of it can be seen."""
 
+    default_error_messages = {"too_many_marks": f"at most {MARKS_MAX} combining marks may follow each other"}  # noqa: RUF012
+
     def __init__(self, **options: Any) -> None:
         super().__init__(None if options.get("allow_blank") else VISIBLE_TEXT, **options)
 
     def run_validation(self, data: Any = serializers.empty) -> Any:
         if isinstance(data, str):
-            data = unicodedata.normalize("NFC", data)
+            if self.max_length is not None and len(data) > COMPOSED_MAX * self.max_length:
+                self.fail("max_length", max_length=self.max_length)
+            try:
+                data = nfc(data)
+            except TooManyMarks:
+                self.fail("too_many_marks")
             if not self.allow_blank and not _VISIBLE.search(data):
                 self.fail("blank")
         return super().run_validation(data)

@@ -1,6 +1,8 @@
 """Parsing of requests: the query, and the body as JSON without duplicate names, which parsers resolve differently."""
 
+import codecs
 import json
+from collections import Counter
 from collections.abc import Mapping
 from functools import cache, lru_cache
 from types import MappingProxyType
@@ -16,6 +18,8 @@ from servicekit.problems import BadInput
 
 # Most readers send the same queries.
 REMEMBERED, REMEMBERED_LENGTH = 512, 200
+# Reading a number takes time with the square of its length. Python has this bound too, unless it is switched off.
+DIGITS_MAX = 4300
 
 
 def query_of(request: HttpRequest | Request, serializer: type[Serializer[Any]]) -> Mapping[str, Any]:
@@ -37,13 +41,14 @@ def _reader(serializer: type[Serializer[Any]]) -> Serializer[Any]:
 
 
 class StrictJsonParser(JSONParser):
-    """RFC 8259 in UTF-8: no NaN, no name twice."""
+    """RFC 8259 in UTF-8: no NaN, no name twice. Windows puts a byte order mark first, and with one it may be UTF-16."""
 
     def parse(self, stream: IO[Any], media_type: str | None = None, parser_context: Mapping[str, Any] | None = None) -> Any:
         """ParseError, BadInput."""
         try:
-            text = stream.read().decode("utf-8")
-            return json.loads(text, object_pairs_hook=_once, parse_constant=_no_constant)
+            body = stream.read()
+            text = body.decode("utf-16" if body.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig")
+            return json.loads(text, object_pairs_hook=_once, parse_constant=_no_constant, parse_int=_integer)
         except ValueError as error:
             raise ParseError(f"not valid JSON in UTF-8: {error}") from error
 
@@ -51,8 +56,7 @@ class StrictJsonParser(JSONParser):
 def _once(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     found = dict(pairs)
     if len(found) < len(pairs):
-        names = [name for name, _ in pairs]
-        twice = next(name for name in names if names.count(name) > 1)
+        twice = next(name for name, count in Counter(name for name, _ in pairs).items() if count > 1)
         raise BadInput(_printable(twice), "duplicate name", "duplicate")
     return found
 
@@ -60,6 +64,12 @@ def _once(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
 def _printable(name: str) -> str:
     """Half of a surrogate pair can be escaped into a name, and be written nowhere."""
     return name.encode("utf-8", "replace").decode()
+
+
+def _integer(digits: str) -> int:
+    if len(digits) > DIGITS_MAX:
+        raise ValueError(f"a number may have {DIGITS_MAX} digits")
+    return int(digits)
 
 
 def _no_constant(name: str) -> Any:

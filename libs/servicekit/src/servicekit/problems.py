@@ -7,7 +7,8 @@ import logging
 import math
 from typing import Any
 
-from django.core.exceptions import PermissionDenied, RequestDataTooBig, SuspiciousOperation
+from django.conf import settings
+from django.core.exceptions import PermissionDenied, RequestDataTooBig, SuspiciousOperation, TooManyFieldsSent
 from django.db import InterfaceError, OperationalError
 from django.http import Http404, HttpRequest, JsonResponse
 from rest_framework import exceptions, status
@@ -18,6 +19,8 @@ log = logging.getLogger(__name__)
 CONTENT_TYPE = "application/problem+json"
 RETRY_AFTER_SECONDS = 1
 IDEMPOTENCY_HEADER = "Idempotency-Key"
+# Of a sentence, which may repeat what was sent.
+TEXT_MAX = 500
 
 
 class Unavailable(Exception):
@@ -67,7 +70,6 @@ _REFUSALS: dict[type[Exception], tuple[int, str]] = {
     PermissionDenied: (status.HTTP_403_FORBIDDEN, "permission_denied"),
     Conflict: (status.HTTP_409_CONFLICT, "conflict"),
     RequestDataTooBig: (status.HTTP_413_REQUEST_ENTITY_TOO_LARGE, "too_large"),
-    # A query with more than a thousand parameters.
     SuspiciousOperation: (status.HTTP_400_BAD_REQUEST, "invalid"),
 }
 
@@ -76,10 +78,11 @@ def handle(error: Exception, context: dict[str, Any]) -> Response | None:
     """DRF's exception handler."""
     errors = _input_errors(error)
     if errors is not None:
+        errors = [{name: _short(text) for name, text in one.items()} for one in errors]
         return _problem(*getattr(error, "answer", BadInput.answer), errors=errors)
     refusal = next((_REFUSALS[kind] for kind in type(error).__mro__ if kind in _REFUSALS), None)
     if refusal is not None:
-        return _problem(*refusal, str(error) or refusal[1], **getattr(error, "members", {}))
+        return _problem(*refusal, what_is_allowed(error) or str(error) or refusal[1], **getattr(error, "members", {}))
     if isinstance(error, Unavailable | OperationalError | InterfaceError):
         log.warning("answered 503: %s", error)
         return _unavailable(context["request"])
@@ -87,6 +90,15 @@ def handle(error: Exception, context: dict[str, Any]) -> Response | None:
         return _from_framework(error)
     log.exception("answered 500")
     return _problem(status.HTTP_500_INTERNAL_SERVER_ERROR, "error", "something went wrong here; the log has the correlation id")
+
+
+def what_is_allowed(error: Exception) -> str | None:
+    """For a request beyond one of Django's limits, whose own words only name a setting."""
+    if isinstance(error, RequestDataTooBig):
+        return f"the body of a request may have {settings.DATA_UPLOAD_MAX_MEMORY_SIZE} bytes"
+    if isinstance(error, TooManyFieldsSent):
+        return f"a request may have {settings.DATA_UPLOAD_MAX_NUMBER_FIELDS} parameters"
+    return None
 
 
 def _unavailable(request: Request) -> Response:
@@ -101,7 +113,8 @@ def _unavailable(request: Request) -> Response:
 
 def _from_framework(error: exceptions.APIException) -> Response:
     """Errors of DRF itself: method, content type, missing or invalid token, too many requests."""
-    response = _problem(error.status_code, str(error.get_codes()), str(error.detail))
+    hint = " Send Content-Type: application/json." if isinstance(error, exceptions.UnsupportedMediaType) else ""
+    response = _problem(error.status_code, str(error.get_codes()), f"{error.detail}{hint}")
     if (scheme := getattr(error, "auth_header", None)) is not None:
         response["WWW-Authenticate"] = scheme
     if (seconds := getattr(error, "wait", None)) is not None:
@@ -122,12 +135,18 @@ def _input_errors(error: Exception) -> list[dict[str, str]] | None:
     return None
 
 
-def _body(number: int, code: str, title: str) -> dict[str, Any]:
-    return {"type": "about:blank", "title": title, "status": number, "code": code}
+def _short(text: str) -> str:
+    """Without its middle: what was sent stands between the words that explain it."""
+    return text if len(text) <= TEXT_MAX else f"{text[: TEXT_MAX // 2]}…{text[-TEXT_MAX // 2 :]}"
+
+
+def as_json(number: int, code: str, title: str) -> dict[str, Any]:
+    """The members that every problem has."""
+    return {"type": "about:blank", "title": _short(title), "status": number, "code": code}
 
 
 def _problem(number: int, code: str, title: str, **members: Any) -> Response:
-    return Response(_body(number, code, title) | members, status=number, content_type=CONTENT_TYPE)
+    return Response(as_json(number, code, title) | members, status=number, content_type=CONTENT_TYPE)
 
 
 def _errors(prefix: str, detail: Any) -> Any:
@@ -144,7 +163,7 @@ def _errors(prefix: str, detail: Any) -> Any:
 
 
 def _plain(number: int, code: str, title: str) -> JsonResponse:
-    return JsonResponse(_body(number, code, title), status=number, content_type=CONTENT_TYPE)
+    return JsonResponse(as_json(number, code, title), status=number, content_type=CONTENT_TYPE)
 
 
 def bad_request(request: HttpRequest, exception: Exception) -> JsonResponse:

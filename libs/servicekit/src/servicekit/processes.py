@@ -21,6 +21,7 @@ from django.core.wsgi import get_wsgi_application
 from django.db import connections
 from django.utils.module_loading import import_string
 
+from servicekit import headers
 from servicekit.environment import PORT_MAX
 from servicekit.health import HealthServer, Problems, check_database
 from servicekit.project import service_name
@@ -79,7 +80,7 @@ def serve_web(host: str, port: int) -> None:
     # A project that has another web server need not install this one.
     from waitress.server import create_server  # noqa: PLC0415
 
-    application = get_wsgi_application()
+    application = headers.bounded(get_wsgi_application())
     with bound(host, port):
         server = create_server(
             application,

@@ -10,8 +10,8 @@ Send = Callable[[Message], Awaitable[None]]
 Application = Callable[[Scope, Receive, Send], Awaitable[None]]
 
 
-async def refuse(send: Send, status: int, text: str) -> None:
+async def refuse(send: Send, status: int, text: str, content_type: str = "text/plain; charset=utf-8") -> None:
     """Without Django, which has not seen the request, and knows no language yet."""
-    headers = [(b"connection", b"close"), (b"content-type", b"text/plain; charset=utf-8")]
+    headers = [(b"connection", b"close"), (b"content-type", content_type.encode())]
     await send({"type": "http.response.start", "status": status, "headers": headers})
     await send({"type": "http.response.body", "body": f"{text}\n".encode()})

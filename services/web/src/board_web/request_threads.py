@@ -6,14 +6,19 @@ views that are plain functions that is most of the work of a small page.
 
 import asyncio
 import io
+import json
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 from urllib.parse import unquote_to_bytes
 
 from django.conf import settings
+from django.core.exceptions import RequestDataTooBig
+from servicekit import problems
+from servicekit.processes import WEB_BODY_BOUNDS
 
 from board_web.asgi import Message, Receive, Scope, Send, refuse
+from board_web.pages.limits import COMMENT_MAX, CONTENT_MAX
 
 REQUESTS_MAX = 32
 BODY_SECONDS = 30.0
@@ -41,7 +46,7 @@ class RequestThreads:
         if body is None:
             return
         if len(body) > settings.DATA_UPLOAD_MAX_MEMORY_SIZE:
-            await refuse(send, 413, "내용이 너무 깁니다. 뒤로 가서 줄여 주세요. This is too long. Go back and shorten it.")
+            await _refuse_large(scope, send)
             return
         status, headers, content = await self.answer(environ_of(scope, body))
         encoded = [(name.encode("latin-1"), value.encode("latin-1")) for name, value in headers]
@@ -63,15 +68,33 @@ class RequestThreads:
         return int(status.partition(" ")[0]), headers, content
 
 
+async def _refuse_large(scope: Scope, send: Send) -> None:
+    if scope["path"].startswith("/v1/"):
+        problem = problems.as_json(413, "too_large", problems.what_is_allowed(RequestDataTooBig()) or "")
+        await refuse(send, 413, json.dumps(problem), problems.CONTENT_TYPE)
+        return
+    text = (
+        f"내용이 너무 깁니다. 글은 {CONTENT_MAX:,}자, 댓글은 {COMMENT_MAX:,}자까지 쓸 수 있습니다. 뒤로 가서 줄여 주세요.\n"
+        f"This is too long. A post may have {CONTENT_MAX:,} characters, a comment {COMMENT_MAX:,}, "
+        f"and a request {settings.DATA_UPLOAD_MAX_MEMORY_SIZE:,} bytes. Go back and shorten it."
+    )
+    await refuse(send, 413, text)
+
+
 async def _read_body(receive: Receive) -> bytes | None:
-    """The body, cut off behind the largest size allowed; None when the client has gone."""
+    """The body, cut off behind the largest size allowed; None when the client has gone.
+
+    Some more is read and dropped: a browser that is still sending would show a broken connection in place of the refusal.
+    """
     parts, size = [], 0
-    while size <= settings.DATA_UPLOAD_MAX_MEMORY_SIZE:
+    while size <= WEB_BODY_BOUNDS * settings.DATA_UPLOAD_MAX_MEMORY_SIZE:
         message: Message = await receive()
         if message["type"] != "http.request":
             return None
-        parts.append(message.get("body", b""))
-        size += len(parts[-1])
+        part = message.get("body", b"")
+        if size <= settings.DATA_UPLOAD_MAX_MEMORY_SIZE:
+            parts.append(part)
+        size += len(part)
         if not message.get("more_body", False):
             break
     return b"".join(parts)

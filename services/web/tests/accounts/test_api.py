@@ -2,10 +2,14 @@
 
 import json
 from concurrent.futures import ThreadPoolExecutor
+from importlib import import_module
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from board_web.accounts.models import User
 from board_web.accounts.services import account_create
+from django.apps import apps
 from django.db import connection
 from django.test import Client
 from servicekit.envelope import decode
@@ -151,3 +155,22 @@ def test_the_limit_ends(limits: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     later = limits.now() + limits.LOG_IN_WINDOW
     monkeypatch.setattr(limits, "now", lambda: later)
     assert post("/v1/tokens", name="minji", password="x").status_code == 401
+
+
+@pytest.mark.parametrize(
+    ("first", "second"), [("olga", "oIga"), ("Olga", "O1ga"), ("bo0", "boO"), ("tom", "torn"), ("vvin", "win")]
+)
+def test_a_name_that_looks_like_another_is_refused(first: str, second: str) -> None:
+    post("/v1/accounts", name=first, password=PASSWORD)
+    answer = post("/v1/accounts", name=second, password=PASSWORD)
+    assert answer.status_code == 409 and problems(answer) == {"name": "name_similar"}
+
+
+def test_accounts_that_looked_alike_before_the_rule_stay() -> None:
+    older, newer = account_create(name="olga", password=PASSWORD), account_create(name="other", password=PASSWORD)
+    User.objects.filter(id=newer.id).update(name="oIga", folded_name="oiga")
+    User.objects.update(skeleton=None)
+    import_module("board_web.accounts.migrations.0003_skeleton").fill(apps, SimpleNamespace(connection=connection))
+    found = [post("/v1/tokens", name=name, password=PASSWORD).json()["id"] for name in ("olga", "oIga")]
+    assert found == [str(older.id), str(newer.id)]
+    assert problems(post("/v1/accounts", name="o1ga", password=PASSWORD)) == {"name": "name_similar"}

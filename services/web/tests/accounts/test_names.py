@@ -3,7 +3,7 @@
 import unicodedata
 
 import pytest
-from board_web.accounts.names import fold, parse_name
+from board_web.accounts.names import fold, is_reserved, parse_name, skeleton
 from servicekit.problems import BadInput
 
 
@@ -32,3 +32,16 @@ def test_bad_names(given: str) -> None:
 def test_case_and_width_make_no_other_name() -> None:
     assert fold("Minji") == fold("ＭＩＮＪＩ") == fold(" minji ")
     assert fold("minji") != fold("minjl")
+
+
+def test_names_that_a_reader_tells_apart_have_their_own_skeletons() -> None:
+    assert len({skeleton(name) for name in ("ali", "all", "ian", "lan", "kim1", "kim2", "kim_1", "민지", "민주")}) == 9
+
+
+@pytest.mark.parametrize("name", ["adrnin", "r00t", "Admln", "adm1n_kim", "admin7"])
+def test_what_looks_like_staff_is_reserved(name: str) -> None:
+    assert is_reserved(name)
+
+
+def test_only_the_beginning_of_an_endless_name_is_normalized() -> None:
+    assert len(fold("a" + "\u0301\u0316" * 20_000)) <= 100

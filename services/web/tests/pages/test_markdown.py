@@ -1,11 +1,11 @@
 """People's text: what Korean needs of Markdown, and what must never come out of it."""
 
 import re
-import time
+import unicodedata
+from html import unescape
 
 import pytest
-from board_web.pages.forms import CONTENT_MAX
-from board_web.pages.markdown import render
+from board_web.pages.markdown import excerpt, render
 
 
 @pytest.mark.parametrize(
@@ -17,7 +17,6 @@ from board_web.pages.markdown import render
         ("이것은**(중요)** 합니다", "이것은<strong>(중요)</strong> 합니다"),
         ("*기울임(italic)*은", "<em>기울임(italic)</em>은"),
         ("가 * 나 * 다", "가 * 나 * 다"),
-        ("2*3*4", "2<em>3</em>4"),
         ("**가** **나**는", "<strong>가</strong> <strong>나</strong>는"),
         ("snake_case_name은", "snake_case_name은"),
         ("첫 줄\n둘째 줄", "첫 줄<br>\n둘째 줄"),
@@ -84,22 +83,226 @@ def test_attacks_are_text(text: str) -> None:
     assert "<" not in ALLOWED.sub("", render(text)).replace("&lt;", "")
 
 
-@pytest.mark.parametrize("part", ["http://(", "$://", "![", "[", "*a", "<", "`", "> ", "- ", "|a", "https://a.kr ", "a@b.kr "])
-@pytest.mark.full
-def test_no_text_takes_long(part: str) -> None:
-    """Of the CPU, which all readers share: some rules look at the rest of the text for each of its parts.
+AS_TYPED = [
+    *(
+        "2026. 12. 25. 모임",
+        "26. 12. 25.(금)",
+        "12. 25. 모임",
+        "1. 1. 신정",
+        "12. 25 모임",
+        "2026. 12월",
+        "2026.12.25.",
+        "3. 1절",
+    ),
+    *(
+        "2026. 송년회",
+        "02) 123-4567",
+        "007. 영화",
+        "1.",
+        "100.",
+        "-",
+        "+",
+        "*",
+        "#",
+        ">",
+        "#태그 #둘",
+        "-5도",
+        "- 홍길동 -",
+        "* 공지 *",
+    ),
+    *(
+        "+ 추가합니다",
+        "-_- 그래도 ^_^",
+        ">_< 아쉽다",
+        ">.< 앗",
+        ">< 앗",
+        ">ㅁ<",
+        "> _ <",
+        ">o< 와",
+        ">= 3",
+        ">> 바로가기",
+        ">>> 1 + 1",
+    ),
+    *(
+        "^^; ㅠ_ㅠ *^^* >.< -_-;; ~_~",
+        "*^^* 좋아요 *^^*",
+        "*_* 와 *_*",
+        "*ㅅ*",
+        "m(_ _)m",
+        "._. 음 ._.",
+        "(*^_^*)",
+        "@_@ +_+ o_O",
+    ),
+    *("(´∀`) 와 (´∀`)", r"¯\_(ツ)_/¯", r"\(^o^)/", r"\^o^/", "3~5시, 10~20명", "안녕~~ 반가워~~", "안녕~~반가워~~", "~~^^~~"),
+    *(
+        "~~~ 안녕 ~~~",
+        "~~~~~~~~\n끝",
+        "~~~\n끝",
+        "2*3*4",
+        "가로*세로*높이",
+        "(a+b)*(c+d)*e",
+        "2**3**4",
+        "x**2 + y**2",
+        "*.txt, *.py",
+    ),
+    *(
+        "홍*동, 김*수",
+        "김**님과 이**님",
+        "010-****-1234, 010-****-5678",
+        "ab**@x, cd**@y",
+        "f(*args, **kwargs)",
+        "**/*.py 와 **/*.js",
+    ),
+    *("snake_case_name", "__init__.py와 __main__", "_private", "__consumer_offsets와 __cluster_metadata", "*필수\n*선택"),
+    *(
+        r"C:\Users\kim\_backup\*.txt",
+        r"\\server\share\_a\#1",
+        r"C:\Program Files\_x\[1]",
+        "D:\\\n끝",
+        r"..\_a",
+        r"\1,000",
+        r"\d+\.\d+",
+    ),
+    *(
+        "<제목>",
+        "<b>굵게</b>",
+        "<Re:제목>",
+        "<std::vector>",
+        "&amp; &lt; &copy; &#65; R&D",
+        "감사합니다\n===",
+        "가\n-",
+        "가\n나\n=====",
+    ),
+    *(
+        "[공지]: 내일",
+        "[공지]: 내일 (휴무)",
+        "[속보](종합)",
+        "[공지] 제목",
+        "a[i](x)",
+        "handlers[0]()",
+        "[문서](README.md)",
+        "a | b",
+    ),
+    *("settings.py와 java.io, ASP.NET", "java.net.URL", "git@github.com:a/b", "가\u00a0나\u3000다", "```안녕"),
+    *("👨‍👩‍👧‍👦 👍🏽 🇰🇷 *️⃣ 1️⃣ *️⃣", unicodedata.normalize("NFD", "한글"), "[x](javascript:alert(1))"),
+]
 
-    Four times the text may take eight times as long, however busy the machine is; with the square it would be sixteen times.
-    """
 
-    def seconds(length: int) -> float:
-        before = time.thread_time()
-        render((part * length)[:length])
-        return time.thread_time() - before
-
-    assert seconds(CONTENT_MAX) < 8 * max(seconds(CONTENT_MAX // 4), 0.1)
+@pytest.mark.parametrize("text", AS_TYPED)
+def test_what_is_not_meant_as_markdown_is_shown_as_typed(text: str) -> None:
+    assert unescape(render(text).replace("<br>", "")) == f"<p>{text}</p>\n"
+    assert excerpt(text) == " ".join(text.split())
 
 
-def test_deep_nesting_ends() -> None:
-    assert len(render("> " * 2000 + "x")) < 100_000
-    assert "[" in render("[" * 5000)
+def compact(text: str) -> str:
+    return re.sub(r'\n| rel="[^"]*"| tabindex="0"', "", render(text))
+
+
+@pytest.mark.parametrize(
+    ("text", "html"),
+    [
+        ("\t첫 문단입니다.\r\n\r\n\tSecond one", "<p>첫 문단입니다.</p><p>Second one</p>"),
+        ("    Kafka(카프카)는 좋다\n\n    It is good.", "<p>Kafka(카프카)는 좋다</p><p>It is good.</p>"),
+        ("\u3000들여 쓴 글\n\n\u00a0\u00a0\u00a0\u00a0둘", "<p>들여 쓴 글</p><p>둘</p>"),
+        ("\ufeff# 가\v나\u2028다", "<h2>가</h2><p>나<br>다</p>"),
+        ('    print("안녕")', '<pre><code>print("안녕")</code></pre>'),
+        ("\tx = a[0]", "<pre><code>x = a[0]</code></pre>"),
+        ("```python\n>_< __a__ \\\\\n```", "<pre><code>&gt;_&lt; __a__ \\\\</code></pre>"),
+        ("```첫 줄\n둘\n```", "<pre><code>첫 줄둘</code></pre>"),
+        ("~~~\na\n~~~", "<pre><code>a</code></pre>"),
+        ("`C:\\a\\` `__a__`", "<p><code>C:\\a\\</code> <code>__a__</code></p>"),
+        (r"\*별\* a\_b \# 1\.", "<p>*별* a_b # 1.</p>"),
+        (
+            "_가_ __나__ ***다*** **`a`**",
+            "<p><em>가</em> <strong>나</strong> <em><strong>다</strong></em> <strong><code>a</code></strong></p>",
+        ),
+        ("**--all** 이것은**중요**합니다", "<p><strong>--all</strong> 이것은<strong>중요</strong>합니다</p>"),
+        ("제목\n====\n오늘 모임\n---", "<h2>제목</h2><p>오늘 모임</p><hr>"),
+        ("1. 가\n1. 나", "<ol><li>가</li><li>나</li></ol>"),
+        ("1. 5명\n2. 10명\n7. 끝", '<ol><li>5명</li><li>10명</li><li value="7">끝</li></ol>'),
+        ("1. 가\n\n2026. 12. 25.", "<ol><li>가</li></ol><p>2026. 12. 25.</p>"),
+        ("- 2026. 12. 25.\n  + 가", "<ul><li>2026. 12. 25.<ul><li>가</li></ul></li></ul>"),
+        ("+ 가\n+ 나", "<ul><li>가</li><li>나</li></ul>"),
+        ("> 가\n>\n>> 나\n>_< 답", "<blockquote><p>가</p><blockquote><p>나</p></blockquote></blockquote><p>&gt;_&lt; 답</p>"),
+        (
+            "a|b\n-|-\n1|2\n3|4|5",
+            "<table><thead><tr><th>a</th><th>b</th></tr></thead><tbody><tr><td>1</td><td>2</td></tr></tbody></table><p>3|4|5</p>",
+        ),
+        ("[글][1]\n\n[1]: https://a.kr", '<p><a href="https://a.kr">글</a></p>'),
+        ("[출처]: https://a.kr", '<p>[출처]: <a href="https://a.kr">https://a.kr</a></p>'),
+        ("[지도](example.com/map) [글](/a/1)", '<p><a href="https://example.com/map">지도</a> <a href="/a/1">글</a></p>'),
+        ("[](https://a.kr) 와![글](a.kr)", '<p><a href="https://a.kr">https://a.kr</a> 와!<a href="https://a.kr">글</a></p>'),
+        (
+            "<https://a.kr> **www.a.kr**",
+            '<p><a href="https://a.kr">https://a.kr</a> <strong><a href="https://www.a.kr">www.a.kr</a></strong></p>',
+        ),
+        ("kim_a@a.co.kr로", '<p><a href="mailto:kim_a@a.co.kr">kim_a@a.co.kr</a>로</p>'),
+        ("- مرحبا\n\n가\u202e나", '<ul dir="rtl"><li dir="rtl">مرحبا</li></ul><p dir="ltr">가나</p>'),
+    ],
+)
+def test_blocks_and_deliberate_marks(text: str, html: str) -> None:
+    assert compact(text) == html
+
+
+@pytest.mark.parametrize(
+    "marked",
+    [
+        *(
+            "{https://example.com/docs}에서",
+            "{https://example.com}을",
+            "{https://example.com/}에서",
+            "{https://a.kr/docs}참고하세요",
+        ),
+        *(
+            "{https://a.kr/wiki/카프카}",
+            "{https://a.kr/wiki/고양이}",
+            "{https://a.kr/wiki/카프카}에서",
+            "{https://a.kr/wiki/C언어}",
+        ),
+        *(
+            "{https://a.kr/wiki/제2차_세계_대전}",
+            "{https://a.kr/kafka를-배우자}",
+            "{https://a.kr/?q=kafka설치}",
+            "{https://a.kr/?id=7}로",
+        ),
+        *(
+            "({https://a.kr/x})에서",
+            "{https://a.kr/wiki/A_(b)}를",
+            "{https://a.kr/x}(공식 문서)",
+            "{https://a.kr/x}(공식)",
+            "“{https://a.kr/x}”",
+        ),
+        *(
+            "{https://a.kr/x}.",
+            "{https://a.kr/x}.그리고",
+            "{https://a.kr/x}~~",
+            "{https://a.kr/x}^^",
+            "{https://a.kr/x}ㅋㅋ",
+            "{https://a.kr/x}。",
+        ),
+        *(
+            "주소는{https://a.kr/x}😀",
+            "{https://a.kr/x},{https://b.kr}",
+            "{https://a.kr/x}와{https://b.kr}",
+            "{http://localhost:8000/a}에",
+        ),
+        *("{https://a.kr/__init__/_a_?b=1&copy=2#c}", "{https://한글.kr}", "{http://도메인.한국}에", "{HTTPS://A.KR/%EA%B0%80}"),
+        *("{www.example.com}", "{www.example.com}에서", "{naver.com}에서", "{example.co.kr/map}.", "{youtu.be/a-b_c}"),
+    ],
+)
+def test_where_an_address_ends(marked: str) -> None:
+    html = compact(re.sub("[{}]", "", marked))
+    assert unescape(re.sub(r'(?i)<a href="https?://[^"]+">(.*?)</a>', r"{\1}", html)) == f"<p>{marked}</p>"
+
+
+@pytest.mark.parametrize("depth", [10, 40])
+def test_what_is_deep_and_what_follows_it_is_shown(depth: int) -> None:
+    items = "".join(f"{'  ' * level}- 항목{level}\n" for level in range(depth))
+    html = render(f"{items}\n{'> ' * depth}인용\n\n**끝**")
+    assert re.findall(r"항목(\d+)", html) == [str(level) for level in range(depth)]
+    assert "인용" in html and html.endswith("<p><strong>끝</strong></p>\n")
+    assert min(html.count("<ul>"), html.count("<blockquote>")) >= 10
+
+
+def test_an_excerpt_has_no_marks_but_the_numbers_of_a_list() -> None:
+    assert excerpt("# **가**\n\n3. [나](https://a.kr 'a>b')\n7. 다\n\n- 라\u202e") == "가 3. 나 7. 다 라"

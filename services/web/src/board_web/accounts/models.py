@@ -23,6 +23,8 @@ class User(AbstractBaseUser):
     name = models.CharField(max_length=NAME_MAX)
     # `name` as `names.fold` gives it.
     folded_name = models.CharField(max_length=NAME_MAX, unique=True)
+    # `name` as `names.skeleton` gives it. None where an older account had it before there was this rule.
+    skeleton = models.CharField(max_length=NAME_MAX, unique=True, null=True)
     is_staff = models.BooleanField(default=False)
     created_at = models.DateTimeField()
     version = models.PositiveBigIntegerField(default=1)

@@ -14,7 +14,7 @@ from servicekit.problems import FieldConflict, FieldForbidden
 
 from board_web.accounts import events, limits
 from board_web.accounts.models import FirstStaff, User
-from board_web.accounts.names import fold, is_reserved, parse_name
+from board_web.accounts.names import fold, is_reserved, parse_name, skeleton
 
 log = logging.getLogger(__name__)
 # Hashing takes time with the length.
@@ -33,10 +33,12 @@ def check_new_name(name: str) -> None:
 
 
 def _free_name(name: str) -> str:
-    """The name as it is shown, if nobody has it. BadInput."""
+    """The name as it is shown, if nobody has it or one that looks like it. BadInput."""
     shown = parse_name(name)
     if User.objects.filter(folded_name=fold(shown)).exists():
         raise _taken(shown)
+    if (similar := User.objects.filter(skeleton=skeleton(shown)).first()) is not None:
+        raise FieldConflict("name", f"{shown} looks like {similar.name}, which is taken", "name_similar")
     return shown
 
 
@@ -64,7 +66,7 @@ def _make_staff_if_first(user: User) -> None:
 def account_create(*, name: str, password: str | None, is_staff: bool = False) -> User:
     """A new person; without a password nobody can log in as them. BadInput, ValidationError for the password."""
     shown = _free_name(name)
-    user = User(id=next_id(), name=shown, folded_name=fold(shown), is_staff=is_staff, created_at=now())
+    user = User(id=next_id(), name=shown, folded_name=fold(shown), skeleton=skeleton(shown), is_staff=is_staff, created_at=now())
     if password is not None:
         check_password_rules(password, user)
     user.set_password(password)

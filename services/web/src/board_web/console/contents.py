@@ -20,6 +20,7 @@ from tinykraft_cluster.records import Unreadable
 from tinykraft_wire.record.records import Record
 
 from board_web.pages import board
+from board_web.pages.direction import with_visible_controls
 from board_web.pages.upstream import Refused, part, part_or_none
 
 Json = dict[str, Any]
@@ -27,6 +28,7 @@ Texts = Mapping[str, Json]
 # Of a value or a key; the rest is left out.
 SHOWN_MAX = 2000
 BYTES_SHOWN_MAX = 64
+HEADERS_SHOWN_MAX = 32
 
 _ARTICLE = ("article_id", "board_id", "title", "content", "writer_id", "created_at", "modified_at", "version")
 _LIKES = ("article_id", "like_count", "like_version")
@@ -133,8 +135,10 @@ def _entry(record: Record, event: Envelope | None, readable: Readable, *, for_st
     )
     if not for_staff:
         return shown
-    headers = tuple((name, _text(value) or "") for name, value in record.headers)
-    return replace(shown, key=_text(record.key), value=_pretty(record.value), headers=headers)
+    headers = [(_cut(name), _text(value) or "") for name, value in record.headers[:HEADERS_SHOWN_MAX]]
+    if len(record.headers) > HEADERS_SHOWN_MAX:
+        headers.append(("…", f"+{len(record.headers) - HEADERS_SHOWN_MAX}"))
+    return replace(shown, key=_text(record.key), value=_pretty(record.value), headers=tuple(headers))
 
 
 def _public_text(event: Envelope, article: Json | None, comment: Json | None) -> str | None:
@@ -151,7 +155,17 @@ def _public_text(event: Envelope, article: Json | None, comment: Json | None) ->
         "aggregateversion": event.aggregateversion,
         "data": {name: event.data[name] for name in PUBLIC[event.type] if name in event.data},
     }
-    return _cut(json.dumps(shown, ensure_ascii=False, indent=2))
+    return _indented(shown)
+
+
+def _indented(value: Any) -> str:
+    """Only as much as is shown is written: indentation makes deep JSON a thousand times as long."""
+    text = ""
+    for piece in json.JSONEncoder(ensure_ascii=False, indent=2).iterencode(value):
+        text += piece
+        if len(text) > SHOWN_MAX:
+            break
+    return _cut(text)
 
 
 # Bytes as texts, for staff.
@@ -160,7 +174,7 @@ def _public_text(event: Envelope, article: Json | None, comment: Json | None) ->
 def _pretty(value: bytes | None) -> str | None:
     """JSON on several lines; other texts as they are."""
     try:
-        return _cut(json.dumps(json.loads(value or b""), ensure_ascii=False, indent=2).encode("utf-8").decode())
+        return _indented(json.loads(value or b"")).encode("utf-8").decode()
     except (ValueError, RecursionError):
         return _text(value)
 
@@ -180,4 +194,4 @@ def _text(value: bytes | None) -> str | None:
 
 
 def _cut(text: str) -> str:
-    return text if len(text) <= SHOWN_MAX else f"{text[:SHOWN_MAX]} …"
+    return with_visible_controls(text if len(text) <= SHOWN_MAX else f"{text[:SHOWN_MAX]} …")

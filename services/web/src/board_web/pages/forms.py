@@ -6,17 +6,15 @@ from typing import Any
 from django import forms
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
+from servicekit.normalizing import MARKS_MAX, TooManyMarks, nfc
 from servicekit.problems import BadInput, Unavailable
 
 from board_web.accounts import services
 from board_web.accounts.limits import TooMany
 from board_web.accounts.models import User
+from board_web.accounts.names import TYPED_MAX
+from board_web.pages.limits import COMMENT_MAX, CONTENT_MAX, TITLE_MAX
 from board_web.pages.upstream import Refused
-
-TITLE_MAX = 200
-CONTENT_MAX = 65_536
-COMMENT_MAX = 4096
-
 
 REQUIRED = {
     "name": _("Enter a name."),
@@ -66,6 +64,7 @@ def explain(code: str, problem: str = "") -> str:
         "required": _("Enter some text."),
         "max_length": _("This is too long."),
         "name_taken": _("This name is already taken. Please choose another one."),
+        "name_similar": _("This name looks like one that is already taken. Please choose another one."),
         "name_reserved": _("This name is reserved. Please choose another one."),
         "name_length": _("Enter a name of 2 to 20 characters."),
         "name_letters": _("Use only Hangul, letters, digits, _ and -, without spaces, and start with a letter."),
@@ -83,7 +82,15 @@ class WholeField(forms.CharField):
     """A text that people paste. Without `maxlength`: browsers would drop the rest of it, without a word."""
 
     def widget_attrs(self, widget: forms.Widget) -> dict[str, Any]:
-        return {}
+        return {"dir": "auto"}
+
+    def to_python(self, value: Any) -> str:
+        """As the services count and store it: a Mac may send each syllable as three characters."""
+        try:
+            return nfc(str(super().to_python(value)))
+        except TooManyMarks as error:
+            text = gettext("At most %(count)d accents or other marks are allowed on one letter.")
+            raise forms.ValidationError(text % {"count": MARKS_MAX}) from error
 
 
 class TextField(WholeField):
@@ -105,7 +112,7 @@ class SignUpForm(Form):
 
     name = forms.CharField(
         label=_("Name"),
-        max_length=100,
+        max_length=TYPED_MAX,
         help_text=_("2 to 20 letters (Hangul or A-Z), digits, _ or -, without spaces, a letter first. Everybody can see it."),
         widget=forms.TextInput({"autocomplete": "username", "autocapitalize": "none", "spellcheck": "false"}),
     )
@@ -127,14 +134,14 @@ class SignUpForm(Form):
 
     def clean_password(self) -> str:
         password: str = self.cleaned_data["password"]
-        services.check_password_rules(password, User(name=self["name"].value() or ""))
+        services.check_password_rules(password, User(name=(self["name"].value() or "")[:TYPED_MAX]))
         return password
 
 
 class LogInForm(Form):
     name = forms.CharField(
         label=_("Name"),
-        max_length=100,
+        max_length=TYPED_MAX,
         widget=forms.TextInput({"autocomplete": "username", "autocapitalize": "none", "spellcheck": "false"}),
     )
     password = forms.CharField(
@@ -175,7 +182,8 @@ class KeyField(forms.UUIDField):
 
 
 class ArticleForm(Form):
-    board = forms.ChoiceField(label=_("Board"))
+    # Django's own message repeats what was sent, however long it is.
+    board = forms.ChoiceField(label=_("Board"), error_messages={"invalid_choice": _("Choose one of these boards.")})
     key = KeyField()
     title = WholeField(label=_("Title"), max_length=TITLE_MAX, widget=forms.TextInput({"autocomplete": "off"}))
     content = TextField(label=_("Text"), max_length=CONTENT_MAX, rows=14)

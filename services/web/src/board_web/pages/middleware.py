@@ -5,6 +5,7 @@ from collections.abc import Callable
 from django.db import InterfaceError, OperationalError
 from django.http import HttpRequest, HttpResponse
 from django.utils.translation import override
+from servicekit.headers import FORMS
 from servicekit.problems import Unavailable
 
 from board_web.pages.upstream import Refused
@@ -24,7 +25,8 @@ class PagesMiddleware:
             # Programs go by codes, and people who read their logs by one language.
             with override("en"):
                 return self._get_response(request)
-        response = self._get_response(request)
+        has_body = request.method == "POST" and request.META.get("CONTENT_LENGTH", "") not in ("", "0")
+        response = errors.no_form(request) if has_body and request.content_type not in FORMS else self._get_response(request)
         response["Content-Security-Policy"] = POLICY
         # A page kept by the browser is asked for again; when nothing has changed the answer is short.
         response.headers.setdefault("Cache-Control", "private, no-cache")

@@ -15,6 +15,7 @@ from django.conf import settings
 from django.core.management import call_command
 from django.core.wsgi import get_wsgi_application
 from servestatic import ServeStaticASGI
+from servicekit import headers
 from servicekit.processes import bound
 
 from board_web.live.feed import Feed
@@ -73,7 +74,7 @@ def serve(host: str, port: int) -> None:
     try:
         # DRF's are for its browsable API, which is off.
         call_command("collectstatic", interactive=False, verbosity=0, ignore_patterns=["rest_framework"])
-        application = get_wsgi_application()
+        application = headers.bounded(get_wsgi_application())
         pages = Pages(RequestThreads(application, PAGE_THREADS).answer, PAGE_VIEWERS_MAX)
         feed = Feed(VIEWERS_MAX, pages.hear)
         config = uvicorn.Config(

@@ -5,28 +5,29 @@ What looks the same for everybody is rendered once and remembered: a list of 40 
 
 from datetime import date, datetime
 from functools import lru_cache
-from html import unescape
 from typing import Any
 
 from django import template
 from django.conf import settings
+from django.template.defaultfilters import stringfilter
 from django.template.loader import get_template
 from django.utils import timezone
-from django.utils.html import format_html, strip_tags
+from django.utils.html import format_html
 from django.utils.safestring import SafeString, mark_safe
 from django.utils.translation import get_language, ngettext
 from django.utils.translation import gettext as _
 from lessons.text import PROGRAM
-from servicekit import excerpts
 
+from board_web.pages import direction, people
 from board_web.pages import markdown as texts
-from board_web.pages import people
+from board_web.pages.remembering import remembered
 from board_web.pages.threads import Entry
 
 register = template.Library()
+register.filter("one_line", stringfilter(direction.one_line))
+register.filter("isolated", stringfilter(direction.isolated))
 REMEMBERED = 2048
-# Longer comments are rendered each time: 2,048 of them would take more memory than they save time.
-REMEMBERED_LENGTH = 1000
+REMEMBERED_BYTES = 16 << 20
 MINUTE, HOUR = 60, 3600
 # What is shown of an article in a list, and of a comment. What a template shows besides has to be added here.
 ROW = ("id", "title", "comment_count", "like_count", "view_count", "writer", "has_page", "on_its_way")
@@ -62,17 +63,16 @@ def thread_entry(entry: Entry, reader: Any) -> SafeString:
     """One comment as its reader may use it, up to where its replies begin."""
     is_mine = str(reader.id) == entry.comment["writer_id"]
     time = ago(entry.comment["created_at"])
-    render = _render if len(entry.comment["content"]) <= REMEMBERED_LENGTH else _render.__wrapped__
     answers = people.link(entry.answers) if entry.answers else None
     more = answers, is_mine or reader.is_staff, entry.earlier, is_mine, entry.replies
-    return render("pages/_comment.html", _shown(entry.comment, COMMENT), time, more, _language())
+    return _render("pages/_comment.html", _shown(entry.comment, COMMENT), time, more, _language())
 
 
 def _shown(item: dict[str, Any], names: tuple[str, ...]) -> Shown:
     return tuple((one, item.get(one)) for one in names)
 
 
-@lru_cache(REMEMBERED)
+@remembered(REMEMBERED_BYTES)
 def _render(path: str, shown: Shown, time: SafeString, more: Any, language: str) -> SafeString:
     """`language` is that of the texts in the template."""
     context = {"item": dict(shown), "time": time, "more": more, "has_console": settings.CONSOLE_IS_PUBLIC}
@@ -141,7 +141,7 @@ def _time(time: datetime, shown: str) -> SafeString:
 @register.filter
 def name(board: dict[str, Any] | None) -> str:
     """The name of a board in the reader's language."""
-    return str(board[f"name_{_language()}"]) if board else ""
+    return direction.isolated(board[f"name_{_language()}"]) if board else ""
 
 
 @register.filter
@@ -157,9 +157,16 @@ def number(value: int) -> str:
 
 
 @register.filter
+@stringfilter
+def dir_attribute(text: str) -> SafeString:
+    """For the element around people's text, where that may have another direction than the page."""
+    return mark_safe(' dir="auto"' if direction.RIGHT_TO_LEFT.search(text) else "")
+
+
+@register.filter
 def excerpt(text: str) -> str:
     """The beginning of people's text in one line, without the marks of Markdown."""
-    return excerpts.excerpt(unescape(strip_tags(texts.render(text)))) or excerpts.excerpt(text)
+    return texts.excerpt(text)
 
 
 @register.filter

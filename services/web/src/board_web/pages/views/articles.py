@@ -11,7 +11,7 @@ from servicekit.problems import Unavailable
 from board_web.accounts.models import User
 from board_web.counting.reading import readers
 from board_web.pages import board, people, threads
-from board_web.pages.forms import ArticleForm, CommentForm, EditForm
+from board_web.pages.forms import ArticleForm, CommentForm, EditForm, Form
 from board_web.pages.own_writes import OwnWrites
 from board_web.pages.read_counts import add_views
 from board_web.pages.templatetags.board import name
@@ -73,12 +73,12 @@ def write(request: HttpRequest, user: User, slug: str) -> HttpResponse:
         else:
             OwnWrites(request.session).wrote(article)
             return see_other(f"/a/{article['id']}")
-    return form_page(request, "pages/write.html", form, board=shown, preview=_preview(request))
+    return form_page(request, "pages/write.html", form, board=shown, preview=_preview(request, form))
 
 
-def _preview(request: HttpRequest) -> str | None:
-    """The text to show as it would look, when that is what the button said."""
-    return request.POST.get("content") if PREVIEW in request.POST else None
+def _preview(request: HttpRequest, form: Form) -> str | None:
+    """The text to show as it would look, when that is what the button said and the text is within its limits."""
+    return form.cleaned_data.get("content") if PREVIEW in request.POST else None
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
@@ -107,7 +107,7 @@ def edit(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
                 if newer is not None:
                     form = EditForm(form.cleaned_data | {"version": newer["version"]})
                 form.add_refusal(refusal)
-    return form_page(request, "pages/edit.html", form, article_id=article_id, newer=newer, preview=_preview(request))
+    return form_page(request, "pages/edit.html", form, article_id=article_id, newer=newer, preview=_preview(request, form))
 
 
 @require_http_methods(["GET", "HEAD", "POST"])

@@ -5,7 +5,7 @@ from http import HTTPStatus
 from typing import Any
 
 from django.conf import settings
-from django.core.exceptions import DisallowedHost
+from django.core.exceptions import DisallowedHost, TooManyFieldsSent
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.middleware.csrf import get_token
 from django.template.loader import render_to_string
@@ -88,8 +88,16 @@ def bad_request(request: HttpRequest, exception: Exception) -> HttpResponse:
     if isinstance(exception, DisallowedHost):
         text = _("%(host)s is not an allowed host name. Add it to ALLOWED_HOSTS.")
         text %= {"host": request.META.get("HTTP_HOST", "")}
+    if isinstance(exception, TooManyFieldsSent):
+        text = _("A form or an address may have at most %(count)s fields.") % {"count": settings.DATA_UPLOAD_MAX_NUMBER_FIELDS}
     context = {"title": _("Bad request."), "text": text}
     return _render(request, "pages/error.html", context, 400, alone=True)
+
+
+def no_form(request: HttpRequest) -> HttpResponse:
+    """For a body that no browser's form sends."""
+    text = _("Pages accept only forms (application/x-www-form-urlencoded or multipart/form-data). Send JSON to the REST API.")
+    return _render(request, "pages/error.html", {"title": _("Bad request."), "text": text}, 415, alone=True)
 
 
 def forbidden(request: HttpRequest, exception: Exception) -> HttpResponse:

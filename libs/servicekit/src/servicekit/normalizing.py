@@ -1,0 +1,26 @@
+"""Unicode's NFC in linear time. Python sorts the combining marks of a letter in a time that grows with their square."""
+
+import re
+import unicodedata
+
+# The Stream-Safe Text Format of UAX #15: far more than any language needs.
+MARKS_MAX = 30
+# So many characters at most become one in NFC.
+COMPOSED_MAX = 4
+# Marks are not `\w`, and none is below U+0300.
+_MAY_BE_MARKS = re.compile(rf"[^\w\x00-\u02ff]{{{MARKS_MAX + 1},}}")
+
+
+class TooManyMarks(ValueError):
+    """More than MARKS_MAX combining marks follow each other."""
+
+
+def nfc(text: str) -> str:
+    """The text in NFC, where a Hangul syllable is one character. TooManyMarks."""
+    for found in _MAY_BE_MARKS.finditer(text):
+        marks = 0
+        for character in found[0]:
+            marks = marks + 1 if unicodedata.category(character).startswith("M") else 0
+            if marks > MARKS_MAX:
+                raise TooManyMarks
+    return unicodedata.normalize("NFC", text)

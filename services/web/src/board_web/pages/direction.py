@@ -1,0 +1,34 @@
+"""The direction of people's text: each text has that of its first letter, and none turns its neighbours around (UAX #9)."""
+
+import re
+import unicodedata
+
+# Embeddings, overrides and isolates show letters in another order than they were typed, and reach beyond their text.
+CONTROLS = re.compile("[\u202a-\u202e\u2066-\u2069]")
+# The blocks of Hebrew, Arabic and the other scripts that run from right to left, and the mark that counts as such a letter.
+RIGHT_TO_LEFT = re.compile(
+    "[\u0590-\u08ff\u200f\ufb1d-\ufdcf\ufdf0-\ufdff\ufe70-\ufefc\U00010800-\U00010fff\U0001e800-\U0001efff]"
+)
+_DIRECTIONS = {"L": "ltr", "R": "rtl", "AL": "rtl"}
+
+
+def direction_of(text: str) -> str:
+    """The value of HTML's `dir`."""
+    kinds = map(unicodedata.bidirectional, text)
+    return next((_DIRECTIONS[kind] for kind in kinds if kind in _DIRECTIONS), "ltr")
+
+
+def one_line(text: str) -> str:
+    """For an element with `dir="auto"`. The end of a line would end the element's direction as well."""
+    return " ".join(CONTROLS.sub("", text).splitlines())
+
+
+def isolated(text: str) -> str:
+    """For a place without an element of its own: within a sentence, or in `<title>`."""
+    line = one_line(text)
+    return f"\N{FIRST STRONG ISOLATE}{line}\N{POP DIRECTIONAL ISOLATE}" if RIGHT_TO_LEFT.search(line) else line
+
+
+def with_visible_controls(text: str) -> str:
+    """For a view of what is stored: the controls as JSON escapes them."""
+    return CONTROLS.sub(lambda found: f"\\u{ord(found[0]):04x}", text)

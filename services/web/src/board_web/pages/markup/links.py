@@ -1,0 +1,103 @@
+"""Addresses in people's text: what is one, and where it ends. Korean puts no space between a word and its particle."""
+
+import re
+from collections.abc import Callable, Iterator
+from urllib.parse import quote
+
+_LABELS = r"(?:[a-z0-9][a-z0-9-]{0,62}\.){1,8}"
+_ANY_LABELS = r"(?:[\w-]{1,63}\.){0,8}"
+_END_OF_HOST = r"(?!\.?[A-Za-z0-9]|[-_@])"
+_PORT = "(?::[0-9]{1,5})?"
+_MAIL = rf"(?i:[a-z0-9][a-z0-9._%+-]{{0,63}}@{_LABELS}[a-z]{{2,24}}){_END_OF_HOST}(?!:[A-Za-z])"
+_HOST = rf"(?:[A-Za-z0-9._~%:-]{{1,200}}@)?(?:{_ANY_LABELS}(?:[A-Za-z0-9_-]{{1,63}}|(?<=\.)한국)|\[[0-9A-Fa-f:.]{{2,45}}\])"
+# `settings.py` is a file here, and no site in Paraguay; `java.io` is a package, unless a path follows.
+_SITE = rf"(?:(?i:www\.{_LABELS}[a-z]{{2,24}})|{_LABELS}(?:com|net|org|edu|gov|kr|(?:io|dev|me|co|ai|app|be|ly|gl|tv|wiki)(?=/)))"
+_PATH = r"(?P<path>[/?#](?:[^\Wㄱ-ㅣ]|[-.~:/?#\[\]@!$&'()*+,;=%])*)?"
+_BARE = re.compile(
+    rf"(?:(?<![A-Za-z0-9])(?i:https?)://{_HOST}|(?<![A-Za-z0-9._%+@/\\-])(?:{_MAIL}(?P<mail>)|{_SITE}{_END_OF_HOST}))"
+    rf"(?(mail)|{_PORT}{_PATH})"
+)
+_WITHOUT_SCHEME = re.compile(rf"(?i:{_ANY_LABELS}[\w-]{{1,63}}\.(?P<top>[a-z]{{2,24}}|한국)){_PORT}(?P<rest>[/?#]|$)")
+_FILE_ENDINGS = {
+    *("md", "py", "js", "ts", "sh", "rs", "go", "java", "txt", "html", "json", "xml", "yml", "yaml", "toml", "csv", "log"),
+    *("pdf", "hwp", "hwpx", "doc", "docx", "xls", "xlsx", "ppt", "pptx", "zip", "exe", "png", "jpg", "jpeg", "gif", "svg"),
+}
+_ALLOWED = re.compile(r"(?i:https?://[^/?#]|mailto:.)|/(?!/)|#.")
+_LONE_PERCENT = re.compile("%(?![0-9A-Fa-f]{2})")
+
+_HANGUL = re.compile("[가-힣]+")
+_PARTICLES = re.compile(
+    "(?:에서|에게|에|으로|로|부터|까지|처럼|보다|이랑|랑|이나|나|하고|이라고|라고|이라는|라는|은|는|이|가|을|를|의|와|과|도|만|요"
+    "|입니다|입니까|이에요|이예요|예요|이고|이며|이다|이죠|인데|이야|임){1,3}"
+)
+# Hardly a noun ends so; 마을, 고양이 and 제주도 end as other particles do.
+_SURE_PARTICLE = re.compile("(?<=[가-힣]{2})(?:에서[는도]?|를|입니다)$")
+_GOES_ON = re.compile(r"[-_/=&%+#0-9]|\.[A-Za-z]")
+# Where Hangul follows Latin letters or digits within a name: /wiki/C언어, ?q=kafka설치, /2026년
+_WIKI = re.compile("/w(?:iki)?/")
+_MIXED_NAME = re.compile(r"(?:[?&](?:q|query|search|keyword)=[^&#]*|/[A-Z]|[/_=-][0-9]{1,4})$")
+_SECOND_ADDRESS = re.compile("[,;]https?://")
+_OPENERS = {")": "(", "]": "["}
+
+
+def target(written: str) -> str:
+    """The `href` for an address as it was written; with a scheme if it names a site or a mailbox."""
+    site = _WITHOUT_SCHEME.match(written.removeprefix("//"))
+    if re.fullmatch(_MAIL, written):
+        written = f"mailto:{written}"
+    elif site and (site["rest"] == "/" or site["top"].lower() not in _FILE_ENDINGS):
+        written = f"https://{written.removeprefix('//')}"
+    return quote(_LONE_PERCENT.sub("%25", written), safe="%/:?#[]@!$&'()*+,;=~", errors="replace")
+
+
+def is_allowed(href: str) -> bool:
+    """The web, mail, or a page of the board. `[속보](종합)` is no link, and neither is `javascript:`."""
+    return bool(_ALLOWED.match(href))
+
+
+def find(text: str, on_read: Callable[[int], None]) -> Iterator[tuple[int, int]]:
+    """Start and end of each address that stands in a text by itself. `on_read` hears how many characters each took."""
+    position = 0
+    while found := _BARE.search(text, position):
+        on_read(len(found[0]))
+        position = found.start("path") + len(_own_part(found["path"])) if found["path"] else found.end()
+        yield found.start(), position
+
+
+def _own_part(path: str) -> str:
+    """Without what belongs to the sentence around it."""
+    path = _SECOND_ADDRESS.split(path, maxsplit=1)[0]
+    path = _before_particle(_balanced(path))
+    return _balanced(path).rstrip(".,;:!?'*~")
+
+
+def _balanced(path: str) -> str:
+    """Up to the first bracket that has no partner."""
+    opened: list[int] = []
+    for bracket in re.finditer(r"[][()]", path):
+        if bracket[0] not in _OPENERS:
+            opened.append(bracket.start())
+        elif opened and path[opened[-1]] == _OPENERS[bracket[0]]:
+            opened.pop()
+        else:
+            opened.append(bracket.start())
+            break
+    return path[: opened[0]] if opened else path
+
+
+def _before_particle(path: str) -> str:
+    is_name = is_wiki = bool(_WIKI.match(path))
+    for word in _HANGUL.finditer(path):
+        start = word.start()
+        # Its end says enough, and the whole would be read once for each word.
+        before = path[max(0, start - 100) : start]
+        if not _GOES_ON.match(path, word.end()):
+            is_particle = bool(_PARTICLES.fullmatch(word[0]))
+            if before[-1] == "/" and is_particle and not is_wiki:
+                return path[:start]
+            if before[-1] not in "/=#_+&-" and (is_particle or not (is_name or _MIXED_NAME.search(before))):
+                return path[:start]
+            if before[-1] in "/=#" and (particle := _SURE_PARTICLE.search(word[0])):
+                return path[: start + particle.start()]
+        is_name = True
+    return path

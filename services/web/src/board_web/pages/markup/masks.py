@@ -1,0 +1,44 @@
+"""Punctuation that is no Markdown wherever it stands: in emoticons, paths and names from programs.
+
+The parser gets noncharacters in its place, which Unicode keeps for such use within a program. Unlike a backslash, they can be
+taken back everywhere, also in code.
+"""
+
+import re
+import string
+
+_MASKS = "".join(chr(0xFDD0 + index) for index in range(len(string.punctuation)))
+_MASK, _UNMASK = str.maketrans(string.punctuation, _MASKS), str.maketrans(_MASKS, string.punctuation)
+_ANY_MASK = re.compile(f"[{_MASKS}]")
+_LITERAL = re.compile(
+    r"""
+      >(?= >? [^\s<>]{0,3} <(?![a-z]{3,6}:) | [ ](?:\S[ ]?)? <(?!\S) )  # >_< >ㅁ< > _ <
+    | \*[ㄱ-ㅣoO0_.]\*(?!\*) | (?<=´.)` | (?<=´...)` | `(?=.´|...´)       # *ㅅ* (´∀`)
+    | (?<![A-Za-z0-9_]) __[A-Za-z][A-Za-z0-9_]{0,60}__                  # __init__
+    | (?<=\])\((?=[ ]{0,9}\))                                           # handlers[0]()
+    | (?<=[\w!?~])!(?=\[)                                               # 축하![사진](…) is no image
+    | \\{2,} | (?<=¯)\\ | \\(?=\*\.\w)                                  # \\server ¯\_(ツ)_/¯ logs\*.txt
+    | (?<!\d)\\(?=[.)]) | \\(?![-*_~`\[\]#>|+!<.)])                     # \(^o^)/ escapes nothing that is a mark here
+    """,
+    re.VERBOSE,
+)
+_PATH = re.compile(r"\\[^\W_]|(?<![A-Za-z])[A-Za-z]:\\|[%.]\\[_.]")
+_WORD = re.compile(r"\S+")
+
+
+def mask(text: str) -> str:
+    """The text for the parser."""
+    lines = _ANY_MASK.sub("\N{REPLACEMENT CHARACTER}", text).split("\n")
+    text = "\n".join(_WORD.sub(_mask_path, line) if _PATH.search(line) else line for line in lines)
+    return _LITERAL.sub(lambda found: found[0].translate(_MASK), text)
+
+
+def _mask_path(word: re.Match[str]) -> str:
+    """In a line with a path, which may have spaces, only a word that begins with an escape has any."""
+    is_escaped = word[0].startswith("\\") and not _PATH.search(word[0])
+    return word[0] if is_escaped else word[0].replace("\\", "\\".translate(_MASK))
+
+
+def unmask(text: str) -> str:
+    """What was typed."""
+    return text.translate(_UNMASK) if _ANY_MASK.search(text) else text

@@ -1,0 +1,147 @@
+"""What happens to a parsed text before it is written: links are found, and what HTML would drop or renumber is kept."""
+
+import re
+from collections.abc import Iterator
+from typing import Any
+
+from markdown_it import MarkdownIt
+from markdown_it.rules_core import StateCore
+from markdown_it.token import Token
+
+from board_web.pages.direction import RIGHT_TO_LEFT, direction_of
+from board_web.pages.markup import links
+from board_web.pages.markup.budget import spend
+from board_web.pages.markup.masks import unmask
+
+HEADING_MAX = 6
+# Finding the end of an address takes a step for so many characters.
+CHARACTERS_PER_STEP = 4
+_LANGUAGE = re.compile("[a-z][A-Za-z0-9+#._-]{0,19}|(?i:python|java|javascript|json|yaml|sql|html|bash|c|c[+][+])")
+
+
+def install(parser: MarkdownIt) -> None:
+    """Add these steps to the parser's."""
+    parser.core.ruler.after("inline", "definitions", _definitions)
+    for step in (_inlines, _fences, _numbers, _headings, _directions):
+        parser.core.ruler.push(step.__name__, step)
+
+
+def _definitions(state: StateCore) -> None:
+    """`[출처]: https://…` is a paragraph, unless a link uses it."""
+    used = {token.meta.get("label") for block in state.tokens for token in block.children or []}
+    tokens = []
+    for token in state.tokens:
+        if token.type != "definition":
+            tokens.append(token)
+        elif token.meta["id"] in used:
+            # A second definition of this name has no effect.
+            used.remove(token.meta["id"])
+        else:
+            line = Token("inline", "", 0, content=token.content, children=[Token("text", "", 0, content=token.content)])
+            tokens += [Token("paragraph_open", "p", 1, block=True), line, Token("paragraph_close", "p", -1, block=True)]
+    state.tokens[:] = tokens
+
+
+def _inlines(state: StateCore) -> None:
+    addresses = 0
+    for block in state.tokens:
+        if block.children:
+            block.children = list(_with_links(block.children, state.env))
+            addresses += sum(len(str(value)) for token in block.children for value in token.attrs.values())
+            state.env["budget"].check_html(addresses)
+
+
+def _with_links(tokens: list[Token], env: Any) -> Iterator[Token]:
+    """Images become links, because pages load nothing from elsewhere; within a link, as badges are, their text alone."""
+    link, depth = None, 0
+    for index, token in enumerate(tokens):
+        depth += token.nesting
+        if token.nesting > 0:
+            # Whoever reads HTML looks through all open elements for each new one.
+            spend(env, depth - 1)
+        token.content = unmask(token.content)
+        if "title" in token.attrs:
+            token.attrs["title"] = unmask(str(token.attrs["title"]))
+        if token.type == "link_open":
+            link = token
+        if token.type == "link_close" and link is not None:
+            if tokens[index - 1] is link or (tokens[index - 2] is link and tokens[index - 1].content.isspace()):
+                yield _text(str(link.attrs["href"]))
+            link = None
+        if token.type == "image":
+            address = str(token.attrs["src"])
+            text = token.content.strip() or address
+            yield from [_text(text)] if link is not None else _link(text, address, token.attrs.get("title"))
+        elif token.type == "text" and link is None:
+            yield from _bare_links(token.content, env)
+        else:
+            yield token
+
+
+def _bare_links(text: str, env: Any) -> Iterator[Token]:
+    done = 0
+    for start, end in links.find(text, lambda length: spend(env, 1 + length // CHARACTERS_PER_STEP)):
+        address = links.target(text[start:end])
+        if links.is_allowed(address):
+            yield _text(text[done:start])
+            yield from _link(text[start:end], address)
+            done = end
+    yield _text(text[done:])
+
+
+def _text(content: str) -> Token:
+    return Token("text", "", 0, content=content)
+
+
+def _link(text: str, address: str, title: Any = None) -> list[Token]:
+    attributes = {"href": address, "title": title} if title else {"href": address}
+    return [Token("link_open", "a", 1, attrs=attributes), _text(text), Token("link_close", "a", -1)]
+
+
+def _fences(state: StateCore) -> None:
+    """What follows ``` in its line is the first line of the code, unless it names a language."""
+    for token in state.tokens:
+        if token.type in ("fence", "code_block"):
+            first = unmask(token.info).strip()
+            is_text = first and not (token.content and _LANGUAGE.fullmatch(first))
+            token.content, token.info = (f"{first}\n" if is_text else "") + unmask(token.content), ""
+
+
+def _numbers(state: StateCore) -> None:
+    """An item keeps the number that was typed. Only 1. 1. 1. is counted, as writers of Markdown expect; 1. 5 is a date."""
+    lists: list[tuple[int, int]] = []
+    for index, token in enumerate(state.tokens):
+        if token.type == "ordered_list_open":
+            lists.append((int(token.attrs.get("start", 1)),) * 2)
+        elif token.type == "ordered_list_close":
+            lists.pop()
+        elif token.type == "list_item_open" and token.info:
+            (first, counted), number = lists[-1], int(token.info)
+            is_date = any(one.content[:1].isdigit() for one in state.tokens[index + 2 : index + 3])
+            if number == first <= 1 and not is_date:
+                number = counted
+            if number != counted:
+                token.attrs["value"] = number
+            lists[-1] = first, number + 1
+
+
+def _headings(state: StateCore) -> None:
+    """Headings begin below those of the page, and leave no level out, so that the page has one outline."""
+    level = state.env["top_heading"] - 1
+    for token in state.tokens:
+        if token.type == "heading_open":
+            level = min(state.env["top_heading"] + int(token.tag[1]) - 1, level + 1, HEADING_MAX)
+        if token.type in ("heading_open", "heading_close"):
+            token.tag = f"h{level}"
+
+
+def _directions(state: StateCore) -> None:
+    """Each block has the direction of its first text. With `dir="auto"` a list would not look into items that have one."""
+    if not RIGHT_TO_LEFT.search(state.src):
+        return
+    direction = "ltr"
+    for token in reversed(state.tokens):
+        if token.type == "inline":
+            direction = direction_of(token.content)
+        elif token.nesting > 0 and token.tag not in ("thead", "tbody", "tr"):
+            token.attrs["dir"] = direction

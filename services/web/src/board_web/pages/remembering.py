@@ -1,0 +1,37 @@
+"""Caches of rendered texts, bounded by bytes: people decide how large an entry is."""
+
+import sys
+import threading
+from collections.abc import Callable, Hashable
+from functools import wraps
+from typing import ParamSpec, TypeVar
+
+from cachetools import LRUCache, cached
+
+P = ParamSpec("P")
+Text = TypeVar("Text", bound=str)
+# What the cache itself needs for an entry, about.
+ENTRY_BYTES = 300
+
+
+def remembered(bytes_max: int) -> Callable[[Callable[P, Text]], Callable[P, Text]]:
+    """As `functools.lru_cache`, for results and arguments of `bytes_max` together."""
+
+    def decorate(function: Callable[P, Text]) -> Callable[P, Text]:
+        # The cache weighs only values, so each carries its weight with that of its key.
+        @cached(LRUCache(bytes_max, getsizeof=lambda entry: entry[1]), lock=threading.Lock())
+        def weighed(*args: P.args, **options: P.kwargs) -> tuple[Text, int]:
+            result = function(*args, **options)
+            return result, ENTRY_BYTES + _size((result, args, tuple(options.values())))
+
+        @wraps(function)
+        def call(*args: P.args, **options: P.kwargs) -> Text:
+            return weighed(*args, **options)[0]
+
+        return call
+
+    return decorate
+
+
+def _size(value: Hashable) -> int:
+    return sys.getsizeof(value) + (sum(map(_size, value)) if isinstance(value, tuple) else 0)

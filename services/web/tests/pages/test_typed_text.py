@@ -1,0 +1,45 @@
+"""What forms and pages do with text that is odd: too much of it, in parts, or in another direction."""
+
+import re
+import unicodedata
+from collections.abc import Callable
+
+import pytest
+from board_web.console import contents
+from page_visitor import Visitor
+
+Join = Callable[..., Visitor]
+
+
+@pytest.mark.parametrize(
+    ("content", "error"),
+    [("가" * 65_537, "At most 65536 characters"), ("a" + "\u0301\u0316" * 20_000, "At most 30 accents")],
+    ids=["characters", "marks"],
+)
+def test_text_beyond_a_limit_is_kept_and_not_previewed(join: Join, content: str, error: str) -> None:
+    page = join("minji", language="en").post("/b/free/new", board="free", title="a", content=content, preview="1")
+    assert page.status == 422 and error in page.text and page.html.count(content) == 1
+
+
+def test_syllables_in_parts_count_once(join: Join) -> None:
+    title = unicodedata.normalize("NFD", "한" * 200)
+    assert join("minji").post("/b/free/new", board="free", title=title, content="글").status == 303
+
+
+def test_a_title_has_its_own_direction_and_no_override(join: Join) -> None:
+    minji = join("minji")
+    address = minji.post("/b/free/new", board="free", title="مرحبا \u202eabc", content="글").location
+    post, rows = minji.get(address).html, minji.get("/b/free").html
+    assert "<title>\u2068مرحبا abc\u2069 · " in post and '<h1 dir="auto">مرحبا abc</h1>' in post
+    assert re.search('dir="auto">مرحبا abc</a>', rows) and "\u202e" not in post + rows
+
+
+def test_a_page_takes_only_forms(guest: Visitor) -> None:
+    answer = guest.client.post("/login", {"name": "minji"}, content_type="application/json")
+    assert answer.status_code == 415 and b"application/x-www-form-urlencoded" in answer.content
+
+
+def test_the_console_writes_no_more_of_a_record_than_it_shows() -> None:
+    """Behind what is shown stands something that cannot be written."""
+    assert len(contents._indented([*range(1000), object()])) == contents.SHOWN_MAX + len(" …")
+    assert contents._pretty('"a\u202eb"'.encode()) == '"a\\u202eb"'
