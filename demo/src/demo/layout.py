@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import quote
 
-from demo import apache_kafka
+from demo import apache_kafka, origin
 from demo.inherited import inherited
 from demo.installation import PROGRAM, tinykraft
 from demo.services import SERVICES, Service
@@ -198,6 +198,8 @@ class Layout:
             settings["BOARD_COMMAND"] = PROGRAM
             settings["BOARD_CONTROL_URL"] = f"http://{HOST}:{self.control_port}"
             settings["BOARD_CONTROL_TOKEN_FILE"] = str(self.control_token_file)
+            if origin.copied_from(self.data, self.port_base) is not None:
+                settings["BOARD_COOKIE_SUFFIX"] = str(self.port_base)
         # Others reach a board behind a proxy: its console is for staff, unless BOARD_CONSOLE says more.
         console = {} if "BOARD_PROXY" in os.environ else {"BOARD_CONSOLE": "everybody"}
         return {**console, **inherited(), **settings}

@@ -4,7 +4,7 @@ import shutil
 import socket
 import tempfile
 
-from demo import apache_kafka
+from demo import apache_kafka, origin
 from demo.errors import DemoError
 from demo.installation import PROGRAM
 from demo.layout import BROKERS, HOST, PORT_BASE, Layout
@@ -59,6 +59,7 @@ def _check_owner(layout: Layout) -> None:
 def check_brokers(layout: Layout) -> None:
     """The directory has the data of the requested number of brokers: a restart cannot change the quorum."""
     if layout.external_broker:
+        _check_no_copy(layout)
         return
     for made_with in (1, BROKERS):
         first = layout.data / Layout(layout.data, brokers=made_with).broker_name(1)
@@ -67,6 +68,16 @@ def check_brokers(layout: Layout) -> None:
                 f"the data in {layout.data} is of a board with {made_with} broker{'s' * (made_with > 1)}; run it as such with "
                 f"{PROGRAM} up --brokers {made_with}, or begin another board with --data DIR (nothing is taken over or removed)"
             )
+
+
+def _check_no_copy(layout: Layout) -> None:
+    """A board's data belongs to one cluster. There a copy would join the groups of its original, and write to its topics."""
+    original = origin.copied_from(layout.data, layout.port_base)
+    if original is not None:
+        raise DemoError(
+            f"{layout.data} is a copy of {original}, and both would use the same topics and groups at {layout.external_broker}. "
+            f"If the original no longer runs, or this broker is a copy as well, remove {layout.data / origin.FILE}"
+        )
 
 
 def check_apache_kafka(layout: Layout) -> None:

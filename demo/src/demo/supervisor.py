@@ -12,7 +12,7 @@ import signal
 import time
 from collections.abc import Callable
 
-from demo import lock, prepare
+from demo import lock, origin, prepare
 from demo.child import Child
 from demo.control import Control
 from demo.drills import journal, turn
@@ -89,6 +89,7 @@ class Supervisor:
     def _start(self) -> None:
         check_ports(self.layout)
         prepare.name_cluster(self.layout)
+        origin.note(self.layout.data, self.layout.port_base)
         for spec in self.layout.processes():
             self.children.append(Child(spec, self.layout.log_directory / f"{spec.name.replace(' ', '-')}.log"))
         self.state.processes = [child.state for child in self.children]

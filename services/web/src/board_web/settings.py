@@ -77,7 +77,8 @@ AUTH_PASSWORD_VALIDATORS = [
 ]
 LOGIN_URL = "/login"
 # Browsers send the cookies of one port to all ports of a machine: to another board there, or to what a reader builds.
-_place = hashlib.sha256(SECRET_KEY.encode()).hexdigest()[:8]
+# A copy of a board has the key of its original, and so needs a suffix.
+_place = hashlib.sha256((SECRET_KEY + os.environ.get("BOARD_COOKIE_SUFFIX", "")).encode()).hexdigest()[:8]
 SESSION_COOKIE_NAME, CSRF_COOKIE_NAME = f"session_{_place}", f"csrf_{_place}"
 CSRF_FAILURE_VIEW = "board_web.pages.views.accounts.csrf_failure"
 SESSION_COOKIE_AGE = 30 * 24 * 3600

@@ -1,0 +1,27 @@
+"""Where a data directory was first used, so that a copy which runs next to its original knows that it is one.
+
+Such a copy has another path and other ports. The file is written once. The brokers' directories look after themselves.
+"""
+
+import json
+from pathlib import Path
+
+# Next to the keys, which the copy shares with its original.
+FILE = Path("keys", "origin.json")
+
+
+def note(data: Path, port_base: int) -> None:
+    """Write the file, unless it exists."""
+    if not (data / FILE).exists():
+        (data / FILE).parent.mkdir(mode=0o700, exist_ok=True)
+        (data / FILE).write_text(json.dumps({"directory": str(data.resolve()), "port_base": port_base}) + "\n")
+
+
+def copied_from(data: Path, port_base: int) -> str | None:
+    """The directory of the original; None for an original, and for one that only has another path or only other ports."""
+    try:
+        first = json.loads((data / FILE).read_text())
+        is_copy = first["directory"] != str(data.resolve()) and first["port_base"] != port_base
+    except (OSError, ValueError, KeyError, TypeError):
+        return None
+    return str(first["directory"]) if is_copy else None
