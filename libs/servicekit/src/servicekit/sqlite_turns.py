@@ -1,20 +1,71 @@
 """Writers of an SQLite database take turns, across threads and processes.
 
 SQLite allows one writer at a time; the others retry after pauses, and any of them may be next. At 50 writes a second some waited
-for seconds. Here they queue in the kernel. A writer that skips the queue does no harm: SQLite's own lock still applies.
+for seconds. Here they queue in the kernel, for WAIT_SECONDS at most. A writer that skips the queue does no harm: SQLite's own
+lock still applies.
 """
 
 import fcntl
+import math
+import os
+import threading
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
-from django.db import connection
+from django.db import OperationalError, connection
+
+# As for a lock of PostgreSQL.
+WAIT_SECONDS = 10.0
+
+
+class _Queue:
+    """This process's writers of one database. `flock` has no time-out, so a thread waits in it for them, one at a time."""
+
+    def __init__(self) -> None:
+        self._head = threading.Lock()
+        self._head_since = math.inf
+
+    def lock(self, descriptor: int) -> bool:
+        """Whether the file was locked in time. Closing it ends the lock, also one that comes too late."""
+        with suppress(BlockingIOError):
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            return True
+        # Behind a writer that has waited in vain nobody waits: writers would take all threads of a server, also from readers.
+        deadline = min(time.monotonic(), self._head_since) + WAIT_SECONDS
+        if not self._head.acquire(timeout=max(0.0, deadline - time.monotonic())):
+            return False
+        self._head_since = time.monotonic()
+        try:
+            waiter = threading.Thread(target=self._wait, args=(os.dup(descriptor),), name="sqlite turn", daemon=True)
+            waiter.start()
+        except (OSError, RuntimeError):
+            self._leave()
+            raise
+        waiter.join(max(0.0, deadline - time.monotonic()))
+        return not waiter.is_alive()
+
+    def _wait(self, duplicate: int) -> None:
+        with suppress(OSError):
+            fcntl.flock(duplicate, fcntl.LOCK_EX)
+        os.close(duplicate)
+        self._leave()
+
+    def _leave(self) -> None:
+        self._head_since = math.inf
+        self._head.release()
+
+
+_queues: dict[Path, _Queue] = {}
 
 
 @contextmanager
 def turn() -> Iterator[None]:
-    """Use it around a transaction that writes. Other databases and nested transactions do not need it."""
+    """Use it around a transaction that writes. Other databases and nested transactions do not need it.
+
+    OperationalError when the turn does not come in time.
+    """
     database = Path(str(connection.settings_dict["NAME"]))
     if connection.vendor != "sqlite" or connection.in_atomic_block or not database.is_absolute():
         yield
@@ -24,5 +75,6 @@ def turn() -> Iterator[None]:
         with suppress(OSError):
             file = until_done.enter_context(database.with_name(f"{database.name}-turn").open("w"))
             # Ended by closing the file, and so by the end of a process as well.
-            fcntl.flock(file, fcntl.LOCK_EX)
+            if not _queues.setdefault(database, _Queue()).lock(file.fileno()):
+                raise OperationalError(f"the database is locked: other writers have held {file.name} for {WAIT_SECONDS:g} s")
         yield
