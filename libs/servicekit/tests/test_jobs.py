@@ -1,5 +1,6 @@
 """Periodic jobs: Celery's worker and beat in one process, on a cluster of real brokers that die."""
 
+import json
 import signal
 import threading
 import time
@@ -7,6 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 from peers.valkey import ValkeyServer, valkey
 from service_suite import NOBODY, ServiceProcess
@@ -70,6 +72,32 @@ def test_a_broker_that_dies_delays_a_job_at_most(cluster: Cluster, valkey_server
     with valkey_server.client() as client:
         assert client.keys("*") == []
     assert list(Path.cwd().glob("celerybeat*")) == []
+
+
+def test_records_that_are_no_jobs_are_skipped(cluster: Cluster, jobs: Jobs) -> None:
+    """Before its start and while it runs; some fail in kombu, and others only in Celery."""
+    job = {"body": "W10=", "content-type": "application/json", "properties": {"delivery_tag": "1", "body_encoding": "base64"}}
+    task = {"task": "sample_service.tasks.note", "id": "1"}
+    shapes = [
+        *(None, 7, "text", [], {}, {"properties": 5}, {"__type__": "x", "__value__": 1}),
+        *(job, job | {"body": "!"}, job | {"properties": {"delivery_tag": []}}, job | {"headers": 5}),
+        *(job | {"headers": headers} for headers in ({"task": []}, {"task": "none"}, task, task | {"eta": "soon"})),
+    ]
+    strays = [b"hello", b"", None, b"\xff\x00\x80", b"[" * 100_000, *(json.dumps(shape).encode() for shape in shapes)]
+    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
+
+    def stray() -> None:
+        for value in strays:
+            producer.produce(QUEUE, value)
+        assert producer.flush(30) == 0
+
+    stray()
+    with jobs:
+        jobs.wait_for_another()
+        stray()
+        wait_until(lambda: jobs.log_text().count("not a job and is skipped: RecursionError") == 2, "the second ones to be read")
+        jobs.wait_for_another()
+        assert jobs.ready().ok
 
 
 def test_it_starts_while_the_first_address_is_dead(cluster: Cluster, jobs: Jobs) -> None:

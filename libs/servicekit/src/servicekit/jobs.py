@@ -40,6 +40,7 @@ def make_app() -> Celery:
     app.conf.update(
         # The addresses are those below: the transport would take one alone from here, and that broker may be down.
         broker_url="confluentkafka://cluster:9092",
+        broker_transport="servicekit.job_transport:Transport",
         broker_transport_options={
             "wait_time_seconds": WAIT_SECONDS,
             # The wait is in the client; kombu would sleep in addition.

@@ -1,0 +1,33 @@
+"""kombu's transport for Kafka, which skips records that are not jobs.
+
+kombu parses each record without a guard, and commits only what was acknowledged: one stray record would end the worker at every
+start.
+"""
+
+import logging
+from collections.abc import Callable
+from queue import Empty
+from typing import Any
+
+from confluent_kafka import KafkaException
+from kombu.transport import confluentkafka
+
+log = logging.getLogger(__name__)
+
+
+class Channel(confluentkafka.Channel):  # type: ignore[misc]
+    def _get_and_deliver(self, queue: str, callback: Callable[[dict[str, Any], str], None]) -> None:
+        """Both steps are guarded: Celery's own parsing follows kombu's. A job's failure does not come this far."""
+        try:
+            super()._get_and_deliver(queue, callback)
+        except (Empty, KafkaException):
+            raise
+        except Exception as error:
+            log.warning("a record in %s is not a job and is skipped: %.200r", queue, error)
+            # Unacknowledged, it would keep the worker's only place for a message.
+            self.qos._not_yet_acked.clear()
+            self._get_consumer(queue).commit()
+
+
+class Transport(confluentkafka.Transport):  # type: ignore[misc]
+    Channel = Channel
