@@ -116,7 +116,7 @@ def test_of_a_type_that_nobody_has_described_the_data_is_any_object() -> None:
     assert decode(encode(found), {"order.placed"}) == found
     with pytest.raises(BadEvent, match="subject: a text is needed"):
         encode(replace(found, subject=""))
-    for field, value in (("data", [5]), ("aggregateversion", 0), ("aggregate", 5), ("correlationid", None)):
+    for field, value in (("data", [5]), ("aggregateversion", 0), ("aggregate", 5), ("correlationid", 5), ("source", None)):
         with pytest.raises(BadEvent) as caught:
             decode(json.dumps(plain | {field: value}).encode(), {"order.placed"})
         assert caught.value.field == field

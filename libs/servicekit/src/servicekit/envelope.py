@@ -5,10 +5,12 @@ handle raises `UnknownType` before its data is parsed, and a newer version of th
 invalid field raises `BadEvent`, which names it.
 
 A package may describe its event types, as `events` does for the board, and adds them to KINDS when it is imported. Their data is
-validated against the schema on both sides. The data of all other types may be any JSON object.
+validated against the schema on both sides. The data of all other types may be any JSON object, and they need
+only the attributes that CloudEvents requires, so that events of other producers can be read.
 """
 
 import json
+import uuid
 from collections.abc import Callable, Container, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -24,7 +26,8 @@ SPEC_VERSION = "1.0"
 CONTENT_TYPE = "application/cloudevents+json; charset=UTF-8"
 ERROR_TEXT_MAX = 300
 _TEXTS = ("specversion", "id", "source", "type", "time", "subject", "aggregate", "correlationid", "causationid")
-_NUMBERS = ("dataversion", "aggregateversion")
+NUMBERS = ("dataversion", "aggregateversion")
+_REQUIRED_BY_CLOUDEVENTS = ("specversion", "id", "source", "type")
 
 
 @dataclass(frozen=True)
@@ -132,36 +135,46 @@ def encode(envelope: Envelope) -> bytes:
         "data": envelope.data,
     }
     _check_frame(fields, kind)
+    if not isinstance(fields["data"], dict):
+        raise BadEvent("data", "a JSON object is needed, found None")
     return json.dumps(fields, ensure_ascii=False, separators=(",", ":"), cls=DjangoJSONEncoder).encode()
 
 
 def decode(value: bytes | None, types: Container[str] = KINDS) -> Envelope:
     """The event in a record's value; `types`: those that the reader handles. BadEvent, UnknownType, NewerVersion."""
-    fields = _parse(value)
+    return from_fields(parse_object(value), types, {})
+
+
+def from_fields(fields: dict[str, Any], types: Container[str], defaults: Mapping[str, str]) -> Envelope:
+    """As `decode`. `defaults`: the `subject` and `time` of an event that has none; else they are empty, and the present."""
     event_type = fields.get("type")
     if isinstance(event_type, str) and event_type not in types:
         raise UnknownType(event_type)
     kind = KINDS.get(event_type) if isinstance(event_type, str) else None
     _check_frame(fields, kind)
+    if kind is None:
+        absent = {"subject": "", "time": format_time(datetime.now(UTC)), "dataversion": 1, "correlationid": str(uuid.uuid4())}
+        fields = {**absent, "data": {}, **defaults, **{name: found for name, found in fields.items() if found is not None}}
     data = fields["data"] if kind is None else _described(kind, fields, fields.get("data"))
-    frame: dict[str, Any] = {name: fields.get(name) for name in (*_TEXTS, *_NUMBERS) if name not in ("specversion", "time")}
+    frame: dict[str, Any] = {name: fields.get(name) for name in (*_TEXTS, *NUMBERS) if name not in ("specversion", "time")}
     return Envelope(**frame, time=_time(fields["time"]), data=data)
 
 
 def _check_frame(fields: dict[str, Any], kind: Kind | None) -> None:
     """Validate all fields, except the data of a type with a schema."""
-    optional = ("causationid",) if kind is not None else ("causationid", "aggregate", "aggregateversion")
-    for name in (*_TEXTS, *_NUMBERS):
+    for name in (*_TEXTS, *NUMBERS):
         found = fields.get(name)
-        if found is None and name in optional:
+        if found is None and (name == "causationid" or (kind is None and name not in _REQUIRED_BY_CLOUDEVENTS)):
             continue
         if name in _TEXTS and not (isinstance(found, str) and found):
             raise BadEvent(name, f"a text is needed, found {found!r}")
-        if name in _NUMBERS and (type(found) is not int or found < 1):
+        if name in NUMBERS and (type(found) is not int or found < 1):
             raise BadEvent(name, f"a whole number from 1 is needed, found {found!r}")
     if fields["specversion"] != SPEC_VERSION:
         raise BadEvent("specversion", f"{SPEC_VERSION} is needed, found {fields['specversion']!r}")
-    if kind is None and not isinstance(fields.get("data"), dict):
+    if fields.get("data_base64") is not None:
+        raise BadEvent("data", "a JSON object is needed, found data_base64")
+    if kind is None and not isinstance(fields.get("data"), dict | None):
         raise BadEvent("data", f"a JSON object is needed, found {type(fields.get('data')).__name__}")
 
 
@@ -183,7 +196,8 @@ def _described(kind: Kind, fields: dict[str, Any], data: Any) -> dict[str, Any]:
     return found
 
 
-def _parse(value: bytes | None) -> dict[str, Any]:
+def parse_object(value: bytes | None) -> dict[str, Any]:
+    """The JSON object in a record's value. BadEvent."""
     if value is None:
         raise BadEvent("body", "the record has no value")
     try:
@@ -208,7 +222,7 @@ def _check_data(kind: Kind, version: int, data: Any) -> None:
 
 def _time(text: str) -> datetime:
     try:
-        found = datetime.fromisoformat(text)
+        found = datetime.fromisoformat(text.upper())
     except ValueError as error:
         raise BadEvent("time", f"RFC 3339 is needed, found {text!r}") from error
     if found.tzinfo is None:

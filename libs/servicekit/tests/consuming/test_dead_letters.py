@@ -1,7 +1,9 @@
 """Dead letters, on a real broker: the record as it was, why it is there, and only with an acknowledgement."""
 
+from unittest.mock import Mock
+
 import pytest
-from confluent_kafka import Consumer, Message, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 from servicekit.consuming import dead_letters
 from servicekit.consuming.dead_letters import DeadLetterFailed, DeadLetters
 
@@ -72,3 +74,22 @@ def test_one_that_is_too_large_is_sent_without_its_value(kafka, name, size: int)
     assert (letter.key(), letter.value()) == (b"100", None)
     assert headers["dlt.value"].startswith(b"left out")
     assert (headers["dlt.topic"], headers["dlt.partition"], headers["dlt.offset"]) == (name.encode(), b"1", b"0")
+
+
+def test_one_whose_key_is_too_large_is_sent_without_it(kafka, name) -> None:
+    kafka.create(name, f"{name}.{GROUP}.dlt")
+    kafka.send_raw(name, b"no event", key=b"k" * 1_010_000, partition=1)
+    DeadLetters(kafka.bootstrap_servers, GROUP).send(read(kafka.bootstrap_servers, name, 1)[0], "a reason")
+    letter = read(kafka.bootstrap_servers, f"{name}.{GROUP}.dlt", 1)[0]
+    assert (letter.key(), letter.value(), dict(letter.headers() or [])["dlt.offset"]) == (None, None, b"0")
+
+
+@pytest.mark.parametrize("failing", ["produce", "flush"])
+def test_a_producer_with_a_fatal_error_is_replaced(kafka, name, failing: str) -> None:
+    kafka.create(f"{name}.{GROUP}.dlt")
+    letters, message = DeadLetters(kafka.bootstrap_servers, GROUP), Message(topic=name, partition=0, offset=7, value=b"no event")
+    letters._producer = Mock(**{f"{failing}.side_effect": KafkaException(KafkaError(KafkaError._FATAL, fatal=True))})
+    with pytest.raises(DeadLetterFailed, match="Fatal error"):
+        letters.send(message, "a reason")
+    letters.send(message, "a reason")
+    assert read(kafka.bootstrap_servers, f"{name}.{GROUP}.dlt", 1)[0].value() == b"no event"

@@ -1,6 +1,7 @@
 """Records that a group cannot read are sent to `<topic>.<group>.dlt`, unchanged, with headers that say why.
 
-A record that is too large with these headers is sent without its value, which the original topic still has.
+A record that is too large with these headers is sent without its value, and if need be without its key and its own headers;
+the original topic still has them.
 """
 
 import logging
@@ -8,12 +9,13 @@ from datetime import UTC, datetime
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
+from servicekit.consuming import records
 from servicekit.envelope import format_time
 from servicekit.project import kafka_options
 
 log = logging.getLogger(__name__)
 ACKNOWLEDGE_SECONDS = 10.0
-Headers = list[tuple[str, bytes | str | None]]
+Headers = records.Headers
 
 
 def dead_letter_topic(topic: str, group: str) -> str:
@@ -29,12 +31,15 @@ class DeadLetters:
     """One producer; every dead letter is acknowledged before its record counts as done."""
 
     def __init__(self, bootstrap_servers: str, group: str) -> None:
-        self._group = group
-        self._producer = Producer(
+        self._bootstrap_servers, self._group = bootstrap_servers, group
+        self._producer = self._make_producer()
+
+    def _make_producer(self) -> Producer:
+        return Producer(
             {
-                "bootstrap.servers": bootstrap_servers,
+                "bootstrap.servers": self._bootstrap_servers,
                 **kafka_options(),
-                "client.id": f"{group}-dead-letters",
+                "client.id": f"{self._group}-dead-letters",
                 "enable.idempotence": True,
                 "acks": "all",
                 "delivery.timeout.ms": int(ACKNOWLEDGE_SECONDS * 1000),
@@ -44,8 +49,7 @@ class DeadLetters:
 
     def send(self, message: Message, reason: str) -> None:
         """Send a dead letter. DeadLetterFailed without an acknowledgement."""
-        headers: Headers = [
-            *(message.headers() or []),
+        why: Headers = [
             ("dlt.reason", reason.encode()),
             ("dlt.topic", str(message.topic()).encode()),
             ("dlt.partition", str(message.partition()).encode()),
@@ -53,31 +57,31 @@ class DeadLetters:
             ("dlt.group", self._group.encode()),
             ("dlt.time", format_time(datetime.now(UTC)).encode()),
         ]
-        error = self._deliver(message, message.value(), headers)
-        if error is not None and error.code() == KafkaError.MSG_SIZE_TOO_LARGE:
-            error = self._deliver(message, None, [*headers, ("dlt.value", b"left out: it is too large")])
+        own, left_out = records.headers_of(message), ("dlt.value", b"left out: it is too large")
+        for key, value, headers in (
+            (message.key(), message.value(), [*own, *why]),
+            (message.key(), None, [*own, *why, left_out]),
+            (None, None, [*why, left_out]),
+        ):
+            error = self._deliver(dead_letter_topic(str(message.topic()), self._group), key, value, headers)
+            if error is None or error.code() != KafkaError.MSG_SIZE_TOO_LARGE:
+                break
         if error is not None:
+            # After a fatal error an idempotent producer refuses everything. And this letter must not arrive later.
+            self._producer.purge()
+            self._producer = self._make_producer()
             raise DeadLetterFailed(f"the dead letter was not acknowledged: {error.str()}")
         log.error("dead letter from %s-%s at offset %s: %s", message.topic(), message.partition(), message.offset(), reason)
 
-    def _deliver(self, message: Message, value: bytes | None, headers: Headers) -> KafkaError | None:
+    def _deliver(self, topic: str, key: bytes | None, value: bytes | None, headers: Headers) -> KafkaError | None:
         """Send and wait; returns the error, if any."""
         outcome: list[KafkaError | None] = []
         try:
             self._producer.produce(
-                dead_letter_topic(str(message.topic()), self._group),
-                key=message.key(),
-                value=value,
-                headers=headers,
-                on_delivery=lambda error, _: outcome.append(error),
+                topic, key=key, value=value, headers=headers, on_delivery=lambda error, _: outcome.append(error)
             )
+            self._producer.flush(ACKNOWLEDGE_SECONDS)
         except KafkaException as error:
             found: KafkaError = error.args[0]
             return found
-        self._producer.flush(ACKNOWLEDGE_SECONDS)
-        if not outcome:
-            # The record must not arrive after the producer has given up.
-            self._producer.purge()
-            self._producer.flush(0)
-            return KafkaError(KafkaError._TIMED_OUT, "no answer")
-        return outcome[0]
+        return outcome[0] if outcome else KafkaError(KafkaError._TIMED_OUT, "no answer")
