@@ -2,11 +2,12 @@
 
 import itertools
 from collections.abc import Callable
+from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
 from at_once import at_once
-from django.db import OperationalError
+from django.db import OperationalError, connection
 from servicekit.consuming.positions import DependencyDown, PositionMoved, Step
 from servicekit.envelope import Envelope, decode
 from servicekit.inbox import handling
@@ -123,6 +124,66 @@ def test_a_wrong_name_in_a_statement_is_no_database_that_is_down() -> None:
 
     with pytest.raises(OperationalError, match="ordr"):
         inbox_of(misspell).apply(Step(*PLACE, 0, 1), placed())
+
+
+def running(*statements: str) -> Callable[[Envelope], None]:
+    def handler(event: Envelope) -> None:
+        with connection.cursor() as cursor:
+            for statement in statements:
+                cursor.execute(statement)
+                if cursor.description is not None:
+                    cursor.fetchall()
+
+    return handler
+
+
+@pytest.mark.parametrize(
+    ("database", "statements"),
+    [
+        ("sqlite", ["SELECT json('{')"]),
+        ("sqlite", ["SELECT abs(-9223372036854775808)"]),
+        ("sqlite", ["SELECT CAST(x'ff' AS TEXT)"]),
+        ("sqlite", ["SELECT 'a' LIKE 'b' ESCAPE 'long'"]),
+        ("postgresql", ["SET LOCAL statement_timeout = 20", "SELECT pg_sleep(30)"]),
+        ("postgresql", ["SELECT repeat('x', 2000000000)"]),
+        ("postgresql", ["CREATE TEMP SEQUENCE few MAXVALUE 2", "SELECT currval('few')"]),
+    ],
+    indirect=["database"],
+)
+def test_an_error_that_the_event_causes_is_its_failure(statements: list[str]) -> None:
+    """Although the drivers call it an error of operation."""
+    with pytest.raises(OperationalError):
+        inbox_of(running(*statements)).apply(Step(*PLACE, 0, 1), placed())
+
+
+@pytest.mark.parametrize(
+    ("database", "statements"),
+    [
+        ("sqlite", ["PRAGMA max_page_count = 1", "CREATE TABLE large AS SELECT zeroblob(50000000)"]),
+        ("sqlite", ["PRAGMA query_only = ON", "DELETE FROM outbox_event"]),
+        ("postgresql", ["SELECT pg_terminate_backend(pg_backend_pid())"]),
+        ("postgresql", ["SET TRANSACTION READ ONLY", "DELETE FROM outbox_event"]),
+        ("postgresql", ["DO $$ BEGIN RAISE deadlock_detected; END $$"]),
+        ("postgresql", ["DO $$ BEGIN RAISE lock_not_available; END $$"]),
+    ],
+    indirect=["database"],
+)
+def test_an_outage_is_told_by_its_code(statements: list[str]) -> None:
+    inbox, event = inbox_of(running(*statements)), placed()
+    with pytest.raises(DependencyDown):
+        inbox.apply(Step(*PLACE, 0, 1), event)
+    inbox_of(pack).apply(Step(*PLACE, 0, 1), event)
+    assert effects() == 1
+
+
+def test_an_id_is_unique_only_within_its_source() -> None:
+    """Other producers count from 1, or have ids of any length. A row of an earlier release has no source."""
+    ConsumedEvent.objects.create(event_id="old")
+    names = [("shop", "1"), ("stock", "1"), ("shop", "x" * 5000), ("shop", "old")]
+    inbox = inbox_of(pack)
+    for offset, (source, event_id) in enumerate(names * 2):
+        inbox.apply(Step(*PLACE, offset, offset + 1), replace(placed(), source=source, id=event_id))
+    assert effects() == 3
 
 
 def test_functions_are_registered_by_type_and_topic(monkeypatch: pytest.MonkeyPatch) -> None:

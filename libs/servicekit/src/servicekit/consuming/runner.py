@@ -18,6 +18,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Topic
 from django.conf import settings
 
 from servicekit import crash_points
+from servicekit.consuming.continuity import Continuity, PositionsWithIds, TopicChanged
 from servicekit.consuming.dead_letters import DeadLetterFailed, DeadLetters
 from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Positions, Step
 from servicekit.consuming.projecting import configured_projection, live_store
@@ -79,6 +80,8 @@ class GroupConsumer:
         self._overrides = dict(overrides or {})
         self._projection = projection
         self._dead_letters = DeadLetters(bootstrap_servers, group)
+        store = projection.store
+        self._continuity = Continuity(bootstrap_servers, group, store) if isinstance(store, PositionsWithIds) else None
         self._dead_in_a_row = 0
         self._failures = 0
         self._problem: str | None = "it has not started yet"
@@ -101,7 +104,7 @@ class GroupConsumer:
         self._caught_up: set[Partition] = set()
 
     def problem(self) -> str | None:
-        return self._problem
+        return self._problem or (self._continuity.problem() if self._continuity is not None else None)
 
     def run(self, stop: threading.Event) -> None:
         while not stop.is_set():
@@ -111,7 +114,7 @@ class GroupConsumer:
                 self._problem = str(error)
                 log.critical("%s", error)
                 stop.wait()
-            except (DependencyDown, DeadLetterFailed, KafkaException) as error:
+            except (DependencyDown, DeadLetterFailed, TopicChanged, KafkaException) as error:
                 self._problem = str(error)
                 log.warning("%s restarts: %s", self.name, error)
                 stop.wait(self._back_off())
@@ -213,9 +216,12 @@ class GroupConsumer:
         try:
             if self._lost_the_store:
                 raise DependencyDown("the store was not available when partitions were assigned")
+            if self._continuity is not None:
+                self._continuity.check_ids(consumer, list(self._next), is_idle=not messages)
             for message in messages:
                 if stop.is_set():
                     break
+                self._check_range(consumer, message)
                 self._take(message)
             self._notice_ends(consumer, messages)
             self._look(consumer, is_idle=not messages)
@@ -255,6 +261,13 @@ class GroupConsumer:
     def _told_of_trouble(self, error: KafkaError) -> None:
         log.warning("the broker: %s", error.str())
         self._in_doubt = True
+
+    def _check_range(self, consumer: Consumer, message: Message) -> None:
+        """A record, or the end of a log, at another offset than expected may mean that records are lost."""
+        partition, error = (str(message.topic()), int(message.partition() or 0)), message.error()
+        has_offset = error is None or error.code() == KafkaError._PARTITION_EOF
+        if self._continuity is not None and has_offset and self._next.get(partition) not in (None, message.offset()):
+            self._continuity.check_range(consumer, partition, self._next[partition])
 
     def _take(self, message: Message) -> None:
         topic, number, offset = message.topic(), message.partition(), message.offset()

@@ -4,6 +4,7 @@ Invariant: what a function writes to the default database, the id of the event a
 transaction. So an event has its effect once, wherever a process dies, and also when the relay has sent it twice.
 """
 
+import hashlib
 from collections.abc import Callable, Container, Mapping, Sequence
 from typing import Any, TypeVar
 
@@ -13,7 +14,7 @@ from django.utils.module_loading import autodiscover_modules
 from servicekit.consuming.positions import Step
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.envelope import Envelope, topic_of
-from servicekit.inbox.models import ConsumedEvent
+from servicekit.inbox.models import EVENT_ID_MAX, ConsumedEvent
 from servicekit.inbox.positions import TablePositions, guarded
 from servicekit.project import bootstrap_servers, service_name
 
@@ -43,12 +44,24 @@ class Inbox:
         self._handlers = handlers
 
     def apply(self, step: Step, envelope: Envelope) -> None:
-        with guarded(), transaction.atomic():
+        is_new = False
+        with guarded(is_in_handler=lambda: is_new), transaction.atomic():
             self.store.take(step)
-            _, is_new = ConsumedEvent.objects.get_or_create(event_id=envelope.id)
+            is_new = _note(envelope)
             if is_new:
                 for handler in self._handlers[envelope.type]:
                     handler(envelope)
+
+
+def _note(envelope: Envelope) -> bool:
+    """Record the event; whether it is new. It is kept under a digest if its id is too long, or is taken by another source."""
+    digest = hashlib.sha256(repr((envelope.source, envelope.id)).encode()).hexdigest()
+    source = {"source": envelope.source}
+    if len(envelope.id) <= EVENT_ID_MAX and not ConsumedEvent.objects.filter(event_id=digest).exists():
+        row, is_new = ConsumedEvent.objects.get_or_create(event_id=envelope.id, defaults=source)
+        if row.source in ("", envelope.source):
+            return is_new
+    return ConsumedEvent.objects.get_or_create(event_id=digest, defaults=source)[1]
 
 
 def make_consumer() -> GroupConsumer | None:

@@ -1,36 +1,35 @@
 """Positions in tables of the service's database, so that they change in one transaction with the rows that events make."""
 
-import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import timedelta
 
-from django.db import InterfaceError, OperationalError, connection
+from django.db import Error, connection
 
 from servicekit.consuming.positions import DependencyDown, Partition, PositionMoved, Step
+from servicekit.inbox import outages
 from servicekit.inbox.models import ConsumedEvent, ConsumedPosition
 from servicekit.pruning import Pruning
 
 # An event that arrives again later takes effect again, which can happen if no relay ran for this long.
 KEEP = timedelta(days=30)
-# For SQLite a wrong name in a statement is an error of operation as well, and waiting does not mend it.
-MISTAKE = re.compile("no such|has no column|syntax error")
+MISTAKE = outages.MISTAKE
 
 
 @contextmanager
-def guarded() -> Iterator[None]:
+def guarded(is_in_handler: Callable[[], bool] = lambda: False) -> Iterator[None]:
     """Turn an unavailable or locked database into DependencyDown. Use it around a transaction, never inside one."""
     try:
         yield
-    except (OperationalError, InterfaceError) as error:
-        if MISTAKE.search(str(error)):
+    except Error as error:
+        if not outages.is_outage(error, of_handler=is_in_handler()):
             raise
         connection.close()
         raise DependencyDown(f"the database: {error}") from error
 
 
 class TablePositions:
-    """See `servicekit.consuming.positions.Positions`."""
+    """See `servicekit.consuming.positions.Positions` and `servicekit.consuming.continuity.PositionsWithIds`."""
 
     def __init__(self) -> None:
         self._pruning = Pruning(KEEP, {ConsumedEvent: "consumed_at"})
@@ -47,16 +46,24 @@ class TablePositions:
         return {(row.topic, row.partition): row.next for row in rows}
 
     def positions(self, partitions: Sequence[Partition]) -> dict[Partition, int | None]:
+        found = self.with_ids(partitions)
+        return {partition: found[partition][0] if partition in found else None for partition in partitions}
+
+    def with_ids(self, partitions: Sequence[Partition]) -> dict[Partition, tuple[int, str]]:
         with guarded():
             rows = ConsumedPosition.objects.filter(topic__in={topic for topic, _ in partitions})
-            found = {(row.topic, row.partition): row.next for row in rows}
-        return {partition: found.get(partition) for partition in partitions}
+            found = {(row.topic, row.partition): (row.next, row.topic_id) for row in rows}
+        return {partition: found[partition] for partition in partitions if partition in found}
 
-    def take(self, step: Step) -> None:
+    def take(self, step: Step, **changes: str) -> None:
         """Inside of the transaction that the step belongs to, and first: SQLite then waits for its turn to write."""
         stored = ConsumedPosition.objects.filter(topic=step.topic, partition=step.partition, next=step.expected)
-        if not stored.update(next=step.next):
+        if not stored.update(next=step.next, **changes):
             raise PositionMoved(f"{step.topic}-{step.partition}: {step.expected} was expected, but another is stored")
+
+    def bind(self, step: Step, topic_id: str) -> None:
+        with guarded():
+            self.take(step, topic_id=topic_id)
 
     def skip(self, step: Step) -> None:
         with guarded():

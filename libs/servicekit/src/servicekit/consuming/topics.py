@@ -1,0 +1,55 @@
+"""What the cluster says about topics: whether they exist, which life of a topic this is, and its partitions."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from confluent_kafka import KafkaError, KafkaException, TopicCollection
+from confluent_kafka.admin import AdminClient
+
+from servicekit.project import kafka_options
+
+TIMEOUT_SECONDS = 3.0
+
+
+@dataclass(frozen=True)
+class Topic:
+    """`id` changes when a topic is deleted and created again (KIP-516); an offset means something only with its id."""
+
+    id: str
+    partitions: int
+
+
+class Topics:
+    """Asks one cluster, and never makes it create a topic."""
+
+    def __init__(self, bootstrap_servers: str, client_id: str) -> None:
+        self._admin = AdminClient(
+            {
+                "bootstrap.servers": bootstrap_servers,
+                **kafka_options(),
+                "client.id": client_id,
+                "reconnect.backoff.max.ms": 1000,
+                # The consumer next to it logs the same trouble with brokers.
+                "log_level": 0,
+            }
+        )
+
+    def describe(self, names: Iterable[str]) -> dict[str, Topic]:
+        """Those of them that exist. KafkaException."""
+        # Events about connections queue up in the client until it is polled.
+        self._admin.poll(0)
+        found = {}
+        for name, future in self._admin.describe_topics(TopicCollection(sorted(names)), request_timeout=TIMEOUT_SECONDS).items():
+            try:
+                topic = future.result()
+            except KafkaException as error:
+                if error.args[0].code() != KafkaError.UNKNOWN_TOPIC_OR_PART:
+                    raise
+            else:
+                has_id = topic.topic_id.get_most_significant_bits() or topic.topic_id.get_least_significant_bits()
+                found[name] = Topic(str(topic.topic_id) if has_id else self._cluster_id(), len(topic.partitions))
+        return found
+
+    def _cluster_id(self) -> str:
+        """Brokers before Kafka 2.8 have no topic ids; another cluster can still be told."""
+        return f"cluster {self._admin.describe_cluster(request_timeout=TIMEOUT_SECONDS).result().cluster_id}"

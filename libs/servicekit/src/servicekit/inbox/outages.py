@@ -1,0 +1,36 @@
+"""Which errors of a database pass by waiting.
+
+The class of an error does not tell: both drivers raise OperationalError also for bad data, such as an integer overflow or a value
+that is too large for an index. Its code does.
+"""
+
+import re
+import sqlite3
+
+from django.db import Error, InterfaceError, OperationalError
+
+# https://www.sqlite.org/rescode.html
+_SQLITE = frozenset(
+    f"SQLITE_{name}" for name in ("BUSY", "LOCKED", "FULL", "IOERR", "CANTOPEN", "READONLY", "PROTOCOL", "CORRUPT", "NOTADB")
+)
+# Beginnings of SQLSTATEs (PostgreSQL's Appendix A): a lost connection, a standby, a conflict with another transaction, a full
+# disk or memory, too many connections, a lock's time-out, a shutdown, an I/O error.
+_POSTGRESQL = ("08", "25006", "40001", "40003", "40P01", "530", "531", "532", "533", "55P03", "57P", "58")
+_QUERY_CANCELED = "57014"
+# For errors without a code: waiting does not mend a wrong name in a statement.
+MISTAKE = re.compile("no such|has no column|syntax error")
+
+
+def is_outage(error: Error, *, of_handler: bool) -> bool:
+    """`of_handler`: a statement's time-out then counts as caused by the event. The inbox's own statements are never slow."""
+    cause = error.__cause__
+    if isinstance(cause, sqlite3.Error):
+        # An extended code, such as SQLITE_IOERR_WRITE, begins with its primary one.
+        return "_".join(getattr(cause, "sqlite_errorname", "").split("_")[:2]) in _SQLITE
+    # psycopg and psycopg2.
+    if state := getattr(cause, "sqlstate", None) or getattr(cause, "pgcode", None):
+        return str(state).startswith(_POSTGRESQL) or (state == _QUERY_CANCELED and not of_handler)
+    # No server has answered.
+    if isinstance(error, InterfaceError):
+        return "connection" in str(error)
+    return isinstance(error, OperationalError) and not MISTAKE.search(str(error))

@@ -1,0 +1,111 @@
+"""An inbox whose log is not what it was: replaced, on another cluster, or shortened by retention."""
+
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from typing import Any
+
+import pytest
+from confluent_kafka import TopicPartition
+from confluent_kafka.admin import NewTopic
+from django.core.management import call_command
+from django.db import connection
+from servicekit.consuming.runner import GroupConsumer
+from servicekit.envelope import Envelope
+from servicekit.inbox.handling import Inbox
+from servicekit.inbox.models import ConsumedPosition
+from tinykraft.testing import BrokerThread
+from waiting import wait_until
+
+pytestmark = [
+    pytest.mark.full,
+    pytest.mark.usefixtures("database"),
+    pytest.mark.parametrize("database", ["sqlite"], indirect=True),
+]
+
+
+@dataclass
+class Shop:
+    """A topic of one partition, and the numbers of the events that its inbox has handled."""
+
+    kafka: Any
+    topic: str
+    handled: list[int] = field(default_factory=list)
+
+    def create(self) -> None:
+        self.kafka.admin.create_topics([NewTopic(self.topic, 1)])[self.topic].result(30)
+
+    def replace(self) -> None:
+        self.kafka.admin.delete_topics([self.topic])[self.topic].result(30)
+        self.create()
+
+    def send(self, numbers: range) -> None:
+        time = datetime(2026, 3, 1, tzinfo=UTC)
+        self.kafka.send(self.topic, *(Envelope(str(n), "shop", "placed", 1, time, "7", None, None, "c", {}) for n in numbers))
+
+    def expire(self, before: int) -> None:
+        for future in self.kafka.admin.delete_records([TopicPartition(self.topic, 0, before)]).values():
+            future.result(30)
+
+    def consumer(self) -> GroupConsumer:
+        inbox = Inbox({"placed": [lambda event: self.handled.append(int(event.id))]})
+        return GroupConsumer(self.kafka.bootstrap_servers, self.topic, [self.topic], inbox, {"fetch.wait.max.ms": 50})
+
+    def wait_for(self, *numbers: int) -> None:
+        wait_until(lambda: numbers[-1] in self.handled, "the last event")
+        assert self.handled == list(numbers)
+
+
+@pytest.fixture
+def shop(kafka, name) -> Shop:
+    found = Shop(kafka, name)
+    found.create()
+    found.send(range(5))
+    return found
+
+
+def test_a_topic_that_is_replaced_under_a_running_worker_is_read_from_its_beginning(shop: Shop, running, caplog) -> None:
+    with running(shop.consumer()):
+        shop.wait_for(*range(5))
+        shop.replace()
+        # The relay repeats one.
+        shop.send(range(4, 13))
+        shop.wait_for(*range(13))
+    assert f"{shop.topic}-0 is read from its beginning" in caplog.text
+
+
+def test_so_is_the_topic_of_another_cluster(shop: Shop, kafka_at, running) -> None:
+    with running(shop.consumer()):
+        shop.wait_for(*range(5))
+    with BrokerThread() as other:
+        shop.kafka = kafka_at(other.bootstrap_servers)
+        shop.create()
+        shop.send(range(5, 13))
+        with running(shop.consumer()):
+            shop.wait_for(*range(13))
+
+
+@pytest.mark.parametrize("left", [2, 0])
+def test_records_that_were_deleted_unread_are_counted(shop: Shop, running, caplog, left: int) -> None:
+    """What was gone before its first start is no loss."""
+    shop.expire(3)
+    with running(consumer := shop.consumer()):
+        shop.wait_for(3, 4)
+        wait_until(lambda: consumer.problem() is None, "no problem")
+    shop.send(range(5, 9 + left))
+    shop.expire(9)
+    with running(consumer := shop.consumer()):
+        wait_until(lambda: f"before they were read: 4 of {shop.topic}-0" in (consumer.problem() or ""), "the loss to be told")
+        shop.send(range(9 + left, 12))
+        shop.wait_for(3, 4, 9, 10, 11)
+    assert caplog.text.count("are lost") == caplog.text.count(f"4 records of {shop.topic}-0 are lost: offsets 5 to 8") == 1
+
+
+@pytest.mark.parametrize(("position", "first"), [(3, 3), (1000, 0)])
+def test_a_position_of_an_earlier_release_goes_on_if_the_log_has_it(shop: Shop, running, position: int, first: int) -> None:
+    call_command("migrate", "servicekit_inbox", "0001", verbosity=0)
+    with connection.cursor() as cursor:
+        cursor.execute("INSERT INTO consumed_position (topic, partition, next) VALUES (%s, 0, %s)", [shop.topic, position])
+    call_command("migrate", "servicekit_inbox", verbosity=0)
+    with running(shop.consumer()):
+        shop.wait_for(*range(first, 5))
+    assert ConsumedPosition.objects.get().topic_id
