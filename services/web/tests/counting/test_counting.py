@@ -89,6 +89,31 @@ def test_killed_while_it_writes_it_counts_once(
     assert [data["view_count"] for data in published()] == [1, 2]
 
 
+@pytest.mark.parametrize("articles", [1, 5])
+def test_a_valkey_that_forgets_its_last_second_counts_nothing_twice(
+    articles: int, client: Redis, counter: writing.ViewCounter, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(valkey, "BATCH_ARTICLES", 2)
+    for article_id in range(1, articles + 1):
+        valkey.see(client, article_id, "a")
+    on_disk = {key: client.dump(key) for key in client.keys("board_web:views:*")}
+    while counter.write_batch():
+        pass
+    for key, value in on_disk.items():
+        client.restore(key, 0, value)
+    while counter.write_batch():
+        pass
+    valkey.see(client, 1, "b")
+    assert counter.write_batch()
+    assert counts() == dict.fromkeys(range(1, articles + 1), (1, 1)) | {1: (2, 2)}
+
+
+def test_views_that_an_earlier_release_has_left_are_counted(client: Redis, counter: writing.ViewCounter) -> None:
+    client.hset("board_web:views:new", str(ARTICLE), "3")
+    assert counter.write_batch()
+    assert counts() == {ARTICLE: (3, 1)}
+
+
 def test_many_articles_are_written_in_batches(
     client: Redis, counter: writing.ViewCounter, monkeypatch: pytest.MonkeyPatch
 ) -> None:

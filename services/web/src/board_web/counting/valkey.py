@@ -1,7 +1,8 @@
 """Views on their way, in Valkey: who has read what lately, new views by article, and the batch that is being written.
 
-Each step is one script, so nothing is counted twice or lost between two of them. There is at most one batch. It keeps its id
-until it is dropped, so a worker can tell whether it has been written already.
+Each step is one script, so nothing is counted twice or lost between two of them. A batch gets its id with its first view, and
+keeps it until it is dropped. So a worker can tell whether it has been written already, also when a power cut has made Valkey
+forget that it was taken.
 """
 
 import json
@@ -18,23 +19,35 @@ SEEN_SECONDS = 600
 BATCH_ARTICLES = 500
 
 _SEE = """
-if redis.call('SET', KEYS[1], '', 'NX', 'EX', ARGV[1]) then
-  redis.call('HINCRBY', KEYS[2], ARGV[2], 1)
+if not redis.call('SET', KEYS[1], '', 'NX', 'EX', ARGV[1]) then return end
+if redis.call('HLEN', KEYS[2]) > tonumber(ARGV[4]) and redis.call('HEXISTS', KEYS[2], ARGV[2]) == 0 then
+  redis.call('RPUSH', KEYS[3], cjson.encode(redis.call('HGETALL', KEYS[2])))
+  redis.call('DEL', KEYS[2])
 end
+redis.call('HSETNX', KEYS[2], 'id', ARGV[3])
+redis.call('HINCRBY', KEYS[2], ARGV[2], 1)
 """
+# Views that an earlier release has left have no id.
 _TAKE = """
 if redis.call('EXISTS', KEYS[2]) == 0 then
-  local found = redis.call('HRANDFIELD', KEYS[1], ARGV[2], 'WITHVALUES')
-  if #found == 0 then return {} end
-  redis.call('HSET', KEYS[2], 'id', ARGV[1], unpack(found))
-  for at = 1, #found, 2 do redis.call('HDEL', KEYS[1], found[at]) end
+  local full = redis.call('LPOP', KEYS[3])
+  if full then
+    local found = cjson.decode(full)
+    for at = 1, #found, 2 do redis.call('HSET', KEYS[2], found[at], found[at + 1]) end
+  elseif redis.call('EXISTS', KEYS[1]) == 1 then
+    redis.call('RENAME', KEYS[1], KEYS[2])
+  else
+    return {}
+  end
+  redis.call('HSETNX', KEYS[2], 'id', ARGV[1])
 end
 return redis.call('HGETALL', KEYS[2])
 """
 _DROP = """
 if redis.call('HGET', KEYS[1], 'id') == ARGV[1] then redis.call('DEL', KEYS[1]) end
 """
-_NEW, _BATCH = "board_web:views:new", "board_web:views:batch"
+# The batch that new views join, those that are full, and the one that is being written.
+_NEW, _FULL, _BATCH = "board_web:views:new", "board_web:views:full", "board_web:views:batch"
 # The channel on which open pages hear of new sums.
 NEWS = "board_web:news"
 
@@ -55,12 +68,13 @@ def connect() -> Redis:
 
 def see(client: Redis, article_id: int, reader: str) -> None:
     """Count the view, unless this reader has been counted lately. RedisError."""
-    client.eval(_SEE, 2, f"board_web:seen:{article_id}:{reader}", _NEW, str(SEEN_SECONDS), str(article_id))
+    keys = (f"board_web:seen:{article_id}:{reader}", _NEW, _FULL)
+    client.eval(_SEE, len(keys), *keys, str(SEEN_SECONDS), str(article_id), str(uuid.uuid4()), str(BATCH_ARTICLES))
 
 
 def take(client: Redis) -> Batch | None:
     """The batch that was taken and not dropped, or a new one; None when there are no views. RedisError."""
-    answer = client.eval(_TAKE, 2, _NEW, _BATCH, str(uuid.uuid4()), str(BATCH_ARTICLES))
+    answer = client.eval(_TAKE, 3, _NEW, _BATCH, _FULL, str(uuid.uuid4()))
     assert isinstance(answer, list)
     found = dict(zip(answer[::2], answer[1::2], strict=True))
     if not found:

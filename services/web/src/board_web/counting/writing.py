@@ -17,7 +17,7 @@ from board_web.counting.models import CountedBatch, Views
 
 log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 1.0
-# A batch is dropped right after it was written, so nobody asks for a note as old as this.
+# A batch is dropped right after it was written, so only a Valkey that was off for longer than this may bring it back.
 NOTE_KEPT = timedelta(days=1)
 
 
