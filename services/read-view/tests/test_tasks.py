@@ -215,6 +215,15 @@ def test_a_large_board_is_compared_in_slices(
     assert contents(client, LIVE) == before
 
 
+def test_other_keys_in_valkey_do_not_use_up_a_run(
+    histories: list[History], client: Redis, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(comparing, "PAGES_MAX", 3)
+    client.mset({f"other:{number}": "" for number in range(2000)})
+    found = report()
+    assert (found["complete"], found["compared"]) == (True, len(histories))
+
+
 def test_without_its_origins_a_run_says_so_and_the_next_one_repairs(
     histories: list[History], client: Redis, origins: Origins
 ) -> None:

@@ -27,7 +27,10 @@ from servicekit.problems import Unavailable
 log = logging.getLogger(__name__)
 # One page is one request to each origin.
 PAGE_SIZE = 50
-PAGES_MAX = 500
+# A round has two pages for each PAGE_SIZE aggregates: one of documents, one of the origin's list.
+PAGES_MAX = 2000
+# How often a page asks Valkey for more. SCAN counts all keys that it passes, also those of other kinds and services.
+SCANS_MAX = 100
 PAUSE_SECONDS = 0.02
 # How long an event may be in flight: longer than a relay's lease.
 PATIENCE_SECONDS = 10.0
@@ -176,7 +179,7 @@ class Comparison:
     def _next_page(self) -> list[str]:
         """The next ids to compare. The bookmark moves first, so that no page can block all later runs."""
         if not self._bookmark.in_origin:
-            ids, cursor = self._store.scan(self._kind, self._bookmark.cursor, PAGE_SIZE)
+            ids, cursor = self._scan(self._bookmark.cursor)
             self._bookmark = Bookmark(in_origin=cursor is None, cursor=cursor)
             return ids
         query = {"cursor": self._bookmark.cursor} if self._bookmark.cursor else {}
@@ -188,6 +191,16 @@ class Comparison:
         ids = [item[origin.key] for item in items]
         documents = self._store.documents(self._kind, ids)
         return [one for one, document in zip(ids, documents, strict=True) if not self._rules.is_known(document)]
+
+    def _scan(self, cursor: str | None) -> tuple[list[str], str | None]:
+        """About a page of documents' ids, and the cursor behind them."""
+        ids: list[str] = []
+        for _ in range(SCANS_MAX):
+            found, cursor = self._store.scan(self._kind, cursor, PAGE_SIZE)
+            ids += found
+            if cursor is None or len(ids) >= PAGE_SIZE:
+                break
+        return ids, cursor
 
     def _ask(self, origin: Origin, **query: Any) -> dict[str, Any]:
         answer = self._neighbours.get(origin.url, **query)
