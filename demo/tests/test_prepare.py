@@ -4,16 +4,18 @@ import base64
 import socket
 import sqlite3
 import time
+from concurrent.futures import Future
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
+from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic, ResourceType
 from demo.errors import DemoError
 from demo.layout import Layout
 from demo.services import SERVICES, TOPICS
-from tinykraft.testing import BrokerThread
+from tinykraft.testing import BrokerThread, Cluster
 
 from demo import prepare
 
@@ -58,6 +60,49 @@ def test_a_topic_that_loses_events_is_refused_with_the_command_that_mends_it(nam
         resource = ConfigResource(ResourceType.TOPIC, TOPICS[0], incremental_configs=[setting])
         admin.incremental_alter_configs([resource])[resource].result()
         prepare.create_topics(broker.bootstrap_servers, go_on)
+
+
+@pytest.mark.parametrize(("count", "remedy"), [(1, f"--alter --topic {TOPICS[1]} --partitions 3"), (6, "cannot be removed")])
+def test_a_topic_with_another_number_of_partitions_is_refused(count: int, remedy: str) -> None:
+    with BrokerThread() as broker:
+        admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
+        admin.create_topics([NewTopic(TOPICS[1], count, config=prepare.KEPT)])[TOPICS[1]].result(30)
+        with pytest.raises(DemoError, match=rf"(?s){TOPICS[1]} .* needs 3 partitions, and has {count}.*{remedy}"):
+            prepare.create_topics(broker.bootstrap_servers, go_on)
+
+
+def forbidden(names: list[Any]) -> dict[Any, "Future[None]"]:
+    future: Future[None] = Future()
+    future.set_exception(KafkaException(KafkaError(KafkaError.TOPIC_AUTHORIZATION_FAILED)))
+    return dict.fromkeys(names, future)
+
+
+def test_an_account_without_rights_to_administer_needs_only_that_the_topics_exist(monkeypatch: pytest.MonkeyPatch) -> None:
+    with BrokerThread() as broker:
+        prepare.create_topics(broker.bootstrap_servers, go_on)
+        monkeypatch.setattr(AdminClient, "create_topics", lambda _, topics, **__: forbidden([one.topic for one in topics]))
+        monkeypatch.setattr(AdminClient, "describe_configs", lambda _, resources, **__: forbidden(resources))
+        warnings: list[str] = []
+        prepare.create_topics(broker.bootstrap_servers, go_on, warnings.append)
+        assert ["may not read the settings" in warning for warning in warnings] == [True] * len(TOPICS)
+        admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
+        admin.delete_topics(["popular-jobs"])["popular-jobs"].result(30)
+        with pytest.raises(
+            DemoError, match=r"may not create.*\n +--topic popular-jobs --partitions 1 --config retention.ms=\d+$"
+        ):
+            prepare.create_topics(broker.bootstrap_servers, go_on)
+
+
+@pytest.mark.full
+def test_three_brokers_get_three_replicas_whatever_their_default_and_a_single_one_is_named() -> None:
+    with Cluster(3, {"default.replication.factor": "1", "min.insync.replicas": "1"}) as cluster:
+        admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers})
+        admin.create_topics([NewTopic(TOPICS[0], 3, config=prepare.KEPT)])[TOPICS[0]].result(30)
+        warnings: list[str] = []
+        prepare.create_topics(cluster.bootstrap_servers, go_on, warnings.append)
+        assert len(warnings) == 1
+        assert f"one replica on a cluster of 3 brokers: {TOPICS[0]}. " in warnings[0]
+        assert len(admin.list_topics(timeout=30).topics[TOPICS[1]].partitions[0].replicas) == 3
 
 
 def test_a_broker_that_is_not_there_is_said_and_a_stop_is_heard(monkeypatch: pytest.MonkeyPatch) -> None:

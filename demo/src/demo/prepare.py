@@ -6,10 +6,11 @@ import tempfile
 import time
 import uuid
 from collections.abc import Callable
-from concurrent.futures import Future
+from concurrent.futures import Future, wait
+from typing import TypeVar
 
-from confluent_kafka import ElectionType, KafkaError, KafkaException
-from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic, ResourceType
+from confluent_kafka import ElectionType, KafkaError, KafkaException, TopicCollection
+from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic, ResourceType, TopicDescription
 
 from demo.child import LOG_TAIL_LINES, die_with_parent
 from demo.errors import DemoError
@@ -17,6 +18,7 @@ from demo.layout import Layout
 from demo.services import GROUPS, SERVICES, TOPICS, Service
 
 PARTITIONS = 3
+REPLICAS = 3
 # Settings of event topics: projections are rebuilt from offset 0, so events must never be deleted.
 KEPT = {"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
 # Settings of the queues for periodic jobs. A job that has waited for more than a day is obsolete.
@@ -30,6 +32,8 @@ CLUSTER_FILE = "cluster-id"
 
 # Raises an exception when the board must stop.
 Check = Callable[[], None]
+T = TypeVar("T")
+_FORBIDDEN = (KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.CLUSTER_AUTHORIZATION_FAILED)
 
 
 def dead_letter_topics() -> list[str]:
@@ -44,41 +48,102 @@ def name_cluster(layout: Layout) -> None:
         layout.cluster_id_file.write_text(cluster_id + "\n")
 
 
-def create_topics(bootstrap_servers: str, check: Check) -> None:
-    """Create missing topics; DemoError when the broker does not do it in time, or when an existing topic deletes events.
+def create_topics(bootstrap_servers: str, check: Check, warn: Callable[[str], None] = print) -> None:
+    """Create missing topics, and check the others. DemoError when that fails, or when a topic does not fit the board.
 
-    The replication factor is the broker's default.
+    Kafka checks the right to create a topic before it looks whether the topic exists, so the topics are described first.
     """
     admin = AdminClient({"bootstrap.servers": bootstrap_servers, "log_level": 0})
-    wanted = [
-        NewTopic(name, num_partitions=PARTITIONS, replication_factor=-1, config=dict(KEPT))
-        for name in (*TOPICS, *dead_letter_topics())
-    ]
-    wanted += [
-        NewTopic(service.jobs_topic, num_partitions=1, replication_factor=-1, config={"retention.ms": str(JOBS_RETENTION_MS)})
-        for service in SERVICES.values()
-        if service.jobs
-    ]
     deadline = time.monotonic() + CREATE_TIMEOUT_SECONDS
     while True:
         try:
-            for future in admin.create_topics(wanted, request_timeout=REQUEST_TIMEOUT_SECONDS).values():
-                _wait_created(future, check)
-            _check_kept(admin, bootstrap_servers)
+            brokers = len(_wait(admin.describe_cluster(request_timeout=REQUEST_TIMEOUT_SECONDS), check).nodes)
+            wanted = _wanted_topics(brokers)
+            found = _describe(admin, [topic.topic for topic in wanted], check)
+            if missing := [topic for topic in wanted if topic.topic not in found]:
+                _create(admin, missing, check)
+                found = _describe(admin, [topic.topic for topic in wanted], check)
+            _check_kept(admin, bootstrap_servers, check, warn)
         except KafkaException as error:
             if time.monotonic() > deadline:
                 why = error.args[0].str()
                 raise DemoError(f"the topics could not be created on the broker at {bootstrap_servers}: {why}") from error
             time.sleep(POLL_SECONDS)
         else:
-            return
+            break
+    events = [found[name] for name in TOPICS if name in found]
+    for topic in events:
+        _check_partitions(topic, bootstrap_servers)
+    if brokers > 1 and (alone := [topic.name for topic in events if any(len(one.replicas) == 1 for one in topic.partitions)]):
+        warn(
+            f"warning: topics with one replica on a cluster of {brokers} brokers: {', '.join(alone)}. One lost disk loses the "
+            "board's history; add replicas with kafka-reassign-partitions.sh"
+        )
 
 
-def _check_kept(admin: AdminClient, bootstrap_servers: str) -> None:
+def _wanted_topics(brokers: int) -> list[NewTopic]:
+    """Apache Kafka's default is one replica on any cluster. With few brokers the default holds, since more may be starting."""
+    replicas = REPLICAS if brokers >= REPLICAS else -1
+    events = [NewTopic(name, PARTITIONS, replicas, config=dict(KEPT)) for name in (*TOPICS, *dead_letter_topics())]
+    queues = [service.jobs_topic for service in SERVICES.values() if service.jobs]
+    return events + [NewTopic(name, 1, replicas, config={"retention.ms": str(JOBS_RETENTION_MS)}) for name in queues]
+
+
+def _describe(admin: AdminClient, names: list[str], check: Check) -> dict[str, TopicDescription]:
+    """Those that exist. DemoError, KafkaException."""
+    found = {}
+    for name, future in admin.describe_topics(TopicCollection(names), request_timeout=REQUEST_TIMEOUT_SECONDS).items():
+        try:
+            found[name] = _wait(future, check)
+        except KafkaException as error:
+            if error.args[0].code() in _FORBIDDEN:
+                raise DemoError(f"the board may not use the topic {name}; grant it DESCRIBE, READ and WRITE") from error
+            if error.args[0].code() != KafkaError.UNKNOWN_TOPIC_OR_PART:
+                raise
+    return found
+
+
+def _create(admin: AdminClient, topics: list[NewTopic], check: Check) -> None:
+    """DemoError, KafkaException."""
+    futures, forbidden = admin.create_topics(topics, request_timeout=REQUEST_TIMEOUT_SECONDS), []
+    for topic in topics:
+        try:
+            _wait(futures[topic.topic], check)
+        except KafkaException as error:
+            if error.args[0].code() in _FORBIDDEN:
+                settings = " ".join(f"--config {name}={value}" for name, value in topic.config.items())
+                forbidden.append(f"--topic {topic.topic} --partitions {topic.num_partitions} {settings}")
+            elif error.args[0].code() != KafkaError.TOPIC_ALREADY_EXISTS:
+                raise
+    if forbidden:
+        remedy = "the board may not create its missing topics; grant it CREATE, or run kafka-topics.sh --create with each of"
+        raise DemoError("\n    ".join([remedy, *forbidden]))
+
+
+def _check_partitions(topic: TopicDescription, bootstrap_servers: str) -> None:
+    """Projections wait for the end of each of the partitions that they know. DemoError."""
+    count = len(topic.partitions)
+    if count != PARTITIONS:
+        command = f"kafka-topics.sh --bootstrap-server {bootstrap_servers} --alter --topic {topic.name} --partitions {PARTITIONS}"
+        remedy = (
+            f"Fix it with\n    {command}" if count < PARTITIONS else "Partitions cannot be removed: use a new topic or cluster"
+        )
+        raise DemoError(
+            f"{topic.name} on the broker at {bootstrap_servers} needs {PARTITIONS} partitions, and has {count}. {remedy}"
+        )
+
+
+def _check_kept(admin: AdminClient, bootstrap_servers: str, check: Check, warn: Callable[[str], None]) -> None:
     """Check the retention of existing topics, which only their creator may change. DemoError, KafkaException."""
     resources = [ConfigResource(ResourceType.TOPIC, topic) for topic in TOPICS]
     for resource, future in admin.describe_configs(resources, request_timeout=REQUEST_TIMEOUT_SECONDS).items():
-        found = future.result()
+        try:
+            found = _wait(future, check)
+        except KafkaException as error:
+            if error.args[0].code() not in _FORBIDDEN:
+                raise
+            warn(f"warning: the board may not read the settings of {resource.name}; make sure that it has retention.ms=-1")
+            continue
         for name, value in KEPT.items():
             if found[name].value != value:
                 raise DemoError(
@@ -120,15 +185,10 @@ def spread_leaders(layout: Layout, check: Check) -> None:
             time.sleep(POLL_SECONDS)
 
 
-def _wait_created(future: "Future[None]", check: Check) -> None:
-    while not future.done():
+def _wait(future: "Future[T]", check: Check) -> T:
+    while not wait([future], POLL_SECONDS).done:
         check()
-        time.sleep(POLL_SECONDS)
-    try:
-        future.result()
-    except KafkaException as error:
-        if error.args[0].code() != KafkaError.TOPIC_ALREADY_EXISTS:
-            raise
+    return future.result()
 
 
 def make_keys(layout: Layout, check: Check) -> None:

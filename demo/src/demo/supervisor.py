@@ -108,7 +108,7 @@ class Supervisor:
             self._wait_ready()
             if stage == 0:
                 self.say(f"creating topics on {self.layout.bootstrap_servers}")
-                prepare.create_topics(self.layout.bootstrap_servers, self.raise_if_stopped)
+                prepare.create_topics(self.layout.bootstrap_servers, self.raise_if_stopped, self.say)
                 prepare.check_cluster(self.layout)
         prepare.spread_leaders(self.layout, self.raise_if_stopped)
 

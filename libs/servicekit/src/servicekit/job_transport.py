@@ -22,7 +22,7 @@ class Channel(confluentkafka.Channel):  # type: ignore[misc]
             super()._get_and_deliver(queue, callback)
         except (Empty, KafkaException):
             raise
-        except Exception as error:
+        except Exception as error:  # noqa: BLE001 - a record of another shape can cause any
             log.warning("a record in %s is not a job and is skipped: %.200r", queue, error)
             # Unacknowledged, it would keep the worker's only place for a message.
             self.qos._not_yet_acked.clear()

@@ -6,4 +6,8 @@ from django.apps import AppConfig
 class ConsumingConfig(AppConfig):
     name = "servicekit.consuming"
     label = "servicekit_consuming"
-    worker_components = ("servicekit.consuming.runner.make_consumer", "servicekit.consuming.rebuild.make_renewal")
+    worker_components = (
+        "servicekit.consuming.runner.make_consumer",
+        "servicekit.consuming.rebuild.make_renewal",
+        "servicekit.consuming.topic_watch.make_topic_watch",
+    )

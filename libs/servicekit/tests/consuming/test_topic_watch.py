@@ -1,0 +1,27 @@
+"""A projection's topic that is deleted, created in another shape, or replaced."""
+
+from servicekit.consuming.positions import Step
+from servicekit.consuming.topic_watch import TopicWatch
+from servicekit.consuming.topics import Topics
+
+
+def test_it_is_named_while_it_is_wrong_and_read_again_when_it_is_new(kafka, topic, store) -> None:
+    partitions = [(topic, number) for number in range(3)]
+    watch = TopicWatch(Topics(kafka.bootstrap_servers, "a test"), partitions, store)
+    store.begin(partitions)
+    store.skip(Step(topic, 1, 0, 5))
+
+    def checked() -> tuple[str, int]:
+        watch.check()
+        return watch.problem() or "", store.positions(partitions)[topic, 1]
+
+    assert checked() == checked() == ("", 5)
+    kafka.admin.delete_topics([topic])[topic].result(30)
+    assert checked()[0].startswith(f"the topic {topic} does not exist: create it with 3 partitions")
+    kafka.create(topic, partitions=1)
+    assert checked() == (f"the topic {topic} needs 3 partitions, and has 1", 0)
+    kafka.admin.delete_topics([topic])[topic].result(30)
+    kafka.create(topic)
+    assert checked() == ("", 0)
+    store.skip(Step(topic, 1, 0, 2))
+    assert checked() == ("", 2)
