@@ -1,0 +1,62 @@
+"""Records are CloudEvents: the SDK reads ours, and we read the SDK's in both modes of the Kafka binding."""
+
+import json
+from collections.abc import Callable
+from datetime import UTC, datetime
+from typing import Any
+
+import pytest
+from board_events import History
+from cloudevents.core.bindings import kafka as binding
+from cloudevents.core.v1.event import CloudEvent
+from confluent_kafka import Message
+from servicekit.consuming.records import open_record
+from servicekit.envelope import CONTENT_TYPE, KINDS, BadEvent, UnknownType, encode
+
+TIME = datetime(2026, 3, 1, 9, tzinfo=UTC)
+PLACED = {"specversion": "1.0", "id": "1", "source": "/shop", "type": "order.placed"}
+TYPES = {"order.placed"}
+
+
+def record(value: bytes | None, headers: dict[str, bytes], key: bytes | None = None) -> Message:
+    timestamp = (1, int(TIME.timestamp() * 1000))
+    return Message(topic="orders", key=key, value=value, headers=list(headers.items()), timestamp=timestamp)
+
+
+def test_the_sdk_reads_our_events() -> None:
+    ours = History("100").create()
+    found = binding.from_kafka_event(binding.KafkaMessage({"content-type": CONTENT_TYPE.encode()}, b"100", encode(ours)))
+    assert (found.get_id(), found.get_subject(), found.get_time(), found.get_data()) == (ours.id, "100", ours.time, ours.data)
+
+
+@pytest.mark.parametrize("mode", [binding.to_structured_event, binding.to_binary_event])
+def test_we_read_those_of_the_sdk(mode: Callable[[CloudEvent], binding.KafkaMessage]) -> None:
+    attributes = PLACED | {"subject": "7", "time": TIME, "datacontenttype": "application/json", "dataversion": 2}
+    sent = mode(CloudEvent(attributes, {"item": "차"}))
+    found = open_record(record(sent.value, sent.headers, b"another key"), TYPES)
+    assert (found.id, found.source, found.subject, found.time) == ("1", "/shop", "7", TIME)
+    assert (found.data, found.dataversion) == ({"item": "차"}, 2)
+
+
+BINARY = {f"ce_{name}": text.encode() for name, text in PLACED.items()}
+
+
+@pytest.mark.parametrize(("value", "headers"), [(json.dumps(PLACED).encode(), {}), (None, BINARY)])
+def test_what_cloudevents_leaves_optional_comes_from_the_record(value: bytes | None, headers: dict[str, bytes]) -> None:
+    found = open_record(record(value, headers, b"7"), TYPES)
+    assert (found.subject, found.time, found.dataversion, found.data) == ("7", TIME, 1, {})
+    assert open_record(record(value, headers), TYPES).subject == ""
+
+
+def test_data_that_is_no_json_object_matters_only_to_who_handles_its_type() -> None:
+    with pytest.raises(UnknownType):
+        open_record(record(b"\xff", BINARY), {"order.paid"})
+    others: list[dict[str, Any]] = [{"data": "text"}, {"data_base64": "AA=="}]
+    for message in (record(b"\xff", BINARY), *(record(json.dumps(PLACED | data).encode(), {}) for data in others)):
+        with pytest.raises(BadEvent, match="JSON"):
+            open_record(message, TYPES)
+
+
+def test_a_described_event_needs_its_subject_as_key() -> None:
+    with pytest.raises(BadEvent, match="the record's key is b'7'"):
+        open_record(record(encode(History("100").create()), {}, b"7"), KINDS)
