@@ -35,6 +35,8 @@ def test_the_power_may_fail_while_another_may_lead() -> None:
     lab = Lab(isr=(1,), elr=(3,))
     assert lab.budget.allows(lab.hosts[1], "torn")
     lab.hosts[3].ready = False
+    assert lab.budget.allows(lab.hosts[1], "torn"), "the election waits for 3"
+    lab.partition.elr = ()
     assert not lab.budget.allows(lab.hosts[1], "torn")
 
 
@@ -43,17 +45,17 @@ def test_until_it_is_back_in_the_isr_nobody_else_may_be_lost_that_is_needed() ->
     lab.budget.died(lab.hosts[1], "torn")
     lab.hosts[1].ready = False
     lab.partition.isr = (2, 3)
-    assert lab.budget.allows(lab.hosts[2], "process"), "3 is there"
+    assert lab.budget.allows(lab.hosts[2], "torn"), "3 is there"
     lab.partition.isr = (2,)
-    assert not lab.budget.allows(lab.hosts[2], "process")
+    assert lab.budget.allows(lab.hosts[2], "process"), "its log stays intact"
     assert not lab.budget.allows(lab.hosts[2], "torn")
-    assert lab.budget.allows(lab.hosts[3], "process"), "it is not needed"
+    assert lab.budget.allows(lab.hosts[3], "torn"), "it is not needed"
     lab.hosts[1].ready = True
     lab.budget.settle()
-    assert not lab.budget.allows(lab.hosts[2], "process"), "it is up, and not in the ISR"
+    assert not lab.budget.allows(lab.hosts[2], "torn"), "it is up, and not in the ISR"
     lab.partition.isr = (2, 1)
     lab.budget.settle()
-    assert lab.budget.allows(lab.hosts[2], "process")
+    assert lab.budget.allows(lab.hosts[2], "torn")
 
 
 def test_what_is_too_much_is_counted() -> None:

@@ -8,7 +8,14 @@ from simulation.scenario import Outcome, run
 from .seeds import seeds
 
 pytestmark = pytest.mark.usefixtures("as_in_a_worker")
-SEEDS = {"cluster": 80, "cluster-pipelined": 30, "cluster-compacted": 30, "cluster-disk": 80, "cluster-beyond": 20}
+SEEDS = {
+    "cluster": 80,
+    "cluster-pipelined": 30,
+    "cluster-compacted": 30,
+    "cluster-disk": 80,
+    "cluster-beyond": 20,
+    "cluster-flushed": 40,
+}
 RUNS = [one for kind, count in SEEDS.items() for one in seeds(kind, kind, quick=1, full=1, soak=count, fresh=8)]
 # Records with acks=all. Most runs have thousands; one whose ISRs were too small for most of the time goes on until it has enough.
 ACKNOWLEDGED_MIN, ACKNOWLEDGED_MEDIAN_MIN = 500, 1500

@@ -19,7 +19,7 @@ from simulation.planted import (
     elections_take_whoever_is_alive,
     followers_cut_to_their_high_watermark,
 )
-from tinykraft.controller import brokers
+from tinykraft.controller import brokers, recovery
 from tinykraft.controller.manager import DECISIONS
 from tinykraft.group.pruning import Pruning
 from tinykraft.log.cleaning import Cleaning, DirtyPart
@@ -30,6 +30,7 @@ from tinykraft.network import names
 from tinykraft.node import doors
 from tinykraft.node.offsets_log import NodeOffsetsLog
 from tinykraft.raft.election_store import ElectionState, ElectionStore
+from tinykraft.replication.fetcher import ReplicaFetcher
 from tinykraft.replication.follower_session import FollowerSession
 from tinykraft.replication.leader_state import PartitionLeader
 from tinykraft.replication.manager import ReplicaManager
@@ -203,6 +204,22 @@ def a_topic_is_hidden_from_one_client(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(metadata, "_answer", short)
 
 
+def old_findings_fence(patch: pytest.MonkeyPatch) -> None:
+    """A new controller fences those that its node could not reach before, without another look."""
+    patch.setattr(doors.Doors, "confirm", doors.Doors._closed)
+
+
+def the_last_known_leader_is_elected(patch: pytest.MonkeyPatch) -> None:
+    """As in Apache Kafka, whatever its log has lost."""
+    patch.setattr(recovery, "choose", lambda context, topic, index, acceptable, wait: wait.usual)
+
+
+def nobody_waits_for_the_fsync(patch: pytest.MonkeyPatch) -> None:
+    """flush.messages begins one, and leader and followers acknowledge meanwhile."""
+    patch.setattr(Partition, "flushed_offset", property(lambda self: self.log.log_end_offset))
+    patch.setattr(ReplicaFetcher, "_leave_out_unflushed", lambda self, keys: None)
+
+
 def tombstones_go_at_once(patch: pytest.MonkeyPatch) -> None:
     """The round that removes what a tombstone replaces removes the tombstone as well."""
     patch.setattr(Compaction, "_stays", lambda self, record, expired: COMPACTION_STAYS(self, record, expired=True))
@@ -270,6 +287,9 @@ BUGS = [
     ),
     (a_copy_trusts_the_addresses_in_its_metadata, "second-process-has-the-id-of-a-broker", "a copy of a broker, sends requests"),
     (a_topic_is_hidden_from_one_client, "records-are-deleted", "comment-topic .* was made, and is gone"),
+    (old_findings_fence, "all-are-cut-off", "was fenced, though it was alive"),
+    (the_last_known_leader_is_elected, "two-lose-power-and-the-third-stops", f"{LOST}|OUT_OF_ORDER_SEQUENCE_NUMBER, though no"),
+    (nobody_waits_for_the_fsync, "all-lose-power-while-they-flush", f"{LOST}|OUT_OF_ORDER_SEQUENCE_NUMBER, though no batch"),
     (tombstones_go_at_once, "key-is-deleted-behind-a-reader", "compacted: .* was deleted at"),
     (the_oldest_value_of_each_key_stays, "keys-are-written-twice", "compacted: .* was acknowledged at"),
     (

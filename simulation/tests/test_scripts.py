@@ -19,6 +19,7 @@ OCCURRENCES = {
     "controller-dies": ("the dead one was the controller", "FetchSnapshot"),
     "controller-dies-while-fencing": ("controller change while fencing",),
     "disk-of-a-leader-fails": ("read error", "fsync behind a long queue", "no descriptor"),
+    "two-lose-power-and-the-third-stops": ("unclean election",),
     "keys-are-written-twice": ("compacted topic read",),
 }
 # Power cuts of all replicas lose what was acknowledged: the run says so, and ends in order all the same.

@@ -1,14 +1,16 @@
 """Leaders that are asked for, or due: preferred ones, unclean ones, and those that are given back."""
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
-from tinykraft.controller.elections import RECOVERING
-from tinykraft.controller.leaders import balance, elect_leaders, elect_unclean
+from tinykraft.controller.elections import RECOVERING, changes_with
+from tinykraft.controller.leaders import balance, elect_awaited, elect_leaders, elect_unclean, unclean_elections
 from tinykraft.metadata.image import NO_LEADER, TOPIC_RESOURCE, PartitionImage
 from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.broker_heartbeat import ReplicaLogEnd
 from tinykraft_wire.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
-from tinykraft_wire.protocol.messages.metadata_records import ConfigRecord, PartitionRecord, TopicRecord
+from tinykraft_wire.protocol.messages.metadata_records import ConfigRecord, PartitionChangeRecord, PartitionRecord, TopicRecord
 from tinykraft_wire.protocol.types import UUID
 
 from .cluster import Cluster
@@ -45,6 +47,37 @@ def elect(made: Cluster, kind: int, *indexes: int, topic: str = "t") -> dict[int
     assert response.error_code == 0
     results: list[Any] = response.replica_election_results
     return {one.partition_id: ErrorCode(one.error_code).name for topic in results for one in topic.partition_result}
+
+
+def report(made: Cluster, ends: dict[int, tuple[int, int]]) -> None:
+    """By broker: the last epoch and the end offset of partition 0."""
+    for broker_id, (epoch, offset) in ends.items():
+        end = ReplicaLogEnd(topic_id=UUID(int=7), current_leader_epoch=4, last_epoch=epoch, end_offset=offset)
+        made.sessions.open(broker_id, broker_id, made.now_ms).report([end])
+
+
+@pytest.mark.parametrize(
+    ("second", "third", "leader"),
+    [((3, 10), (3, 11), 3), ((2, 90), (3, 11), 3), ((3, 11), (3, 11), 2), ((3, 11), (-1, 0), 2), ((3, 11), (-1, 12), 3)],
+)
+def test_an_operator_gets_the_most_complete_log(second: tuple[int, int], third: tuple[int, int], leader: int) -> None:
+    made = cluster((NO_LEADER, [1]), fenced=(1,))
+    report(made, {2: second, 3: third})
+    assert elect(made, UNCLEAN, 0) == {0: "NONE"}
+    assert partition(made).leader == leader
+
+
+def test_the_wait_for_a_report_is_bounded() -> None:
+    made = cluster((NO_LEADER, []), fenced=(3,))
+    made.replay([PartitionChangeRecord(partition_id=0, topic_id=UUID(int=7), last_known_elr=[1])])
+    report(made, {1: (3, 10), 2: (3, 11)})
+    context = made.context
+    assert changes_with(context, None) == []
+    assert elect_awaited(replace(context, now_ms=29_999)) == []
+    records = elect_awaited(replace(context, now_ms=30_000))
+    (said,) = unclean_elections(records, context)
+    assert said.startswith("broker 2 for t-0: broker 1 ends at offset 10")
+    assert said.endswith("broker 3 has not reported its log")
 
 
 def test_the_preferred_leader_leads_again() -> None:
@@ -103,6 +136,8 @@ def test_unclean_elections_happen_where_the_topic_allows_them() -> None:
     assert elect_unclean(made.context) == []
     setting = ConfigRecord(resource_type=TOPIC_RESOURCE, resource_name="t", name="unclean.leader.election.enable", value="true")
     made.replay([setting])
+    assert elect_unclean(made.context) == [], "2 and 3 have not reported their logs"
+    report(made, {2: (3, 10), 3: (3, 10)})
     made.replay(elect_unclean(made.context))
     assert [partition(made, index).leader for index in range(2)] == [2, 2]
     assert elect_unclean(made.context) == []

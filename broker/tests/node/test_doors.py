@@ -117,7 +117,7 @@ def test_silence_is_an_answer(world: World) -> None:
     """A machine that is gone refuses nothing. It takes longer than a lost packet does."""
     world.doors.suspect(2)
     world.turn(SILENCE_MS - 1)
-    assert (len(world.knocks), world.closed) == (1, [])
+    assert (len(world.knocks), world.closed) == (2, [])
     world.turn(1)
     assert world.closed == [2]
     world.open()
@@ -138,7 +138,7 @@ def test_silence_behind_a_connection_that_was_cut(world: World) -> None:
     """The network has ended it, and not the node: a refusal it was not."""
     world.doors.suspect(2)
     world.open().connection_lost(ConnectionResetError())
-    world.turn(SILENCE_MS)
+    world.turn(SILENCE_MS - SECOND_KNOCK_MS)
     assert world.closed == []
     world.open()
     world.turn(60_000)
@@ -149,9 +149,24 @@ def test_an_answer_that_was_not_read_in_time_is_no_silence(world: World) -> None
     """This process was stopped: its timer is due, and so are the answers in its sockets, which are read afterwards."""
     world.doors.suspect(2)
     world.turn(SILENCE_MS - STAYS_OPEN_MS)
+    del world.knocks[0]
     world.open()
     world.turn(60_000)
     assert world.closed == []
+
+
+@pytest.mark.parametrize("answer", ["open", "refused", "silent"])
+def test_one_short_knock_confirms_what_was_found(world: World, answer: str) -> None:
+    world.die()
+    world.closed.clear()
+    world.doors.confirm(2)
+    if answer == "open":
+        world.open()
+    elif answer == "refused":
+        world.refuse()
+        assert world.closed == [2]
+    world.turn(SECOND_KNOCK_MS)
+    assert world.closed == world.doors.recently_closed() == ([] if answer == "open" else [2])
 
 
 def test_a_name_that_is_looked_up_is_no_silence(world: World) -> None:

@@ -138,6 +138,7 @@ class Audit:
                 self.occurred["offsets pruned" if log.topic == CONSUMER_OFFSETS else "records deleted"] += 1
 
     def _led(self, leader_id: int, epoch: int) -> None:
+        self.view.quorum_epoch = max(self.view.quorum_epoch, epoch)
         if self._quorum_leaders.setdefault(epoch, leader_id) != leader_id:
             raise broken(f"the quorum has two leaders in epoch {epoch}: {self._quorum_leaders[epoch]} and {leader_id}")
 
@@ -234,6 +235,7 @@ class Audit:
         self.view.fenced.clear()
 
     def _fenced(self, node_id: int, epoch: int) -> None:
+        self.view.brokers[node_id].fenced_in = epoch
         died = self._unfenced_deaths.pop(node_id, None)
         if died is not None and died[0] < epoch:
             self.occurred["the dead one was the controller" if died[1] else "controller change while fencing"] += 1

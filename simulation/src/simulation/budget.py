@@ -1,9 +1,9 @@
 """How much a cluster may lose and still keep its promises, judged from outside.
 
-Any number of processes may die. A host may lose power, and with it data that was not fsynced, if each of its partitions has
-another live replica that may lead: one in the ISR or the ELR. Until the host is back in all its ISRs, its replicas are *torn*,
-and the death of another process also counts if it leaves such a partition without a possible leader: Kafka cannot distinguish the
-two and removes every broker that did not stop cleanly from ISR and ELR. A power failure after a clean stop costs nothing.
+Any number of processes may die, at any time. A host may lose power, and with it data that was not fsynced, if each of its
+partitions has another replica with all committed records, running or not: one in the ISR or the ELR that is not *torn*. A
+replica is torn from a power cut until its host is back in all its ISRs. A power failure after a clean stop costs nothing, and
+neither does any when every record is fsynced before it is acknowledged.
 """
 
 from collections.abc import Mapping
@@ -24,24 +24,25 @@ class Budget:
         # Hosts whose power failed and that have not been in all their ISRs since.
         self.torn: dict[int, None] = {}
         self.exceeded = 0
+        # flush.messages=1: a power cut may take nothing that was promised.
+        self.unlimited = False
 
     def allows(self, host: Host, mode: CrashMode) -> bool:
-        """Whether every partition still has a possible leader after this death."""
-        dying = self._ids[host.name]
-        torn = self.torn.keys() | ({dying} if mode == "torn" else set())
-        return all(self._is_safe(partition, torn, dying) for partition in self._view.partitions.values())
-
-    def _is_safe(self, partition: PartitionView, torn: set[int], dying: int) -> bool:
-        """Whether a partition has no torn replicas, or a live replica that may lead it."""
-        if not any(one in torn for one in partition.replicas):
+        """Whether every partition still has an intact replica after this death."""
+        if mode != "torn" or self.unlimited:
             return True
-        return any(one != dying and one not in torn and self._hosts[one].ready for one in {*partition.isr, *partition.elr})
+        dying = self._ids[host.name]
+        return all(self._is_safe(partition, dying) for partition in self._view.partitions.values())
+
+    def _is_safe(self, partition: PartitionView, dying: int) -> bool:
+        complete = {*partition.isr, *partition.elr} - self.torn.keys()
+        return dying not in partition.replicas or bool(complete - {dying})
 
     def died(self, host: Host, mode: CrashMode) -> bool:
         """Record a death; returns whether it was within the budget."""
         allowed = self.allows(host, mode)
         self.exceeded += not allowed
-        if mode == "torn":
+        if mode == "torn" and not self.unlimited:
             self.torn[self._ids[host.name]] = None
         return allowed
 

@@ -1,14 +1,15 @@
 """A broker that is alive and reachable is not fenced.
 
 That is judged from outside: all machines run, and none has been slow, partitioned or broken for long enough that earlier faults
-have no effect. Full listeners and failing name look-ups are no excuse.
+have no effect. Full listeners and failing name look-ups are no excuse. Neither is a network partition that had healed before the
+controller was elected, however short a time ago.
 """
 
 from collections.abc import Sequence
 
 from simulation.faults import USUAL_FSYNC_MS
 from simulation.ledger import broken
-from simulation.metadata_view import MetadataView
+from simulation.metadata_view import BrokerView, MetadataView
 from simulation.world import Host, Simulation
 
 # A session (3 s), and the time until a fencing is committed and seen.
@@ -24,6 +25,9 @@ class Calm:
         self._view = view
         self._usual_delay_ms = simulation.wires.delay_ms_max
         self._since_ms = 0
+        # Since when all machines are well, and the epoch of the quorum when the network was first seen in order again.
+        self._well_since_ms = 0
+        self._healed_in: int | None = None
         # The epochs of brokers that were unfenced at the last check.
         self._alive: dict[int, int] = {}
 
@@ -32,11 +36,23 @@ class Calm:
         now = self._simulation.clock.now_ms
         if not self._is_calm():
             self._since_ms = now
+        if not all(self._is_well(host) for host in self._hosts):
+            self._well_since_ms = now
+        if self._since_ms == now or self._simulation.wires.full:
+            self._healed_in = None
+        elif self._healed_in is None:
+            self._healed_in = self._view.quorum_epoch
         for node_id, broker in self._view.brokers.items():
             if not broker.fenced:
                 self._alive[node_id] = broker.epoch
-            elif self._alive.pop(node_id, None) == broker.epoch and now - self._since_ms > FORGOTTEN_MS:
+            elif self._alive.pop(node_id, None) == broker.epoch and not self._is_excused(broker, now):
                 raise broken(f"broker {node_id} was fenced, though it was alive and reachable for {now - self._since_ms} ms")
+
+    def _is_excused(self, broker: BrokerView, now_ms: int) -> bool:
+        if now_ms - self._since_ms > FORGOTTEN_MS:
+            return False
+        by_a_later_controller = self._healed_in is not None and broker.fenced_in > self._healed_in
+        return not by_a_later_controller or now_ms - self._well_since_ms <= FORGOTTEN_MS
 
     def _is_calm(self) -> bool:
         wires = self._simulation.wires

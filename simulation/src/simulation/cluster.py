@@ -70,7 +70,10 @@ KINDS = {
     "cluster-compacted": (*_PROCESSES, *faults.POWER_CUTS, *faults.POWER_CUTS),
     "cluster-disk": (*_PROCESSES, *faults.POWER_CUTS, *faults.POWER_CUTS, *faults.DISKS, *faults.DISKS),
     "cluster-beyond": (*_PROCESSES, *faults.POWER_CUTS, *faults.POWER_CUTS, *faults.POWER_CUTS, *faults.DISKS),
+    "cluster-flushed": (*_PROCESSES, *faults.POWER_CUTS * 3, *faults.POWER_CUTS_TOGETHER * 4, *faults.DISKS),
 }
+# Runs in which every record is fsynced before it is acknowledged: no power cut may lose one.
+FLUSHED = {"cluster-flushed": {"log.flush.interval.messages": "1"}}
 # Runs in which the power fails regardless of the budget.
 BEYOND_BUDGET = frozenset({"cluster-beyond"})
 
@@ -87,10 +90,12 @@ class Cluster:
     def __init__(self, simulation: Simulation, kind: str, settings: Mapping[str, str] | None = None) -> None:
         self.simulation = simulation
         self.kind = kind
-        self.nodes = {one: simulation.add_host(f"broker-{one}", one, {**SETTINGS, **(settings or {})}) for one in IDS}
+        settings = {**SETTINGS, **FLUSHED.get(kind, {}), **(settings or {})}
+        self.nodes = {one: simulation.add_host(f"broker-{one}", one, settings) for one in IDS}
         self.hosts = list(self.nodes.values())
         self.brokers: str | tuple[str, ...] = tuple(host.name for host in self.hosts)
         self.audit = Audit(simulation, self.nodes)
+        self.audit.budget.unlimited = kind in FLUSHED
         self.ledger = ClusterLedger(simulation.note, self.audit, OFFSETS_PARTITIONS)
         simulation.watchers.append(self.ledger)
 

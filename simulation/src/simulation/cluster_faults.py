@@ -1,6 +1,6 @@
 """The faults of a cluster: those of a single broker (`faults`), of several at once, and in dangerous orders.
 
-A fault that the disk budget does not allow now is replaced by another one; kinds beyond the budget allow all of them. TCP hides
+A power cut that the disk budget does not allow now only ends the process; kinds beyond the budget allow all of them. TCP hides
 loss and duplication of packets except for the delay; an application only sees connections that close with requests or responses
 in flight, so that a client repeats requests that were already served (`cut`).
 """
@@ -19,8 +19,9 @@ from simulation.world import Host, Simulation
 # Of one broker.
 DEATHS = ("kill", "cut-kill", "kill-within", "kill-within", "kill-long")
 POWER_CUTS = ("tear", "tear-within", "stop-tear")
+POWER_CUTS_TOGETHER = ("tear-two", "tear-all")
 RESTARTS = ("stop", "roll")
-NETWORK = ("cut", "isolate", "isolate-one-way", "part", "lag")
+NETWORK = ("cut", "isolate", "isolate-one-way", "isolate-all", "part", "lag")
 DISKS = ("slow-fsync", "disk-full")
 PAUSES = ("pause-short", "pause-long")
 # Of several, or in an order that is dangerous.
@@ -49,7 +50,6 @@ class ClusterFaultPlan(FaultPlan):
     ) -> None:
         super().__init__(simulation, list(audit.hosts.values()), faults, until_ms)
         self._audit = audit
-        self._beyond_budget = beyond_budget
         self.pause_ms = PAUSE_MS
         self._usual_delay_ms = simulation.wires.delay_ms_max
         self._network_faults = NetworkFaults(simulation, self._rng)
@@ -73,6 +73,9 @@ class ClusterFaultPlan(FaultPlan):
             "pause-long": lambda one: self._pause(one, self._rng.randint(3000, 6000)),
             "kill-two": lambda one: self._kill_some(2),
             "kill-all": lambda one: self._kill_some(3),
+            "tear-two": lambda one: self._kill_some(2, "torn"),
+            "tear-all": lambda one: self._kill_some(3, "torn"),
+            "isolate-all": lambda one: self._isolate_all(),
             "pause-two": self._pause_two,
             "back-while-fenced": lambda one: self._die(one, self._rng.randint(0, 450)),
             "controller-cannot-reach-it": self._hide_from_controller,
@@ -98,33 +101,25 @@ class ClusterFaultPlan(FaultPlan):
     # Deaths.
 
     def _die(self, host: Host, away_ms: int | None = None, mode: CrashMode = "process") -> None:
-        """Kill a broker now, if it runs and the budget allows it."""
+        """Kill a broker now, if it runs. The power fails only if the budget allows it (`Simulation.may_tear`)."""
         self._audit.look()
-        if self.over or host.broker is None or not self._may_die(host):
+        if self.over or host.broker is None:
             return
         if away_ms is not None:
             host.restart_after_ms = away_ms
-        if mode == "torn":
-            # Cancel planned deaths of the others while this one is torn.
-            for other in self._rest(host):
-                other.storage.live_on()
         host.crash(mode)
-
-    def _may_die(self, host: Host) -> bool:
-        return self._beyond_budget or self._audit.budget.allows(host, "process")
 
     def _kill(self, host: Host) -> None:
         self._die(host)
 
     def _die_within(self, host: Host, mode: CrashMode) -> None:
-        if self._beyond_budget or not self._audit.budget.torn:
-            host.die_within(self._rng.randrange(OPERATIONS_MAX), mode)
+        host.die_within(self._rng.randrange(OPERATIONS_MAX), mode)
 
-    def _kill_some(self, count: int) -> None:
+    def _kill_some(self, count: int, mode: CrashMode = "process") -> None:
         """Kill some at once or in quick succession, each with its own restart time."""
         for host in self._rng.sample(self._hosts, count):
             away_ms = self._rng.randint(*RESTART_MS)
-            self._simulation.later(self._rng.choice((0, 0, 30, 300)), lambda host=host, away=away_ms: self._die(host, away))  # type: ignore[misc]
+            self._simulation.later(self._rng.choice((0, 0, 30, 300)), lambda host=host, away=away_ms: self._die(host, away, mode))  # type: ignore[misc]
 
     def _die_while_fencing(self, host: Host) -> None:
         """Kill a broker, and the controller while it fences that broker."""
@@ -167,6 +162,11 @@ class ClusterFaultPlan(FaultPlan):
         outward = [(host.name, other) for other in others]
         inward = [(other, host.name) for other in others]
         pairs = outward + inward if both else self._rng.choice((outward, inward))
+        self._part_for(pairs, self._rng.randint(500, 6000))
+
+    def _isolate_all(self) -> None:
+        """Cut all brokers off from each other; each of them finds the others silent."""
+        pairs = [(one.name, other.name) for one in self._hosts for other in self._rest(one)]
         self._part_for(pairs, self._rng.randint(500, 6000))
 
     def _part(self, host: Host) -> None:

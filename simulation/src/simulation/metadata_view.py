@@ -48,6 +48,8 @@ class BrokerView:
     epoch: int
     fenced: bool = True
     leaving: bool = False
+    # The epoch of the quorum in which it was fenced last.
+    fenced_in: int = 0
 
 
 @dataclass
@@ -62,6 +64,8 @@ class MetadataView:
     joined: set[Key] = field(default_factory=set)
     # Brokers fenced since the last check.
     fenced: list[int] = field(default_factory=list)
+    # The latest epoch of the quorum that is known to have a leader, committed or not.
+    quorum_epoch: int = 0
     _going: set[int] = field(default_factory=set)
 
     def apply(self, values: Sequence[bytes], now_ms: int) -> None:
@@ -134,6 +138,6 @@ class MetadataView:
         elif leader in partition.elr:
             self.occurred["election from the ELR"] += 1
         else:
-            self.occurred["election of the last known leader"] += 1
+            self.occurred["unclean election"] += 1
         if partition.topic == OFFSETS_TOPIC:
             self.occurred["coordinator move"] += 1

@@ -364,6 +364,13 @@ BROKER_SETTINGS = (
         without_effect="share groups are not supported yet",
     ),
     Setting("unclean.leader.election.interval.ms", "long", 300_000, "Interval of checks for unclean leader elections.", low=1),
+    Setting(
+        "unclean.recovery.timeout.ms",
+        "long",
+        30_000,
+        "How long an unclean election waits for replicas to report their logs; not in Apache Kafka.",
+        low=0,
+    ),
     Setting("auto.leader.rebalance.enable", "boolean", True, "Move leadership back to preferred leaders."),
     Setting("leader.imbalance.check.interval.seconds", "long", 300, "Interval of checks for preferred leaders.", low=1),
     Setting("controlled.shutdown.enable", "boolean", True, "Move leadership to other brokers before a shutdown."),

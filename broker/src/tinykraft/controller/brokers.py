@@ -196,6 +196,7 @@ def heartbeat(request: BrokerHeartbeatRequest, context: DecisionContext) -> Resu
     if known is None or known.epoch != request.broker_epoch:
         return Result(BrokerHeartbeatResponse(error_code=ErrorCode.STALE_BROKER_EPOCH))
     session = context.sessions.touch(known.broker_id, known.epoch, request.current_metadata_offset, context.now_ms)
+    session.report(request.log_ends)
     caught_up = request.current_metadata_offset >= known.registered_at
     if known.fenced:
         step = _Next(fenced=request.want_fence or request.want_shut_down or not caught_up, shut_down=request.want_shut_down)

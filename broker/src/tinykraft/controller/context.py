@@ -1,12 +1,26 @@
 """The input of every decision of the controller, besides the request."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from typing import NamedTuple
+from uuid import UUID
 
 from tinykraft.clock.randomness import Randomness
 from tinykraft.config import BrokerConfig
 from tinykraft.controller.sessions import BrokerSessions
 from tinykraft.metadata.image import BROKER_RESOURCE, MetadataImage
+
+
+class Wait(NamedTuple):
+    """An unclean election that waits for reports (`recovery`).
+
+    `usual`: whom Apache Kafka would elect. `for_absent`: whether it waits for brokers that are down as well.
+    """
+
+    leader_epoch: int
+    since_ms: int
+    usual: int
+    for_absent: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,6 +34,8 @@ class DecisionContext:
     sessions: BrokerSessions
     cluster_id: str
     now_ms: int
+    # By topic id and index; soft state, like the sessions.
+    waits: dict[tuple[UUID, int], Wait] = field(default_factory=dict)
 
     @property
     def dynamic(self) -> Mapping[str, str]:

@@ -1,7 +1,8 @@
 """The leader, ISR and ELR of a partition after a change of its brokers: one function decides all such changes.
 
 A leader comes from the ISR in the order of the replicas; when the ISR is empty, from the eligible leader replicas (KIP-966);
-then the last known leader when no replica is eligible, and any live replica only if unclean elections are allowed.
+then the last known leader when no replica is eligible, and any live replica only if unclean elections are allowed. In the last
+two cases a replica with a more complete log takes its place (`recovery`).
 Below the minimum ISR, replicas that leave it join the ELR. Source: ``PartitionChangeBuilder``, ``ReplicationControlManager``.
 Not done: reassignments, log directories of their own.
 """
@@ -13,6 +14,7 @@ from tinykraft_wire.protocol.message import Record
 from tinykraft_wire.protocol.messages.metadata_records import PartitionChangeRecord
 
 from tinykraft.config import TopicConfig
+from tinykraft.controller import recovery
 from tinykraft.controller.context import DecisionContext
 from tinykraft.metadata.image import NO_LEADER, TOPIC_RESOURCE, PartitionImage, TopicImage
 
@@ -32,7 +34,10 @@ class Election(Enum):
 
 
 class PartitionChange:
-    """One partition on its way from one state to the next. `acceptable(replica)`: whether it is alive and may lead."""
+    """One partition on its way from one state to the next. `acceptable(replica)`: whether it is alive and may lead.
+
+    `improve(replica)`: whom an unclean election takes instead of Kafka's choice; NO_LEADER when it waits.
+    """
 
     def __init__(
         self,
@@ -44,7 +49,9 @@ class PartitionChange:
         election: Election = Election.ONLINE,
         unclean_shutdowns: Replicas = (),
         leader_recovery_state: int | None = None,
+        improve: Callable[[int], int] = lambda replica: replica,
     ) -> None:
+        self._improve = improve
         self._before = before
         self._minimum = min(min_insync_replicas, len(before.replicas))
         self._acceptable = acceptable
@@ -88,13 +95,16 @@ class PartitionChange:
         for replica in (first, before.leader, *before.replicas):
             if self._is_valid(replica):
                 return replica, False
+        usual = self._unclean_choice()
+        leader = NO_LEADER if usual == NO_LEADER else self._improve(usual)
+        return leader, leader != NO_LEADER
+
+    def _unclean_choice(self) -> int:
         if self._can_elect_last_known_leader():
-            return before.last_known_elr[0], True
+            return self._before.last_known_elr[0]
         if self._election is Election.UNCLEAN:
-            for replica in before.replicas:
-                if self._acceptable(replica):
-                    return replica, True
-        return NO_LEADER, False
+            return next(filter(self._acceptable, self._before.replicas), NO_LEADER)
+        return NO_LEADER
 
     def _is_valid(self, replica: int) -> bool:
         eligible = replica in self._isr or (not self._isr and replica in self._elr)
@@ -135,10 +145,22 @@ def change_partition(
     election: Election | None = None,
     unclean_shutdowns: Replicas = (),
     leader_recovery_state: int | None = None,
+    at_once: bool = False,
 ) -> PartitionChangeRecord | None:
-    """The record that changes a partition; `election` None is what the topic's settings allow."""
+    """The record that changes a partition; `election` None is what the topic's settings allow.
+
+    An unclean election waits for the reports of the replicas, unless it is wanted `at_once`.
+    """
     config = topic_config(context, topic.name)
     allowed = Election.UNCLEAN if config.unclean_leader_election_enable else Election.ONLINE
+
+    def improve(usual: int) -> int:
+        if at_once:
+            return recovery.best_at_hand(context, topic, index, acceptable, usual)
+        # Who enables unclean elections prefers availability.
+        wait = recovery.begin_wait(context, topic, index, usual, for_absent=allowed is Election.ONLINE)
+        return recovery.choose(context, topic, index, acceptable, wait)
+
     change = PartitionChange(
         topic.partitions[index],
         config.min_insync_replicas,
@@ -147,6 +169,7 @@ def change_partition(
         election=election or allowed,
         unclean_shutdowns=unclean_shutdowns,
         leader_recovery_state=leader_recovery_state,
+        improve=improve,
     )
     return change.record(topic, index)
 
@@ -185,8 +208,8 @@ def changes_without(context: DecisionContext, broker_id: int, *, unclean_shutdow
     return records
 
 
-def changes_with(context: DecisionContext, broker_id: int) -> list[Record]:
-    """A broker was unfenced: elect leaders of partitions without one."""
+def changes_with(context: DecisionContext, broker_id: int | None) -> list[Record]:
+    """A broker was unfenced, or (None) this controller is new: elect leaders of partitions without one."""
 
     def acceptable(replica: int) -> bool:
         return replica == broker_id or is_active(context, replica)

@@ -3,6 +3,9 @@
 Source: ``ReplicationControlManager.electLeaders``, ``maybeElectUncleanLeaders``, ``maybeBalancePartitionLeaders``.
 """
 
+from collections.abc import Iterable
+from functools import partial
+
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.message import Record
 from tinykraft_wire.protocol.messages.elect_leaders import (
@@ -11,7 +14,9 @@ from tinykraft_wire.protocol.messages.elect_leaders import (
     PartitionResult,
     ReplicaElectionResult,
 )
+from tinykraft_wire.protocol.messages.metadata_records import PartitionChangeRecord
 
+from tinykraft.controller import recovery
 from tinykraft.controller.context import DecisionContext
 from tinykraft.controller.elections import Election, change_partition, is_active, partitions, topic_config
 from tinykraft.core import Result
@@ -73,7 +78,8 @@ def _elect(name: str, index: int, election_type: int, context: DecisionContext) 
     preferred = election_type == PREFERRED
     if (partition.leader == partition.replicas[0]) if preferred else (partition.leader != NO_LEADER):
         raise KafkaError(ErrorCode.ELECTION_NOT_NEEDED, "The leader is the right one already.")
-    record = _change(topic, index, Election.PREFERRED if preferred else Election.UNCLEAN, context)
+    election = Election.PREFERRED if preferred else Election.UNCLEAN
+    record = change_partition(context, topic, index, partial(is_active, context), election=election, at_once=not preferred)
     if record is None:
         raise KafkaError(
             ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE if preferred else ErrorCode.ELIGIBLE_LEADERS_NOT_AVAILABLE,
@@ -95,6 +101,35 @@ def elect_unclean(context: DecisionContext) -> list[Record]:
             if record is not None:
                 records.append(record)
     return records
+
+
+def elect_awaited(context: DecisionContext) -> list[Record]:
+    """Leaders for partitions whose reports have arrived, or that have waited long enough."""
+    records: list[Record] = []
+    acceptable = partial(is_active, context)
+    for (topic_id, index), wait in list(context.waits.items()):
+        topic = context.image.topic_by_id(topic_id)
+        if topic is None or topic.partitions[index].leader != NO_LEADER:
+            del context.waits[topic_id, index]
+        elif not acceptable(wait.usual) or recovery.choose(context, topic, index, acceptable, wait) != NO_LEADER:
+            if not acceptable(wait.usual):
+                # The time counts only while somebody could be elected.
+                del context.waits[topic_id, index]
+            record = change_partition(context, topic, index, acceptable)
+            if record is not None:
+                records.append(record)
+    return records
+
+
+def unclean_elections(records: Iterable[Record], context: DecisionContext) -> list[str]:
+    """Words for each of these records that elects a replica from outside the ISR and ELR; `context` is the one before them."""
+    found = []
+    for record in records:
+        if isinstance(record, PartitionChangeRecord) and record.leader >= 0:
+            topic, index = context.image.topic_by_id(record.topic_id), record.partition_id
+            if topic is not None and record.leader not in (*topic.partitions[index].isr, *topic.partitions[index].elr):
+                found.append(f"broker {record.leader} for {topic.name}-{index}: {recovery.describe(context, topic, index)}")
+    return found
 
 
 def balance(context: DecisionContext) -> list[Record]:

@@ -10,6 +10,7 @@ import logging
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from typing import Any
+from uuid import UUID
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.message import Record, Request, Response
@@ -33,8 +34,8 @@ from tinykraft_wire.protocol.messages.unregister_broker import UnregisterBrokerR
 from tinykraft.clock.port import Clock, Timer
 from tinykraft.clock.randomness import Randomness
 from tinykraft.config import BrokerConfig
-from tinykraft.controller import brokers, configs, directories, isr, leaders, topics
-from tinykraft.controller.context import DecisionContext
+from tinykraft.controller import brokers, configs, directories, elections, isr, leaders, topics
+from tinykraft.controller.context import DecisionContext, Wait
 from tinykraft.controller.sessions import BrokerSession, BrokerSessions
 from tinykraft.core import Result
 from tinykraft.metadata.image import MetadataImage
@@ -112,7 +113,9 @@ class ControllerManager:
         self._committed = MetadataImage()
         self._image = self._committed
         self._sessions = BrokerSessions(config.broker_session_timeout_ms)
+        self._waits: dict[tuple[UUID, int], Wait] = {}
         self._timers: dict[str, Timer] = {}
+        self.unclean_elections = 0
         self.active = False
 
     # The quorum's side.
@@ -146,6 +149,9 @@ class ControllerManager:
         log.info("controller on node %d became active in epoch %d", self._config.node_id, epoch)
         self.active = True
         self._sessions.begin(self._image.brokers.values(), self._clock.monotonic_ms())
+        # The controller before may have been waiting for reports.
+        self._waits = {}
+        self._append_own(elections.changes_with(self._context(), None))
         self._schedule_sessions()
         self._schedule_elections()
         self._schedule_no_op()
@@ -192,6 +198,9 @@ class ControllerManager:
         except KafkaError as error:
             log.error("failed to append the records of %s: %s", type(request).__name__, error)
             on_done(DECISIONS[type(request)][1](request, error))
+        if self._waits and self.active and isinstance(request, BrokerHeartbeatRequest):
+            # Heartbeats bring the reports, and come often enough to notice the time-out.
+            self._append_own(leaders.elect_awaited(self._context()))
 
     def decides(self, request: type[Request]) -> bool:
         """Whether requests of this kind are decided on here."""
@@ -206,11 +215,16 @@ class ControllerManager:
             self._sessions,
             self._cluster_id,
             self._clock.monotonic_ms(),
+            self._waits,
         )
 
     def _append(self, records: Sequence[Record], done: Callable[[ErrorCode], None]) -> None:
+        unclean = leaders.unclean_elections(records, self._context())
         last_offset = self._driver.append([encode_record(record) for record in records], done)
         self._image = self._image.apply(records, last_offset)
+        self.unclean_elections += len(unclean)
+        for election in unclean:
+            log.warning("unclean leader election of %s; records that it lacks are lost", election)
 
     def _append_own(self, records: Sequence[Record]) -> bool:
         """Append the controller's own decisions; False when that fails, and the decision must be repeated later."""
@@ -256,9 +270,13 @@ class ControllerManager:
 
         Such a broker is alive, and only the way to it is blocked, or its name still has the address of its former machine.
         """
-        known = self._image.brokers.get(broker_id)
-        if known is None or not self._sessions.is_valid(broker_id, known.epoch, self._clock.monotonic_ms()):
+        if not self.is_heard(broker_id):
             self.fence(broker_id, "its connections have ended and it accepts no new ones")
+
+    def is_heard(self, broker_id: int) -> bool:
+        """Whether a broker has a session, and has sent a heartbeat since a connection with it last ended."""
+        known = self._image.brokers.get(broker_id)
+        return known is not None and self._sessions.is_valid(broker_id, known.epoch, self._clock.monotonic_ms())
 
     def unheard_brokers(self, since_ms: int) -> list[int]:
         """Unfenced brokers that have not sent a heartbeat to this controller since a (monotonic) time."""

@@ -6,11 +6,22 @@ Source: ``BrokerHeartbeatManager``, ``BrokerHeartbeatTracker``.
 """
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from tinykraft_wire.protocol.messages.broker_heartbeat import ReplicaLogEnd
+from tinykraft_wire.protocol.types import UUID
 
 from tinykraft.metadata.image import BrokerImage, MetadataImage
 
 UNKNOWN_OFFSET = -1
+
+
+class LogEnd(NamedTuple):
+    """The leader epoch of a log's last record, and the offset behind it."""
+
+    epoch: int
+    offset: int
 
 
 @dataclass(slots=True)
@@ -26,6 +37,17 @@ class BrokerSession:
     metadata_offset: int = UNKNOWN_OFFSET
     # Where the records that moved its leaders away end, once it has asked to shut down.
     shutdown_offset: int = UNKNOWN_OFFSET
+    # Of partitions without a leader, by topic id, index and leader epoch; None when its heartbeats are Apache Kafka's.
+    log_ends: dict[tuple[UUID, int, int], LogEnd] | None = field(default_factory=dict)
+
+    def report(self, ends: Iterable[ReplicaLogEnd] | None) -> None:
+        """Each heartbeat has all of them."""
+        self.log_ends = None
+        if ends is not None:
+            self.log_ends = {
+                (one.topic_id, one.partition_index, one.current_leader_epoch): LogEnd(one.last_epoch, one.end_offset)
+                for one in ends
+            }
 
 
 class BrokerSessions:
@@ -88,6 +110,16 @@ class BrokerSessions:
         """Whether a broker was heard at or after a time."""
         session = self._sessions.get(broker_id)
         return session is not None and session.heard and session.heard_ms >= since_ms
+
+    def may_report(self, broker_id: int) -> bool:
+        """Whether a broker reports the ends of its logs, for all that is known."""
+        session = self._sessions.get(broker_id)
+        return session is None or session.log_ends is not None
+
+    def log_end(self, broker_id: int, topic_id: UUID, index: int, leader_epoch: int) -> LogEnd | None:
+        """What the present life of a broker has reported of a partition in this leader epoch."""
+        session = self._sessions.get(broker_id)
+        return session.log_ends.get((topic_id, index, leader_epoch)) if session is not None and session.log_ends else None
 
     def expired(self, now_ms: int) -> list[int]:
         """Brokers that were silent for a whole session, by id."""

@@ -42,6 +42,7 @@ from tinykraft.node.upkeep import Upkeep
 from tinykraft.raft.driver import RaftDriver
 from tinykraft.raft.election_store import ElectionStateError, ElectionStore
 from tinykraft.replication.fetcher import FetchLimits, ReplicaFetcher
+from tinykraft.replication.log_ends import has_lost_a_leader, log_ends
 from tinykraft.replication.manager import ReplicaManager
 from tinykraft.server.acceptor import Acceptor
 from tinykraft.server.api_table import BROKER, CONTROLLER
@@ -160,6 +161,7 @@ class Broker:
             metadata_offset=lambda: self.metadata.image.offset if self._begun else -1,
             on_registered=self._begin,
             on_unfenced=self._serve,
+            log_ends=lambda: log_ends(self.services.replicas.partitions.values()),
             on_fatal=self.on_fatal,
         )
         self.controller_registration = ControllerRegistration(
@@ -179,9 +181,8 @@ class Broker:
         offsets_log = NodeOffsetsLog(config, world.clock, self.metadata, replicas, self.channel)
         groups = GroupManager(world.clock, self._slices, world.randomness, config, offsets_log)
         self.metadata.subscribe(replicas.apply)
-        self.metadata.subscribe(self._follow_groups)
-        self.metadata.subscribe(self._follow_brokers)
-        self.metadata.subscribe(self.controller_registration.follow)
+        for follow in (self._follow_groups, self._follow_brokers, self._follow_leaders, self.controller_registration.follow):
+            self.metadata.subscribe(follow)
         self.services = BrokerServices(
             config=config,
             cluster_id=meta.cluster_id,
@@ -289,6 +290,10 @@ class Broker:
             if name not in after.topics:
                 groups.forget_topic(name)
 
+    def _follow_leaders(self, before: MetadataImage, after: MetadataImage) -> None:
+        if has_lost_a_leader(before, after):
+            self.lifecycle.report()
+
     # Nodes that are gone.
 
     def _follow_brokers(self, before: MetadataImage, after: MetadataImage) -> None:
@@ -305,11 +310,14 @@ class Broker:
                     self.lifecycle.hurry()
 
     def _controller_active(self) -> None:
-        """Fence brokers that this node has just found dead, and probe those that send no heartbeat."""
+        """Probe brokers that this node has just found dead, and those that send no heartbeat.
+
+        The first are not fenced unseen: it may have been this node that was cut off.
+        """
         clock = self.world.clock
         since_ms = clock.monotonic_ms()
         for node_id in self.doors.recently_closed() if self._may_fence_early else ():
-            self.controller.fence(node_id, "it accepted no connections when this controller became active")
+            self.doors.confirm(node_id)
 
         def knock() -> None:
             if self.controller.active:
@@ -325,8 +333,19 @@ class Broker:
 
     def _door_closed(self, node_id: int) -> None:
         self.driver.door_closed(node_id)
-        if self._may_fence_early:
+        if not self._may_fence_early or not self.controller.active:
+            return
+        if node_id not in self.doors.silent or self._reaches_a_majority:
             self.controller.door_closed(node_id)
+        else:
+            # The fence could not be committed now, but after the network has healed.
+            self.world.clock.call_at(self.world.clock.monotonic_ms() + UNHEARD_MS, lambda: self.doors.confirm(node_id))
+
+    @property
+    def _reaches_a_majority(self) -> bool:
+        """If not, it may be this node that is cut off."""
+        voters = self.driver.voters
+        return 2 * sum(not self.doors.in_doubt(one) or self.controller.is_heard(one) for one in voters) > len(voters)
 
     @property
     def _may_fence_early(self) -> bool:

@@ -5,7 +5,8 @@ listener if it is no voter. So when a connection with a node is lost, this node 
 (docs/adr/0010):
 
 - refused twice, or closed immediately: the process is dead;
-- no response for `SILENCE_MS`, long enough to resend a lost packet: the node cannot be reached, and is considered dead;
+- no response for `SILENCE_MS`, long enough to resend a lost packet: the node cannot be reached, and is considered dead. The
+  last moments of that time belong to a new knock, so that a network that has healed meanwhile is noticed;
 - no address, or an error of this node's own: nothing is known, and the session time-out decides.
 
 Not in Kafka, which waits for broker.session.timeout.ms; safe, because fencing and pre-votes are.
@@ -45,6 +46,15 @@ class Answer(Enum):
     ENDED = "ended"
     SILENCE = "silence"
     NONE = "none"
+
+
+# The answers after which the door counts as closed: to the first knock, to one behind a connection that ended, to one behind a
+# refusal, and to one that confirms an earlier finding.
+Proof = tuple[Answer, ...]
+FIRST: Proof = ()
+AFTER_AN_END: Proof = (Answer.REFUSED, Answer.ENDED)
+AFTER_A_REFUSAL: Proof = (Answer.REFUSED, Answer.ENDED, Answer.SILENCE)
+CONFIRMING: Proof = (Answer.REFUSED, Answer.SILENCE)
 
 
 class _Knock(asyncio.BufferedProtocol):
@@ -127,6 +137,8 @@ class Doors:
         self._closed_at_ms: dict[int, int] = {}
         # Nodes that were alive when they were last heard: only their end is news.
         self._alive: dict[int, None] = {}
+        # Nodes whose last knock got no response: unlike a refusal, that may be because this node is cut off.
+        self.silent: set[int] = set()
         self._stopped = False
 
     def add(self, node_id: int, host: str, port: int) -> None:
@@ -136,7 +148,15 @@ class Doors:
     def suspect(self, node_id: int) -> None:
         """A connection with the node has ended: knock, unless that is being done."""
         if node_id in self._addresses and node_id not in self._knocking and not self._stopped:
-            self._knock(node_id, SILENCE_MS)
+            self._knock(node_id, FIRST)
+
+    def confirm(self, node_id: int) -> None:
+        """Its door was found closed a moment ago: one short knock says whether it still is."""
+        knock = self._knocking.pop(node_id, None)
+        if knock is not None:
+            knock.cancel()
+        if not self._stopped:
+            self._knock(node_id, CONFIRMING)
 
     def heard(self, node_id: int) -> None:
         """The node is alive: what a knock from before finds out is about its former life, or its former address.
@@ -166,22 +186,26 @@ class Doors:
             knock.cancel()
         self._knocking.clear()
 
-    def _knock(self, node_id: int, patience_ms: int, *, again: bool = False) -> None:
-        knock = _Knock(self._clock, patience_ms, lambda answer: self._knocked(node_id, answer, again=again))
+    def _knock(self, node_id: int, proof: Proof) -> None:
+        patience_ms = SECOND_KNOCK_MS if Answer.SILENCE in proof else SILENCE_MS - SECOND_KNOCK_MS
+        knock = _Knock(self._clock, patience_ms, lambda answer: self._knocked(node_id, answer, proof))
         self._knocking[node_id] = knock
         self._network.connect(*self._addresses[node_id], lambda: knock, knock.failed, on_resolved=knock.resolved)
 
-    def _knocked(self, node_id: int, answer: Answer, *, again: bool) -> None:
+    def _knocked(self, node_id: int, answer: Answer, proof: Proof) -> None:
         del self._knocking[node_id]
+        (self.silent.add if answer is Answer.SILENCE else self.silent.discard)(node_id)
         if answer is Answer.OPEN:
             self.heard(node_id)
-        elif answer in (Answer.REFUSED, Answer.ENDED) and not again:
+        elif answer in proof:
+            self._closed(node_id)
+        elif answer is Answer.SILENCE:
+            self._knock(node_id, CONFIRMING)
+        elif answer is not Answer.NONE:
             # Its next life may be about to listen.
             at_ms = self._clock.monotonic_ms() + SECOND_KNOCK_AFTER_MS
-            patience_ms = SECOND_KNOCK_MS if answer is Answer.REFUSED else SILENCE_MS
-            self._knocking[node_id] = self._clock.call_at(at_ms, lambda: self._knock(node_id, patience_ms, again=True))
-        elif answer is not Answer.NONE:
-            self._closed(node_id)
+            second = AFTER_A_REFUSAL if answer is Answer.REFUSED else AFTER_AN_END
+            self._knocking[node_id] = self._clock.call_at(at_ms, lambda: self._knock(node_id, second))
 
     def _closed(self, node_id: int) -> None:
         if node_id in self._alive:

@@ -112,6 +112,8 @@ def _cluster(page: Page, broker: Broker) -> None:
     page.gauge(f"{name}_globalpartitioncount", "Partitions of the cluster.", sum(map(len, partitions)))
     offline = sum(one.leader < 0 for those in partitions for one in those.values())
     page.gauge(f"{name}_offlinepartitionscount", "Partitions of the cluster without a leader.", offline)
+    name = "kafka_controller_controllerstats_uncleanleaderelections_total"
+    page.counter(name, "Leaders that this controller has elected from outside ISR and ELR.", broker.controller.unclean_elections)
     name, quorum = "kafka_server_raft_metrics", broker.driver
     page.gauge(f"{name}_current_state_info", "The role of this node in the quorum.", {quorum.core.role.value: 1}, "state")
     page.gauge(f"{name}_current_leader", "The node that leads the quorum; -1 when it is not known.", quorum.leader_id)

@@ -13,7 +13,7 @@ from typing import Any, Protocol
 from tinykraft_wire.client.retriable import error_of
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.message import Request
-from tinykraft_wire.protocol.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
+from tinykraft_wire.protocol.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse, ReplicaLogEnd
 from tinykraft_wire.protocol.messages.broker_registration import BrokerRegistrationRequest, BrokerRegistrationResponse
 
 from tinykraft.clock.port import Clock, Timer
@@ -68,6 +68,7 @@ class Lifecycle:
         on_registered: Callable[[], None],
         on_unfenced: Callable[[], None],
         on_fatal: Callable[[str], None],
+        log_ends: Callable[[], list[ReplicaLogEnd]] = list,
     ) -> None:
         self._node_id = node_id
         self._clock = clock
@@ -79,6 +80,9 @@ class Lifecycle:
         self._on_registered = on_registered
         self._on_unfenced = on_unfenced
         self._on_fatal = on_fatal
+        self._log_ends = log_ends
+        # Whether there are log ends that no heartbeat has taken along.
+        self._has_news = False
         self._timer: Timer | None = None
         self._under_way = False
         self._on_stopped: Callable[[], None] = lambda: None
@@ -96,6 +100,11 @@ class Lifecycle:
         """There is another controller, or more metadata: what waits need not wait for its time."""
         if self._timer is not None and self.phase is not Phase.STOPPED:
             self._next(0)
+
+    def report(self) -> None:
+        """An election may wait for `log_ends()`: send them now, or right after the heartbeat in flight."""
+        self._has_news = True
+        self.hurry()
 
     def leave(self, timeout_ms: int, on_stopped: Callable[[], None]) -> None:
         """Ask for leave: the controller moves the leaders away first. `on_stopped` is called at the latest after `timeout_ms`."""
@@ -138,7 +147,9 @@ class Lifecycle:
             broker_id=self._node_id,
             current_metadata_offset=self._metadata_offset(),
             want_shut_down=self.phase is Phase.STOPPING,
+            log_ends=self._log_ends(),
         )
+        self._has_news = False
         self._controller.submit(request, HEARTBEAT_VERSION, self._heard)
 
     def _registered(self, response: BrokerRegistrationResponse) -> None:
@@ -191,7 +202,7 @@ class Lifecycle:
             if self.phase is Phase.FENCED:
                 self.phase = Phase.SERVING
                 self._on_unfenced()
-            self._next(self._interval_ms)
+            self._next(0 if self._has_news else self._interval_ms)
 
     def _heard_while_stopping(self, code: ErrorCode, response: BrokerHeartbeatResponse) -> None:
         """Without a controller nobody can give leave: the others may have stopped as well."""

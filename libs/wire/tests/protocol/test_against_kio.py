@@ -26,6 +26,8 @@ from tinykraft_wire.protocol.types import ZERO_UUID
 ELSEWHERE = {metadata_records.__name__, group_records.__name__}
 CLASSES = [cls for cls in message_classes() if cls.__module__ not in ELSEWHERE]
 PLAIN_SAMPLES = 6
+# Tagged fields that Kafka does not have.
+PRIVATE = {"BrokerHeartbeatRequest": "log_ends"}
 EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 MILLISECOND = datetime.timedelta(milliseconds=1)
 
@@ -55,7 +57,7 @@ def plain(name: str) -> str:
 
 
 def assert_same(ours: Struct, theirs: Any, version: int) -> None:
-    present = [field for field in ours.FIELDS if version in field.versions]
+    present = [field for field in ours.FIELDS if version in field.versions and field.name != PRIVATE.get(type(ours).__name__)]
     names = [field.name for field in dataclasses.fields(theirs)]
     assert [field.name.removesuffix("_ms") for field in present] == [plain(name) for name in names]
     for field, name in zip(present, names, strict=True):
@@ -88,6 +90,8 @@ def test_bytes_and_values_are_the_same(cls: type[Message]) -> None:
         read, write = entity_reader(theirs), entity_writer(theirs)
         for style in STYLES + ("plain",) * PLAIN_SAMPLES:
             message = generate(cls, version, rng, style)
+            if cls.__name__ in PRIVATE:
+                setattr(message, PRIVATE[cls.__name__], None)
             data = body_bytes(message, version)
             value, end = read(data, 0)
             assert end == len(data), (version, style)

@@ -18,6 +18,7 @@ SCRIPTS: dict[str, Callable[[int | str], Scenario]] = {
     **{name_of(one): partial(ScriptedCluster, one, "cluster") for one in cluster_scripts.SCRIPTS},
     **{name_of(one): partial(ScriptedCluster, one, "cluster") for one in impostor_scripts.SCRIPTS},
     **{name_of(one): partial(ScriptedCluster, one, "cluster-beyond") for one in cluster_scripts.BEYOND_BUDGET},
+    **{name_of(one): partial(ScriptedCluster, one, "cluster-flushed") for one in cluster_scripts.FLUSHED},
     **{name_of(one): partial(ScriptedCluster, one, "cluster-compacted") for one in compaction_scripts.SCRIPTS},
 }
 

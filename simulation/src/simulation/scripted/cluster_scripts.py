@@ -2,6 +2,7 @@
 
 from tinykraft.metadata.records import decode_record
 from tinykraft.network.simulated import SimulatedNetwork
+from tinykraft.node.doors import SILENCE_MS
 from tinykraft.storage.simulated import LONG_QUEUE_MS
 from tinykraft.storage.simulated_nodes import Directory
 from tinykraft_wire.protocol.messages.metadata_records import PartitionChangeRecord
@@ -202,6 +203,23 @@ def clients_crowd_a_broker(run: ScriptedCluster) -> None:
     crowd.crash()
 
 
+def all_are_cut_off(run: ScriptedCluster) -> None:
+    """Each broker has just found the others silent when the network heals, and one of them becomes the controller."""
+    run.let_pass(FORGOTTEN_MS)
+    epoch = run.audit.quorum_epoch
+    for host in run.hosts:
+        run.isolate(host)
+    brokers = [host.broker for host in run.hosts if host.broker is not None]
+    run.wait_until("no controller is active", lambda: not any(one.controller.active for one in brokers))
+    for host in run.hosts:
+        run.cut_connections(host, run.others(host)[0])
+        run.cut_connections(host, run.others(host)[1])
+    run.let_pass(SILENCE_MS + 100)
+    run.wires.heal()
+    run.wait_until("there is a new controller", lambda: run.audit.quorum_epoch > epoch)
+    run.let_pass(ROUND_MS)
+
+
 def _cut_repeatedly(run: ScriptedCluster, one: Host, other: Host) -> None:
     for _ in range(3):
         run.cut_connections(one, other)
@@ -250,6 +268,31 @@ def all_lose_power(run: ScriptedCluster) -> None:
         run.cut_power(host)
 
 
+def two_lose_power_and_the_third_stops(run: ScriptedCluster) -> None:
+    """The only intact replica leaves a full ISR, so it is not eligible; the torn ones leave after it, and are back first."""
+    key, intact = run.partition, run.controller
+    torn = run.others(intact)
+    for host in torn:
+        host.storage.delay_fsyncs(2 * ROUND_MS)
+    run.let_pass(ROUND_MS)
+    for host in torn:
+        run.cut_power(host)
+    intact.restart_after_ms = None
+    intact.stop()
+    run.let_pass(1)
+    for host in torn:
+        host.start()
+    partition = run.audit.view.partitions[key]
+    run.wait_until("no replica is eligible", lambda: not partition.isr and not partition.elr)
+    run.wait_until("only the torn ones run", lambda: intact.broker is None and all(host.ready for host in torn))
+    run.let_pass(2 * ROUND_MS)
+
+
+def all_lose_power_while_they_flush(run: ScriptedCluster) -> None:
+    """With flush.messages=1, the records that wait for an fsync have not been acknowledged."""
+    all_lose_power(run)
+
+
 SCRIPTS = (
     leader_is_cut_off,
     leader_dies_before_answering,
@@ -264,7 +307,10 @@ SCRIPTS = (
     controller_dies_while_fencing,
     names_fail,
     clients_crowd_a_broker,
+    all_are_cut_off,
     disk_of_a_leader_fails,
+    two_lose_power_and_the_third_stops,
     leader_loses_power_and_is_back_at_once,
 )
 BEYOND_BUDGET = (all_lose_power,)
+FLUSHED = (all_lose_power_while_they_flush,)

@@ -1,10 +1,23 @@
 """BrokerHeartbeat (63): a broker is alive, and how far it has replayed the metadata.
 
-1 names log directories that failed.
+1 names log directories that failed. `log_ends` is not Apache Kafka's, which skips tagged fields that it does not know.
 """
 
-from tinykraft_wire.protocol.message import Request, Response
+from tinykraft_wire.protocol.message import Request, Response, Struct
 from tinykraft_wire.protocol.types import UUID, array, boolean, int16, int32, int64, uuid_
+
+# The last tag of one byte. Kafka numbers its own from 0 without gaps.
+LOG_ENDS_TAG = 127
+
+
+class ReplicaLogEnd(Struct):
+    """Where a replica's log ends while its partition has no leader. `last_epoch` is that of its last record, -1 without one."""
+
+    topic_id: UUID = uuid_()
+    partition_index: int = int32()
+    current_leader_epoch: int = int32()
+    last_epoch: int = int32()
+    end_offset: int = int64()
 
 
 class BrokerHeartbeatRequest(Request, key=63, versions="0-2", flexible="0+", listeners=("controller",)):
@@ -17,6 +30,8 @@ class BrokerHeartbeatRequest(Request, key=63, versions="0-2", flexible="0+", lis
     want_shut_down: bool = boolean()
     offline_log_dirs: list[UUID] = array(uuid_, "1+", tag=0)
     cordoned_log_dirs: list[UUID] | None = array(uuid_, "2+", nullable="2+", default=None, tag=1)
+    # Null from a broker that never reports any.
+    log_ends: list[ReplicaLogEnd] | None = array(ReplicaLogEnd, nullable="0+", default=None, tag=LOG_ENDS_TAG)
 
 
 class BrokerHeartbeatResponse(Response, key=63, versions="0-2", flexible="0+"):

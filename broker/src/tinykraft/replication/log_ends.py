@@ -1,0 +1,36 @@
+"""What this node tells the controller of partitions without a leader, to elect the most complete log (docs/adr/0041)."""
+
+from collections.abc import Iterable
+
+from tinykraft_wire.protocol.messages.broker_heartbeat import ReplicaLogEnd
+
+from tinykraft.metadata.image import NO_LEADER, MetadataImage
+from tinykraft.replication.partition import NO_EPOCH, Partition
+
+
+def log_ends(partitions: Iterable[Partition]) -> list[ReplicaLogEnd]:
+    return [_end_of(one) for one in partitions if one.image is not None and one.image.leader == NO_LEADER]
+
+
+def _end_of(partition: Partition) -> ReplicaLogEnd:
+    log = partition.log
+    # Not the latest epoch of the log: one in which this node led and wrote nothing says nothing of its records.
+    last_epoch = log.epochs.epoch_at(log.log_end_offset - 1) if log.log_start_offset < log.log_end_offset else NO_EPOCH
+    return ReplicaLogEnd(
+        topic_id=partition.topic_id,
+        partition_index=partition.index,
+        current_leader_epoch=partition.leader_epoch,
+        last_epoch=last_epoch,
+        end_offset=log.log_end_offset,
+    )
+
+
+def has_lost_a_leader(before: MetadataImage, after: MetadataImage) -> bool:
+    """Whether a partition has changed and is without a leader: there may be something new to report."""
+    for name, topic in after.topics.items():
+        old = before.topics.get(name)
+        if old is not None and old is not topic:
+            for index, state in topic.partitions.items():
+                if state.leader == NO_LEADER and state is not old.partitions.get(index):
+                    return True
+    return False

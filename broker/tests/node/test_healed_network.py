@@ -1,0 +1,28 @@
+"""A broker that was merely out of reach is not fenced once the network is whole again; a dead one is fenced as early as ever."""
+
+from itertools import permutations
+
+import pytest
+
+from .machines import IDS, Machines
+
+
+def fenced(machines: Machines) -> set[int]:
+    """By the newest decisions of the active controller."""
+    images = [one.broker.controller._image for one in machines.up if one.broker.controller.active]
+    return {node_id for image in images for node_id, known in image.brokers.items() if known.fenced}
+
+
+@pytest.mark.parametrize("connections", ["hang", "end"])
+@pytest.mark.parametrize("apart_ms", [1200, 4000, 5300, 6600, 8000])
+def test_nobody_is_fenced_after_all_were_cut_off(machines: Machines, apart_ms: int, connections: str) -> None:
+    for one, other in permutations(IDS, 2):
+        machines.wires.part(machines[one].host, machines[other].host)
+        if connections == "end":
+            machines.wires.cut_connections(machines[one].host, machines[other].host)
+    machines.run(apart_ms)
+    machines.wires.heal()
+    for _ in range(1000):
+        machines.run(10)
+        assert fenced(machines) == set()
+    assert machines.controller in IDS
