@@ -231,6 +231,8 @@ class BoardServices:
         if asked.path.startswith("/v1/articles/"):
             article_id = asked.path.rpartition("/")[2]
             article = state.articles.get(article_id)
+            if article is not None and article.get("hidden_reason"):
+                raise Refusal(410, "deleted")
             if article is None or article["version"] < int(asked.query.get("at_least", 0)):
                 if article_id in state.deleted | self.now.deleted:
                     raise Refusal(410, "deleted")
@@ -239,7 +241,12 @@ class BoardServices:
                 article = state.articles[article_id] = copy.copy(self._find(article_id))
             liked = (article_id, str(asked.caller.id)) in self.now.likes if asked.caller else None
             return self._shown(article) | {"liked": liked}
-        found = sorted(state.articles.values(), key=self._order(asked.query.get("sort", "new")), reverse=True)
+        return self._list(asked)
+
+    def _list(self, asked: Question) -> Json:
+        state, order = self.projected, self._order(asked.query.get("sort", "new"))
+        hidden = {one["id"] for one in state.articles.values() if one.get("hidden_reason")}
+        found = sorted((one for one in state.articles.values() if one["id"] not in hidden), key=order, reverse=True)
         if asked.path == "/v1/articles":
             found = [one for one in found if asked.query.get("board_id") in (None, one["board_id"])]
         else:
@@ -247,17 +254,21 @@ class BoardServices:
         if "ids" in asked.query:
             found = [one for one in found if one["id"] in asked.query["ids"].split(",")]
         size = int(asked.query.get("page_size", 20))
-        if not asked.query.get("cursor", "0").isdigit():
+        place = asked.query.get("cursor", "0").split("-")
+        if not all(part.isdigit() for part in place):
             raise Refusal(400, "invalid", errors=[{"field": "cursor", "problem": "not ours", "code": "invalid"}])
-        first = int(asked.query["cursor"]) if "cursor" in asked.query else size * (int(asked.query.get("page", 1)) - 1)
+        first = size * (int(asked.query.get("page", 1)) - 1)
+        if "cursor" in asked.query:
+            first += sum(order(one) >= tuple(map(int, place)) for one in found)
         items = []
         for one in found[first : first + size]:
             item = self._shown(one)
             assert asked.query.get("view") == "short", "pages show excerpts, and do not ask for whole texts"
             item["excerpt"] = " ".join(item.pop("content").split())[:200]
             items.append(item)
-        next_cursor = str(first + size) if len(found) > first + size else None
-        return {"items": items, "next_cursor": next_cursor, "total": len(found), "sort": asked.query.get("sort", "new")}
+        next_cursor = "-".join(map(str, order(found[first + size - 1]))) if len(found) > first + size else None
+        page = {"items": items, "next_cursor": next_cursor, "total": len(found), "sort": asked.query.get("sort", "new")}
+        return page | {"deleted": sorted((state.deleted | hidden) & set(asked.query.get("ids", "").split(",")))}
 
     def _order(self, sort: str) -> Callable[[Json], tuple[int, int]]:
         """What read-view sorts articles by, the greatest first."""
@@ -277,8 +288,16 @@ class BoardServices:
             raise Refusal(404, "not_found")
         return self.now.articles[article_id]
 
+    def _access(self, article: Json, caller: Any) -> Json:
+        is_hidden = bool(article.get("hidden_reason"))
+        is_theirs = caller is not None and (caller.is_staff or str(caller.id) == article["writer_id"])
+        return {"id": article["id"], "hidden": is_hidden, "readable": is_theirs or not is_hidden}
+
     def _articles(self, asked: Question) -> Any:
         parts = asked.path.split("/")[3:]
+        if parts == ["access"]:
+            ids = asked.query["ids"].split(",")
+            return {"items": [self._access(one, asked.caller) for one in self.now.articles.values() if one["id"] in ids]}
         if parts == ["states"]:
             found = [self.now.articles.get(one, {}) for one in asked.query["ids"].split(",")]
             return {"items": [one for one in found if one and not one.get("hidden_reason")], "next_cursor": None}
@@ -295,8 +314,7 @@ class BoardServices:
                 raise Refusal(403, "permission_denied")
             return self._once(asked, lambda: self.article(writer_id=asked.caller.id, **asked.body))
         article = self._find(parts[0])
-        may_change = asked.caller is not None and (asked.caller.is_staff or str(asked.caller.id) == article["writer_id"])
-        if article.get("hidden_reason") and not may_change:
+        if not self._access(article, asked.caller)["readable"]:
             raise Refusal(403, "permission_denied")
         if parts[1:]:
             return self._like(article, str(asked.caller.id), asked.method)
@@ -337,7 +355,22 @@ class BoardServices:
         counts = {name: article[name] for name in ("like_count", "like_version")}
         return {"article_id": article["id"], "liked": wanted, **counts}
 
+    def _require_article(self, asked: Question) -> None:
+        """The comment service refuses what is about a deleted or hidden article."""
+        named = set(asked.path.split("/")) | {asked.query.get("article_id"), asked.body.get("article_id")}
+        named |= {article_id for article_id, thread in self.now.comments.items() if any(one["id"] in named for one in thread)}
+        if named & self.now.deleted:
+            raise Refusal(410, "deleted")
+        for access in (self._access(one, asked.caller) for one in self.now.articles.values() if one["id"] in named):
+            if not access["readable"] or (access["hidden"] and asked.method != "GET"):
+                raise Refusal(403, "article_hidden")
+
     def _comments(self, asked: Question) -> Any:
+        if asked.method != "DELETE" and not asked.path.startswith("/v1/writers/"):
+            self._require_article(asked)
+        if asked.path.endswith("/last-comment"):
+            thread = self.now.comments.get(asked.path.split("/")[3])
+            return {"comment_id": thread[-1]["id"] if thread else None}
         if asked.method == "POST":
             return self._once(asked, lambda: self.comment(writer_id=asked.caller.id, **asked.body))
         if asked.path == "/v1/comments":

@@ -1,5 +1,6 @@
 """The home page, boards and popular articles."""
 
+import html
 import re
 from collections.abc import Callable
 from datetime import UTC, datetime
@@ -211,3 +212,27 @@ def test_a_page_waits_for_other_services_at_the_same_time_and_not_for_ever(
     services.delay_seconds = 0.5
     page = guest.get("/")
     assert page.status == 200 and "지금은 새 글을 불러올 수 없습니다" in page.text
+
+
+@pytest.mark.parametrize("sort", ["new", "active", "liked"])
+def test_the_next_page_repeats_nothing_when_posts_have_arrived(guest: Any, services: BoardServices, sort: str) -> None:
+    def rows(page: Any) -> list[str]:
+        return re.findall(r'<li data-article="(\d+)"', page.html)
+
+    def follow(page: Any, link: str) -> Any:
+        return guest.get("/b/free" + html.unescape(re.findall(rf'<a href="([^"]+)"{link}', page.html)[0]))
+
+    before = [services.article()["id"] for _ in range(130)][::-1]
+    first = page = guest.get(f"/b/free?sort={sort}")
+    seen = rows(page)
+    while 'rel="next"' in page.html:
+        for _ in range(15):
+            services.article()
+        page = follow(page, ' rel="next"')
+        seen += rows(page)
+    assert seen == before and 'aria-current="page">4<' in page.html
+    third = follow(first, ">3<")
+    assert rows(third) == before[80:120] and rows(follow(third, ' rel="prev"')) == before[40:80]
+    assert rows(guest.get(f"/b/free?sort={sort}&page=3"))[5:] == before[40:75]
+    beyond = follow(third, ">5<")
+    assert beyond.status == 303 and rows(guest.get(beyond.location)) == before[120:]

@@ -15,16 +15,16 @@ from board_web.accounts.selectors import user_by_name
 from board_web.pages import board, people
 from board_web.pages.kept_lists import kept_for_guests
 from board_web.pages.own_writes import OwnWrites
+from board_web.pages.paging import Place
 from board_web.pages.read_counts import add_views
 from board_web.pages.upstream import part, part_or_none
+from board_web.pages.views.answers import see_other
 from board_web.pages.views.errors import nobody
 from board_web.pages.views.signed_in import user_of
 
 HOME_POPULAR = 5
 HOME_NEWEST = 25
 ROWS = 40
-# Further back by cursor: counting rows would cost more with every page.
-NUMBERED_PAGES = 10
 SORTS = {board.NEWEST: _("Newest"), "active": _("Recently commented"), "liked": _("Most liked")}
 PERSON_ROWS = 20
 POPULAR_DAYS = 7
@@ -64,20 +64,22 @@ def show_board(request: HttpRequest, slug: str) -> HttpResponse:
     shown = board.boards.by_slug(slug)
     if shown is None:
         raise Http404
-    number, cursor, sort = _page_number(request), request.GET.get("before"), request.GET.get("sort", board.NEWEST)
+    place = Place.of(request.GET)
+    number, cursor, sort = place.number, place.cursor, request.GET.get("sort", board.NEWEST)
     if sort not in SORTS:
         raise Http404
-    page = None if cursor else number
-    found = board.articles(board_id=shown["id"], page_size=ROWS, sort=sort, page=page, cursor=cursor)
+    found = board.articles(board_id=shown["id"], page_size=ROWS, sort=sort, page=place.counted, cursor=cursor)
     sort = found["sort"]
-    if number > 1 and not found["items"]:
-        raise Http404
+    if number is not None and number > 1 and not found["items"]:
+        if not cursor:
+            raise Http404
+        # The list is shorter behind the cursor than the numbers promised.
+        return see_other(request.path + place.address_of(number - 1, sort))
     own = OwnWrites(request.session)
     has_newest = sort == board.NEWEST and number == 1 and not cursor
     items = own.complete_list(found["items"], shown["id"]) if has_newest else own.complete_items(found["items"])
     people.add_names(items)
     add_views(items)
-    pages = min(NUMBERED_PAGES, -(-found["total"] // ROWS))
     context = {
         "board": shown,
         "may_write": board.may_write(user_of(request), shown),
@@ -87,22 +89,13 @@ def show_board(request: HttpRequest, slug: str) -> HttpResponse:
         "behind_seconds": _behind(found),
         "sorts": SORTS,
         "sort": sort,
-        # What the links to other pages keep.
-        "kept": "" if sort == board.NEWEST else f"sort={sort}&",
-        "number": page,
-        "previous": None if cursor else number - 1,
-        "next": None if cursor else number + 1,
-        "numbers": range(1, pages + 1) if pages > 1 else [],
-        "older": found["next_cursor"] if cursor or number >= NUMBERED_PAGES else None,
+        "number": number,
+        "previous": number and number - 1,
+        "next": number and number + 1,
+        "numbers": place.numbers(-(-found["total"] // ROWS), found["next_cursor"], sort),
+        "older": place.older(found["next_cursor"], sort),
     }
     return render(request, "pages/board.html", context)
-
-
-def _page_number(request: HttpRequest) -> int:
-    text = request.GET.get("page", "1")
-    if text not in map(str, range(1, NUMBERED_PAGES + 1)):
-        raise Http404
-    return int(text)
 
 
 def _of_person(view: Callable[[HttpRequest, User, str | None], HttpResponse]) -> Callable[..., HttpResponse]:

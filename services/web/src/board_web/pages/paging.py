@@ -1,0 +1,69 @@
+"""The addresses of a board's pages.
+
+A link to a later page names the last post of this one, so that posts which arrive meanwhile push nothing onto it that was read
+already: `?page=2&before=CURSOR`, and `?page=4&before=CURSOR&skip=2` further on. `?page=2` alone counts from the top.
+"""
+
+from dataclasses import dataclass
+from typing import Self
+from urllib.parse import urlencode
+
+from django.http import Http404, QueryDict
+
+from board_web.pages.board import NEWEST
+
+# Further back by cursor alone: counting rows would cost more with every page.
+NUMBERED_PAGES = 10
+
+
+@dataclass(frozen=True)
+class Place:
+    """Where a page is in its list: `skip` whole pages behind the cursor, or behind the top. Older pages have no `number`."""
+
+    number: int | None
+    cursor: str | None
+    skip: int
+
+    @classmethod
+    def of(cls, query: QueryDict) -> Self:
+        """Http404 for a number that no page has."""
+        cursor, number = query.get("before") or None, _number(query.get("page", "1"), range(1, NUMBERED_PAGES + 1))
+        if cursor is None:
+            return cls(number, None, number - 1)
+        return cls(number if number > 1 else None, cursor, _number(query.get("skip", "0"), range(max(1, number - 1))))
+
+    @property
+    def counted(self) -> int:
+        """The number of the page as read-view counts: from the cursor."""
+        return self.skip + 1
+
+    def address_of(self, number: int, sort: str, next_cursor: str | None = None) -> str:
+        """Of another numbered page. `next_cursor`: the end of this one."""
+        if self.number is not None:
+            if number > self.number and next_cursor is not None:
+                return _address(sort, page=number, before=next_cursor, skip=number - self.number - 1)
+            if self.cursor is not None and number >= self.number - self.skip:
+                return _address(sort, page=number, before=self.cursor, skip=self.skip + number - self.number)
+        return _address(sort, page=number)
+
+    def numbers(self, pages: int, next_cursor: str | None, sort: str) -> list[tuple[int, str]]:
+        """The numbered pages with their addresses; none when there is only one. `pages`: how many the whole list fills."""
+        if self.number is not None:
+            pages = self.number if next_cursor is None else max(pages, self.number + 1)
+        numbers = range(1, min(pages, NUMBERED_PAGES) + 1) if pages > 1 else ()
+        return [(number, self.address_of(number, sort, next_cursor)) for number in numbers]
+
+    def older(self, next_cursor: str | None, sort: str) -> str | None:
+        """The address of the next page, where that has no number."""
+        return _address(sort, before=next_cursor) if next_cursor and self.number in (None, NUMBERED_PAGES) else None
+
+
+def _number(text: str, allowed: range) -> int:
+    if text not in map(str, allowed):
+        raise Http404
+    return int(text)
+
+
+def _address(sort: str, **place: str | int) -> str:
+    order = {} if sort == NEWEST else {"sort": sort}
+    return f"?{urlencode(order | {name: value for name, value in place.items() if value})}"
