@@ -144,8 +144,8 @@ def test_a_deleted_article_is_gone_and_stays_gone(board: RunningBoard) -> None:
     board.made("article", "DELETE", f"articles/{article_id}")
     with board.origins_stopped():
         wait_until(lambda: gone(board, article_id), "the article gone from the projection")
-    # A comment that comes later does not bring it back.
-    board.comment(article_id)
+    late = board.call("comment", "POST", "comments", {"article_id": article_id, "content": "late"})
+    assert late.status_code == board.call("comment", "GET", "comments", article_id=article_id).status_code == 410
     groups_at_the_end(board)
     assert gone(board, article_id)
 

@@ -99,7 +99,10 @@ def article_summary(history: History) -> dict[str, Any]:
 
 
 def comment_count(history: History) -> dict[str, Any]:
-    """An item of /v1/comment-counts."""
+    """An item of /v1/comment-counts. That of a deleted article is withheld."""
+    if history.deleted and history.comment_version:
+        nothing = {"comment_count": 0, "comment_version": 0, "last_comment_at": None}
+        return {"article_id": history.article_id, "withheld": True, **nothing}
     written = [event.data["created_at"] for event in history.comment_events if "created_at" in event.data]
     return {
         "article_id": history.article_id,

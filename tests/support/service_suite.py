@@ -49,6 +49,8 @@ def prepare(settings_module: str) -> None:
         "DATABASE_URL": "sqlite:////nonexistent/database",
         "VALKEY_URL": f"redis://{NOBODY}/0",
         "KAFKA_BOOTSTRAP_SERVERS": NOBODY,
+        "ARTICLE_URL": f"http://{NOBODY}",
+        "READ_VIEW_URL": f"http://{NOBODY}",
         **_key_files(),
     }
     django.setup()

@@ -88,3 +88,11 @@ def test_a_reason_is_needed(staff: Client, article_id: str, body: Any) -> None:
     answer = hide(staff, article_id, body)
     assert (answer.status_code, answer.json()["errors"][0]["field"]) == (400, "reason")
     assert hide(staff, "5").status_code == 404
+
+
+def test_other_services_learn_who_may_read_it(staff: Client, article_id: str) -> None:
+    path = f"/v1/articles/access?ids={article_id},123"
+    assert Client().get(path).json()["items"] == [{"id": article_id, "hidden": False, "readable": True}]
+    hide(staff, article_id)
+    found = [reader.get(path).json()["items"] for reader in (Client(), client_of(READER), client_of(AUTHOR), staff)]
+    assert found == [[{"id": article_id, "hidden": True, "readable": readable}] for readable in (False, False, True, True)]

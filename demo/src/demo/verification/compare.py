@@ -69,7 +69,7 @@ def _check_promise(
         answer = board.find("article", f"articles/{article_id}/likes/me", by=entry.user_id)
         liked = bool(answer and answer.json()["liked"])
         differences.expect(f"{name}, like of user {entry.user_id}", entry.operation == "like", liked)
-    elif entry.operation in ("comment", "uncomment"):
+    elif entry.operation in ("comment", "uncomment") and article_id not in origins.deleted:
         answer = board.find("comment", f"comments/{entry.comment_id}")
         present = bool(answer and not answer.json().get("deleted", False))
         differences.expect(f"{name}, comment {entry.comment_id}", entry.operation == "comment", present)

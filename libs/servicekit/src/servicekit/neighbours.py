@@ -16,7 +16,8 @@ NOT_FOUND = 404
 class Neighbours:
     """A few open connections, shared by all threads."""
 
-    def __init__(self, connections: int) -> None:
+    def __init__(self, connections: int, timeout_seconds: float | None = None) -> None:
+        self._timeout_seconds = timeout_seconds
         self._session = requests.Session()
         self._session.trust_env = False
         for scheme in ("http://", "https://"):
@@ -26,7 +27,7 @@ class Neighbours:
         """The body of a response; None for 404. `authorization`: the caller's header, passed on. Unavailable."""
         headers = {HEADER: require_id()} | ({"Authorization": authorization} if authorization is not None else {})
         try:
-            answer = self._session.get(url, params=query, timeout=TIMEOUT_SECONDS, headers=headers)
+            answer = self._session.get(url, params=query, timeout=self._timeout_seconds or TIMEOUT_SECONDS, headers=headers)
             if answer.status_code == NOT_FOUND:
                 return None
             answer.raise_for_status()

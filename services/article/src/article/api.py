@@ -136,6 +136,20 @@ class StatesQuery(ArticlePageQuery):
     ids = IdsField(required=False, help_text="Comma-separated ids: these articles instead of a page.")
 
 
+class AccessQuery(serializers.Serializer[Any]):
+    ids = IdsField(help_text="Comma-separated ids of articles.")
+
+
+class AccessOutput(serializers.Serializer[Any]):
+    id = IdField()
+    hidden = serializers.BooleanField()
+    readable = serializers.BooleanField(help_text="Whether the caller may read it.")
+
+
+class AccessListOutput(serializers.Serializer[Any]):
+    items = AccessOutput(many=True)
+
+
 class BoardsView(APIView):
     """All boards."""
 
@@ -187,6 +201,20 @@ class StatesView(APIView):
             selectors.article_page(before_id=query["cursor"], limit=size + 1), size, lambda article: str(article.id)
         )
         return Response(StateListOutput(listed(items, next_cursor)).data)
+
+
+class AccessView(APIView):
+    """Who may read articles: for services that keep what belongs to them."""
+
+    @extend_schema(operation_id="articles_access", parameters=[AccessQuery], responses=AccessListOutput)
+    def get(self, request: Request) -> Response:
+        """Those of the articles that exist: whether each is hidden, and whether the caller may read it."""
+        reader = reader_of(request)
+        items = [
+            {"id": article.id, "hidden": bool(article.hidden_reason), "readable": selectors.may_read(article, reader)}
+            for article in selectors.articles_for_access(query_of(request, AccessQuery)["ids"])
+        ]
+        return Response(AccessListOutput({"items": items}).data)
 
 
 class ArticleView(APIView):

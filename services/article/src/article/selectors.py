@@ -32,9 +32,19 @@ def article_get(article_id: int) -> Article:
 def article_read(article_id: int, reader: Caller | None) -> Article:
     """As `article_get`. PermissionDenied when it is hidden, and the reader is neither its author nor staff."""
     article = article_get(article_id)
-    if article.hidden_reason and (reader is None or not (reader.is_staff or reader.id == article.writer_id)):
+    if not may_read(article, reader):
         raise PermissionDenied(f"article {article_id} was hidden by staff")
     return article
+
+
+def may_read(article: Article, reader: Caller | None) -> bool:
+    """A hidden article is for its author and staff."""
+    return not article.hidden_reason or (reader is not None and (reader.is_staff or reader.id == article.writer_id))
+
+
+def articles_for_access(article_ids: Sequence[int]) -> list[Article]:
+    """Those of them that there are, hidden or not, with only what `may_read` needs."""
+    return list(Article.objects.filter(id__in=article_ids).only("writer_id", "hidden_reason"))
 
 
 def articles_by_id(article_ids: Sequence[int]) -> list[Article]:

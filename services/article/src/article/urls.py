@@ -12,6 +12,7 @@ urlpatterns = [
     path("v1/boards", api.BoardsView.as_view()),
     path("v1/articles", api.ArticlesView.as_view()),
     path("v1/articles/states", api.StatesView.as_view()),
+    path("v1/articles/access", api.AccessView.as_view()),
     path("v1/articles/<id:article_id>", api.ArticleView.as_view()),
     path("v1/articles/<id:article_id>/hidden", api.HiddenView.as_view()),
     path("v1/articles/<id:article_id>/likes", api.LikesView.as_view()),

@@ -15,7 +15,8 @@ from servicekit.parsing import query_of
 from servicekit.problems import Conflict
 
 from comment import selectors, services
-from comment.models import CONTENT_MAX, DEPTH_MAX, PATH_PART, Comment
+from comment.articles import articles
+from comment.models import CONTENT_MAX, DEPTH_MAX, PATH_PART, Comment, Thread
 
 PATH = f"([0-9a-f]{{{PATH_PART}}}){{1,{DEPTH_MAX}}}"
 
@@ -54,6 +55,7 @@ class CountOutput(serializers.Serializer[Any]):
     comment_count = serializers.IntegerField()
     comment_version = serializers.IntegerField()
     last_comment_at = TimeField(allow_null=True, help_text="The time of the newest comment, even if it has been deleted.")
+    withheld = serializers.BooleanField(required=False, help_text="Only in a list, and only when true: the zeros are no counts.")
 
 
 class CommentListOutput(serializers.Serializer[Any]):
@@ -69,6 +71,11 @@ class ThreadOutput(CommentListOutput):
 class PlaceOutput(serializers.Serializer[Any]):
     article_id = IdField()
     cursor = serializers.CharField(allow_null=True, help_text="The cursor of the page with the comment; null for the first page.")
+
+
+class LastOutput(serializers.Serializer[Any]):
+    article_id = IdField()
+    comment_id = IdField(allow_null=True, help_text="Null when the article has no comments.")
 
 
 class CountListOutput(serializers.Serializer[Any]):
@@ -96,21 +103,38 @@ class CountsQuery(serializers.Serializer[Any]):
     ids = IdsField(help_text="Comma-separated ids of articles.")
 
 
+def _token(request: Request) -> str | None:
+    """The caller's header, for the article service. One that is not valid has been refused by now."""
+    return request.headers.get("Authorization") or None
+
+
+def _comment(request: Request, comment_id: int, *, to_write: bool = False) -> Comment:
+    """The comment, if its article allows that."""
+    comment = selectors.comment_get(comment_id)
+    articles.require(comment.article_id, _token(request), to_write=to_write)
+    return comment
+
+
 class CommentsView(APIView):
     """All comments."""
 
     @extend_schema(request=CommentCreateInput, parameters=[idempotency.PARAMETER], responses={201: CommentOutput})
     def post(self, request: Request) -> Response:
-        """Write a comment, or a reply to the one that `parent_id` names."""
+        """Write a comment, or a reply to the one that `parent_id` names. 410 for a deleted article, 403 for a hidden one."""
         given = CommentCreateInput.read(request)
+        articles.require(given["article_id"], _token(request), to_write=True)
         comment = services.comment_create(writer_id=caller_of(request).id, request_key=idempotency.key_of(request), **given)
         return Response(CommentOutput(comment).data, status=status.HTTP_201_CREATED)
 
     @extend_schema(operation_id="comments_list", parameters=[CommentListQuery], responses=ThreadOutput)
     def get(self, request: Request) -> Response:
-        """The comments of an article, each followed by its replies, and how many there are."""
+        """The comments of an article, each followed by its replies, and how many there are.
+
+        410 when the article was deleted; 403 while it is hidden, except for its author and staff.
+        """
         query = query_of(request, CommentListQuery)
         article_id, size = query["article_id"], query["page_size"]
+        articles.require(article_id, _token(request))
         found = selectors.comment_list(article_id=article_id, after_path=query["cursor"], limit=size + 1)
         items, next_cursor = page(found, size, lambda comment: comment.path)
         thread = selectors.thread_get(article_id)
@@ -123,8 +147,10 @@ class StatesView(APIView):
 
     @extend_schema(operation_id="comments_states", parameters=[StatesQuery], responses=StateListOutput)
     def get(self, request: Request) -> Response:
-        """Those of the comments that are not deleted."""
-        return Response(StateListOutput({"items": selectors.comments_by_id(query_of(request, StatesQuery)["ids"])}).data)
+        """Those of the comments that are not deleted, and whose articles the caller may read."""
+        found = selectors.comments_by_id(query_of(request, StatesQuery)["ids"])
+        readable = articles.readable((comment.article_id for comment in found), _token(request))
+        return Response(StateListOutput({"items": [comment for comment in found if comment.article_id in readable]}).data)
 
 
 class WriterView(APIView):
@@ -132,11 +158,15 @@ class WriterView(APIView):
 
     @extend_schema(operation_id="writers_comments_list", parameters=[WriterQuery], responses=CommentListOutput)
     def get(self, request: Request, writer_id: int) -> Response:
-        """The comments of a person that are not deleted, newest first."""
+        """The comments of a person that are not deleted, and whose articles the caller may read, newest first."""
         query = query_of(request, WriterQuery)
-        size = query["page_size"]
-        found = selectors.comments_by(writer_id=writer_id, before_id=query["cursor"], limit=size + 1)
-        return Response(CommentListOutput(listed(*page(found, size, lambda comment: str(comment.id)))).data)
+        items, last_id = selectors.readable_comments_by(
+            writer_id=writer_id,
+            before_id=query["cursor"],
+            size=query["page_size"],
+            readable=lambda article_ids: articles.readable(article_ids, _token(request)),
+        )
+        return Response(CommentListOutput(listed(items, None if last_id is None else str(last_id))).data)
 
 
 class CommentView(APIView):
@@ -144,12 +174,13 @@ class CommentView(APIView):
 
     @extend_schema(responses=CommentOutput)
     def get(self, request: Request, comment_id: int) -> Response:
-        return Response(CommentOutput(selectors.comment_get(comment_id)).data)
+        return Response(CommentOutput(_comment(request, comment_id)).data)
 
     @extend_schema(request=CommentUpdateInput, responses=CommentOutput)
     def patch(self, request: Request, comment_id: int) -> Response:
         """Change the text of a comment. For its author. 409 when `version` is given and is not the present one."""
         given = CommentUpdateInput.read(request)
+        _comment(request, comment_id, to_write=True)
         try:
             comment = services.comment_update(comment_id=comment_id, by=caller_of(request), **given)
         except services.VersionChanged as changed:
@@ -158,7 +189,7 @@ class CommentView(APIView):
 
     @extend_schema(responses={204: None})
     def delete(self, request: Request, comment_id: int) -> Response:
-        """Delete a comment. For its author and staff."""
+        """Delete a comment. For its author and staff, whatever has become of the article."""
         services.comment_delete(comment_id=comment_id, by=caller_of(request))
         return Response(status=status.HTTP_204_NO_CONTENT)
 
@@ -168,9 +199,18 @@ class PlaceView(APIView):
 
     @extend_schema(parameters=[PageQuery], responses=PlaceOutput)
     def get(self, request: Request, comment_id: int) -> Response:
-        comment = selectors.comment_get(comment_id)
+        comment = _comment(request, comment_id)
         path = selectors.path_before_page_of(comment, query_of(request, PageQuery)["page_size"])
         return Response(PlaceOutput({"article_id": comment.article_id, "cursor": path}).data)
+
+
+class LastView(APIView):
+    """The last comment of an article in thread order."""
+
+    @extend_schema(responses=LastOutput)
+    def get(self, request: Request, article_id: int) -> Response:
+        articles.require(article_id, _token(request))
+        return Response(LastOutput({"article_id": article_id, "comment_id": selectors.last_comment_id(article_id)}).data)
 
 
 class CountView(APIView):
@@ -178,14 +218,21 @@ class CountView(APIView):
 
     @extend_schema(responses=CountOutput)
     def get(self, request: Request, article_id: int) -> Response:
+        articles.require(article_id, _token(request))
         thread = selectors.thread_get(article_id)
         return Response(CountOutput(thread).data)
 
 
 class CountsView(APIView):
-    """How many comments each of some articles has."""
+    """How many comments each of some articles has; none for an article that the caller may not read."""
 
     @extend_schema(operation_id="comment_counts", parameters=[CountsQuery], responses=CountListOutput)
     def get(self, request: Request) -> Response:
         threads = selectors.threads_get(query_of(request, CountsQuery)["ids"])
-        return Response(CountListOutput({"items": threads}).data)
+        readable = articles.readable((thread.article_id for thread in threads if thread.comment_version), _token(request))
+        items = [one if one.article_id in readable or not one.comment_version else _withheld(one) for one in threads]
+        return Response(CountListOutput({"items": items}).data)
+
+
+def _withheld(thread: Thread) -> dict[str, Any]:
+    return {"article_id": thread.article_id, "comment_count": 0, "comment_version": 0, "last_comment_at": None, "withheld": True}

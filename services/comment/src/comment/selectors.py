@@ -1,10 +1,16 @@
 """Reading."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Sequence
 
+from servicekit.pagination import PAGE_SIZE_MAX
 from servicekit.problems import NotFound
 
 from comment.models import Comment, Thread
+
+# Those of up to 100 articles whose comments may be read.
+Readable = Callable[[Iterable[int]], set[int]]
+# How many batches of a writer's comments one request looks through.
+BATCHES_MAX = 5
 
 
 def comment_get(comment_id: int) -> Comment:
@@ -34,6 +40,28 @@ def comments_by(*, writer_id: int, before_id: int | None, limit: int) -> list[Co
     if before_id is not None:
         found = found.filter(id__lt=before_id)
     return list(found.order_by("-id")[:limit])
+
+
+def readable_comments_by(
+    *, writer_id: int, before_id: int | None, size: int, readable: Readable
+) -> tuple[list[Comment], int | None]:
+    """A page of `comments_by` without what is withheld, and the id before which the next begins, if there may be one."""
+    shown: list[Comment] = []
+    for _ in range(BATCHES_MAX):
+        batch = comments_by(writer_id=writer_id, before_id=before_id, limit=PAGE_SIZE_MAX)
+        article_ids = readable(comment.article_id for comment in batch)
+        shown += [comment for comment in batch if comment.article_id in article_ids]
+        if len(shown) > size:
+            return shown[:size], shown[size - 1].id
+        if len(batch) < PAGE_SIZE_MAX:
+            return shown, None
+        before_id = batch[-1].id
+    return shown, before_id
+
+
+def last_comment_id(article_id: int) -> int | None:
+    """Of the last one in thread order."""
+    return Comment.objects.filter(article_id=article_id).order_by("-path").values_list("id", flat=True).first()
 
 
 def path_before_page_of(comment: Comment, page_size: int) -> str | None:

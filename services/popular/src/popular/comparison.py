@@ -37,7 +37,9 @@ class Rules:
             made = {**counts, "content": {**content, "deleted": True, "version": content["version"] + 1}}
         else:
             made = known
-        made = self._counted(made, "comments", comments["comment_version"], comments["comment_count"])
+        # That of a deleted or hidden article stays as its events have left it.
+        if not comments.get("withheld"):
+            made = self._counted(made, "comments", comments["comment_version"], comments["comment_count"])
         # What is dropped is not to come back, and what will be is not worth a repair.
         return known if projection.is_over(made, projection.first_day(self._today())) else made
 

@@ -24,6 +24,7 @@ ARTICLE, USER = "article", "user"
 TEXT = "text"
 # Parts for the lists alone: the writer, whose list a deleted article has to leave, and when the newest comment was written.
 WRITER, LAST_COMMENT = "writer", "last_comment"
+THREAD = ("comments", LAST_COMMENT)
 # The orders of a list: newest first; by the last comment or the creation; most likes first.
 NEW, ACTIVE, LIKED = SORTS = ("new", "active", "liked")
 ALL_BOARDS = "all"
@@ -122,16 +123,18 @@ def expected(document: Document | None, answers: Answers) -> Document:
     """The document that the origins' answers imply, built by the same rules as from events."""
     article, comments, known = answers["article"], answers["comments"], document or {}
     assert comments is not None, "the comment service has a count for every id"
+    # The count of a deleted or hidden article stays as its events have left it.
+    thread = {name: known[name] for name in THREAD if name in known} if comments.get("withheld") else _take_thread({}, comments)
     if article is not None:
-        made = take_answers(None, article, comments)
+        made = take_answers(thread, article, None)
         has_text = TEXT in known or not is_known(document)
         return made if has_text else {name: part for name, part in made.items() if name != TEXT}
     # Gone at its origin: the likes are those it had, and its event has the next version.
-    made = {name: part for name, part in known.items() if name not in ("comments", LAST_COMMENT, TEXT)}
+    made = {name: part for name, part in known.items() if name not in (*THREAD, TEXT)}
     if is_known(document) and not is_deleted(known):
         content = known["content"]
         made["content"] = {"version": content["version"] + 1, "deleted": True, "board_id": content["board_id"]}
-    return _take_thread(made, comments)
+    return made | thread
 
 
 def version(part: Any) -> int:

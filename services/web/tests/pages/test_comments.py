@@ -142,7 +142,7 @@ def test_a_long_thread_is_read_both_ways(guest: Any, services: BoardServices) ->
     article = services.article()
     comments = [services.comment(article["id"])["id"] for _ in range(450)]
     path = f"/a/{article['id']}"
-    latest = re.search(r'href="([^"]+/latest[^"]+)"', guest.get(path).html)
+    latest = re.search(r'href="([^"]+/latest)"', guest.get(path).html)
     assert latest is not None
     place = follow(guest, guest.get(latest[1]).location)
     assert place.endswith(f"#c{comments[-1]}")
@@ -204,3 +204,10 @@ def test_what_a_comment_said_before_it_was_edited_can_be_said_again(join: Join, 
 def test_a_comment_that_is_gone(join: Join) -> None:
     minji = join("minji")
     assert minji.get("/c/99").status == minji.get("/c/99/reply").status == 404
+
+
+def test_latest_comments_reaches_the_end_of_a_long_thread(guest: Any, services: BoardServices) -> None:
+    post = services.article()["id"]
+    first = services.comment(post)
+    services.now.comments[post] += [first | {"id": str(10_000 + number)} for number in range(5000)]
+    assert guest.get(f"/a/{post}/comments/latest?after=100").location == "/c/14999"

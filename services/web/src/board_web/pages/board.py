@@ -9,7 +9,9 @@ import threading
 import time
 import uuid
 from collections.abc import Callable
+from contextlib import suppress
 from datetime import date
+from http import HTTPStatus
 from typing import Any
 
 from django.conf import settings
@@ -114,10 +116,19 @@ def replay(service_url: str, user: User, *, topic: str, partition: int, offset: 
 def article(article_id: int, *, user: User | None, at_least: int | None = None) -> Json:
     """One article with its content, and `liked` for a user."""
     url = f"{settings.READ_VIEW_URL}/v1/articles/{article_id}"
-    return _from_read_view(
-        lambda: ask("GET", url, user=user, query={"at_least": at_least}).body,
-        lambda: article_source(article_id, user) | {"event": None, "liked": None},
-    )
+
+    def source() -> Json:
+        return article_source(article_id, user) | {"event": None, "liked": None}
+
+    try:
+        return _from_read_view(lambda: ask("GET", url, user=user, query={"at_least": at_least}).body, source)
+    except Refused as refusal:
+        if user is None or refusal.status not in (HTTPStatus.GONE, HTTPStatus.NOT_FOUND):
+            raise
+        # To read-view a hidden article is gone, but its author and staff may read it.
+        with suppress(Refused, Unavailable):
+            return source()
+        raise
 
 
 def article_source(article_id: int, user: User | None) -> Json:
@@ -160,10 +171,13 @@ def like(user: User, article_id: int, *, liked: bool) -> Json:
     return found
 
 
-def comments(article_id: int, *, page_size: int, cursor: str | None) -> Json:
-    """`{items, next_cursor, comment_count, comment_version}`, each comment followed by its replies."""
+def comments(article_id: int, *, page_size: int, cursor: str | None, user: User | None = None) -> Json:
+    """`{items, next_cursor, comment_count, comment_version}`, each comment followed by its replies.
+
+    Like all about comments: Refused when the article was deleted, or is hidden from this user.
+    """
     query = {"article_id": article_id, "page_size": page_size, "cursor": cursor}
-    found: Json = ask("GET", f"{settings.COMMENT_URL}/v1/comments", query=query).body
+    found: Json = ask("GET", f"{settings.COMMENT_URL}/v1/comments", user=user, query=query).body
     return found
 
 
@@ -174,15 +188,20 @@ def comments_by(writer_id: int, *, page_size: int, cursor: str | None) -> Json:
     return found
 
 
-def comment(comment_id: int) -> Json:
-    found: Json = ask("GET", f"{settings.COMMENT_URL}/v1/comments/{comment_id}").body
+def last_comment_id(article_id: int, user: User | None) -> str | None:
+    found: str | None = ask("GET", f"{settings.COMMENT_URL}/v1/articles/{article_id}/last-comment", user=user).body["comment_id"]
     return found
 
 
-def comment_place(comment_id: int, *, page_size: int) -> Json:
+def comment(comment_id: int, user: User | None = None) -> Json:
+    found: Json = ask("GET", f"{settings.COMMENT_URL}/v1/comments/{comment_id}", user=user).body
+    return found
+
+
+def comment_place(comment_id: int, *, page_size: int, user: User | None = None) -> Json:
     """`{article_id, cursor}`: where its thread has to be opened for it to be seen."""
     url = f"{settings.COMMENT_URL}/v1/comments/{comment_id}/place"
-    found: Json = ask("GET", url, query={"page_size": page_size}).body
+    found: Json = ask("GET", url, user=user, query={"page_size": page_size}).body
     return found
 
 

@@ -29,9 +29,10 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     user, cursor, own = user_of(request), request.GET.get("after"), OwnWrites(request.session)
     if own.has_deleted(article_id):
         raise Refused(HTTPStatus.GONE, {})
-    thread = part(lambda: board.comments(article_id, page_size=COMMENTS, cursor=cursor))
+    thread = part(lambda: board.comments(article_id, page_size=COMMENTS, cursor=cursor, user=user))
     article = own.complete(board.article(article_id, user=user, at_least=own.version_of(article_id)))
-    readers.reads(request, article_id)
+    if not article.get("hidden_reason"):
+        readers.reads(request, article_id)
     comments = part_or_none(thread)
     if cursor and comments is not None and not comments["items"]:
         # They were deleted.

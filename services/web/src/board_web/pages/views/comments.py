@@ -19,22 +19,21 @@ from board_web.pages.own_writes import OwnWrites
 from board_web.pages.upstream import Refused
 from board_web.pages.views.answers import form_page, see_other
 from board_web.pages.views.articles import COMMENTS
-from board_web.pages.views.signed_in import signed_in
+from board_web.pages.views.errors import is_about_the_post
+from board_web.pages.views.signed_in import signed_in, user_of
 
 # Says that no page has both the comment and the one it answers.
 ALONE = "alone"
 # Says that a comment was deleted behind which the page has no other.
 LAST = "1"
-# How many pages one click goes on at most.
-PAGES_MAX = 20
 
 
 @require_safe
 def show(request: HttpRequest, comment_id: int) -> HttpResponse:
     """The comment in its thread, on whichever page that is."""
-    place = board.comment_place(comment_id, page_size=COMMENTS)
+    place = board.comment_place(comment_id, page_size=COMMENTS, user=user_of(request))
     if place["cursor"] and ALONE not in request.GET:
-        page = {one["id"]: one for one in _page(place)}
+        page = {one["id"]: one for one in _page(request, place)}
         parent_id = page.get(str(comment_id), {}).get("parent_id")
         if parent_id is not None and parent_id not in page:
             return see_other(f"/c/{comment_id}/below/{parent_id}")
@@ -44,8 +43,8 @@ def show(request: HttpRequest, comment_id: int) -> HttpResponse:
 @require_safe
 def show_below(request: HttpRequest, comment_id: int, parent_id: int) -> HttpResponse:
     """A reply on a page that begins with the comment it answers, unless there are too many others between them."""
-    place = board.comment_place(parent_id, page_size=1)
-    if any(one["id"] == str(comment_id) for one in _page(place)):
+    place = board.comment_place(parent_id, page_size=1, user=user_of(request))
+    if any(one["id"] == str(comment_id) for one in _page(request, place)):
         return see_other(_address(place, f"c{comment_id}"))
     return see_other(f"/c/{comment_id}?{ALONE}=1")
 
@@ -53,41 +52,36 @@ def show_below(request: HttpRequest, comment_id: int, parent_id: int) -> HttpRes
 @require_safe
 def show_before(request: HttpRequest, comment_id: int) -> HttpResponse:
     """The comment before this one, which is the last of an earlier page when this is the first of its own."""
-    place, page = _around(comment_id)
+    place, page = _around(request, comment_id)
     before = list(takewhile(lambda one: one["id"] != str(comment_id), page))
     return see_other(f"/c/{before[-1]['id']}" if before else f"/a/{place['article_id']}#comments")
 
 
 @require_safe
 def show_latest(request: HttpRequest, article_id: int) -> HttpResponse:
-    """The last comment of a thread, from the page behind `after` on."""
-    cursor, found = request.GET.get("after"), list[dict[str, Any]]()
-    for _attempt in range(PAGES_MAX):
-        page = board.comments(article_id, page_size=COMMENTS, cursor=cursor)
-        found, cursor = page["items"] or found, page["next_cursor"]
-        if cursor is None:
-            break
-    return see_other(f"/c/{found[-1]['id']}" if found else f"/a/{article_id}#comments")
+    """The last comment of a thread."""
+    last_id = board.last_comment_id(article_id, user_of(request))
+    return see_other(f"/c/{last_id}" if last_id else f"/a/{article_id}#comments")
 
 
-def _around(comment_id: int) -> tuple[dict[str, Any], list[dict[str, Any]]]:
+def _around(request: HttpRequest, comment_id: int) -> tuple[dict[str, Any], list[dict[str, Any]]]:
     """Where a page begins that has this comment and the one before it, and what is on it.
 
     The comment service names the page behind another, but none before it. Pages of another size begin at other comments.
     """
     for size in (COMMENTS, COMMENTS - 1, COMMENTS - 2):
-        place = board.comment_place(comment_id, page_size=size)
-        page = _page(place)
+        place = board.comment_place(comment_id, page_size=size, user=user_of(request))
+        page = _page(request, place)
         is_first = bool(page) and page[0]["id"] == str(comment_id)
         if place["cursor"] is None or not is_first:
             break
     return place, page
 
 
-def _page(place: dict[str, Any]) -> list[dict[str, Any]]:
+def _page(request: HttpRequest, place: dict[str, Any]) -> list[dict[str, Any]]:
     """The comments that are shown together from there on."""
-    found: list[dict[str, Any]] = board.comments(int(place["article_id"]), page_size=COMMENTS, cursor=place["cursor"])["items"]
-    return found
+    page = board.comments(int(place["article_id"]), page_size=COMMENTS, cursor=place["cursor"], user=user_of(request))
+    return list(page["items"])
 
 
 def _address(place: dict[str, Any], fragment: str, **said: str) -> str:
@@ -109,6 +103,8 @@ def write(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
         try:
             comment = board.comment_write(user, article_id=article_id, parent_id=parent_id, content=content, key=key)
         except (Refused, Unavailable) as error:
+            if isinstance(error, Refused) and is_about_the_post(error):
+                raise
             if isinstance(error, Refused) and "parent_id" in error.fields:
                 parent_id = None
                 form.add_error(None, _("You cannot reply to this comment. Post your text again to add it as a new comment."))
@@ -120,20 +116,20 @@ def write(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
 
 
 def _require_article(article_id: int, user: User) -> None:
-    """Refused when it was deleted or hidden meanwhile: the comment service does not know articles."""
+    """Refused when there is no such article, for which the comment service would take a comment."""
     try:
         board.article_source(article_id, user)
     except Refused as refusal:
         raise Refused(HTTPStatus.GONE, {}) from refusal
     except Unavailable:
-        return  # Then nobody can delete an article either.
+        return  # The comment service has another way to know.
 
 
 @require_safe
 @signed_in
 def reply(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
     """The form for a reply, below the comment; `write` takes it."""
-    parent = board.comment(comment_id)
+    parent = board.comment(comment_id, user)
     people.add_names([parent])
     context = {"parent": parent, "parent_id": parent["id"], "article_id": parent["article_id"]}
     return form_page(request, "pages/reply.html", CommentForm(), **context)
@@ -145,7 +141,7 @@ def edit(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
     """As for an article, the text of another version is shown below the own one."""
     newer = None
     if request.method != "POST":
-        comment = board.comment(comment_id)
+        comment = board.comment(comment_id, user)
         if comment["deleted"]:
             raise Http404
         if comment["writer_id"] != str(user.id):
@@ -161,6 +157,8 @@ def edit(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
             except Unavailable as error:
                 form.add_refusal(error)
             except Refused as refusal:
+                if is_about_the_post(refusal):
+                    raise
                 newer = refusal.problem.get("current")
                 if newer is not None:
                     form = CommentEditForm(form.cleaned_data | {"version": newer["version"]})
@@ -172,11 +170,11 @@ def edit(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
 @signed_in
 def delete(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
     """Asks first. Where the comment was, which is before the one that followed it, the page says that it is gone."""
-    comment = board.comment(comment_id)
+    comment = board.comment(comment_id, user)
     if not user.is_staff and comment["writer_id"] != str(user.id):
         raise PermissionDenied
     if request.method == "POST":
-        place, page = _around(comment_id)
+        place, page = _around(request, comment_id)
         following = list(dropwhile(lambda one: one["id"] != str(comment_id), page))[1:]
         board.comment_delete(user, comment_id)
         if following and following[0]["parent_id"] == str(comment_id):

@@ -20,6 +20,8 @@ from board_web.pages.upstream import Refused
 
 log = logging.getLogger(__name__)
 API = "/v1/"
+# The code by which the comment service refuses everything about a hidden post.
+HIDDEN = "article_hidden"
 # Fields of a form that must not be sent back, or whose names begin so.
 NOT_TEXT = ("csrfmiddlewaretoken", "password", "new_password", "login-")
 
@@ -43,6 +45,11 @@ def _render(request: HttpRequest, template: str, context: dict[str, Any], status
     return HttpResponse(page, status=status)
 
 
+def is_about_the_post(refusal: Refused) -> bool:
+    """Whether a comment was refused because its post is deleted or hidden: no other text would be taken."""
+    return refusal.status == HTTPStatus.GONE or refusal.problem.get("code") == HIDDEN
+
+
 def refused(request: HttpRequest, refusal: Refused) -> HttpResponse:
     """A service said no, and the view had nothing better to say about it."""
     if refusal.status == HTTPStatus.GONE:
@@ -50,7 +57,7 @@ def refused(request: HttpRequest, refusal: Refused) -> HttpResponse:
     # A bad request is one of an address that somebody changed: forms show what is wrong with them themselves.
     if refusal.status in (HTTPStatus.NOT_FOUND, HTTPStatus.BAD_REQUEST):
         return _nothing_here(request)
-    if refusal.status == HTTPStatus.FORBIDDEN and request.method != "POST":
+    if refusal.status == HTTPStatus.FORBIDDEN and (request.method != "POST" or is_about_the_post(refusal)):
         # Everybody may read everything else.
         return _page(request, 403, _("This post was hidden by a moderator."), _("Its author can still read it."))
     if refusal.status == HTTPStatus.FORBIDDEN:

@@ -1,0 +1,119 @@
+"""Whose comments may be read and written: those of articles that are neither deleted nor hidden.
+
+Nothing about articles is stored here. The article service is asked each time, so a change counts at once, whenever it was made.
+read-view is asked for what that cannot tell: whether an article that it lacks was deleted or never written, and everything while
+it is down. When neither answers, comments stay open, except those that this process has found closed (`docs/adr/0045`).
+"""
+
+import logging
+import time
+from collections.abc import Iterable
+from enum import Enum, auto
+from typing import Any
+
+from django.conf import settings
+from rest_framework import status
+from rest_framework.exceptions import APIException
+from servicekit.neighbours import Neighbours
+from servicekit.pagination import SHORT
+from servicekit.problems import Unavailable
+from servicekit.processes import WEB_THREADS
+
+log = logging.getLogger(__name__)
+# Both questions together end before a page gives up on this service.
+TIMEOUT_SECONDS = 1.0
+# A service that let a question time out is left alone for so long.
+QUIET_SECONDS = 5.0
+REMEMBERED_MAX = 10_000
+
+
+class Access(Enum):
+    """What one caller may do with the comments of an article. `READ_ONLY`: it is hidden, and they are its author or staff."""
+
+    OPEN = auto()
+    READ_ONLY = auto()
+    HIDDEN = auto()
+    GONE = auto()
+
+    @property
+    def may_read(self) -> bool:
+        return self in (Access.OPEN, Access.READ_ONLY)
+
+
+class ArticleHidden(APIException):
+    status_code = status.HTTP_403_FORBIDDEN
+    default_code = "article_hidden"
+
+
+class ArticleGone(APIException):
+    status_code = status.HTTP_410_GONE
+    default_code = "deleted"
+
+
+class Articles:
+    """The articles as the other services know them. `authorization` is the caller's header, or None."""
+
+    def __init__(self) -> None:
+        self._neighbours = Neighbours(WEB_THREADS, TIMEOUT_SECONDS)
+        self._quiet_until: dict[str, float] = {}
+        self._closed: dict[int, Access] = {}
+
+    def require(self, article_id: int, authorization: str | None, *, to_write: bool = False) -> None:
+        """ArticleGone, ArticleHidden. Nobody writes below a hidden article, as nobody likes one."""
+        access = self.access([article_id], authorization)[article_id]
+        if access == Access.GONE:
+            raise ArticleGone(f"article {article_id} is no longer available")
+        if access == Access.HIDDEN or (to_write and access == Access.READ_ONLY):
+            raise ArticleHidden(f"article {article_id} was hidden by staff")
+
+    def readable(self, article_ids: Iterable[int], authorization: str | None) -> set[int]:
+        """Those whose comments the caller may read."""
+        return {one for one, access in self.access(article_ids, authorization).items() if access.may_read}
+
+    def access(self, article_ids: Iterable[int], authorization: str | None) -> dict[int, Access]:
+        """Of up to 100 articles. One that was never written is open."""
+        wanted = set(article_ids)
+        answer = self._ask(f"{settings.ARTICLE_URL}/v1/articles/access", wanted, authorization)
+        found = {int(item["id"]): _access(item) for item in answer["items"]} if answer is not None else {}
+        missing = wanted - found.keys()
+        view = self._ask(f"{settings.READ_VIEW_URL}/v1/articles", missing, None, view=SHORT)
+        if view is not None:
+            # To read-view a hidden article is deleted. One that it still shows, and its owner lacks, was deleted just now.
+            gone = view["deleted"] + ([item["id"] for item in view["items"]] if answer is not None else [])
+            found |= {one: Access.GONE if str(one) in gone else Access.OPEN for one in missing}
+        else:
+            found |= {one: Access.GONE if answer is not None else self._closed.get(one, Access.OPEN) for one in missing}
+        self._remember(found)
+        return found
+
+    def _ask(self, url: str, ids: set[int], authorization: str | None, **query: str) -> dict[str, Any] | None:
+        """None without an answer, and when there is nothing to ask."""
+        began = time.monotonic()
+        if not ids or began < self._quiet_until.get(url, 0.0):
+            return None
+        try:
+            return self._neighbours.get(url, authorization=authorization, ids=",".join(map(str, sorted(ids))), **query)
+        except Unavailable as error:
+            log.warning("the state of articles is not known first hand: %s", error)
+            if time.monotonic() - began >= TIMEOUT_SECONDS:
+                self._quiet_until[url] = time.monotonic() + QUIET_SECONDS
+            return None
+
+    def _remember(self, found: dict[int, Access]) -> None:
+        if len(self._closed) > REMEMBERED_MAX:
+            self._closed = {}
+        for article_id, access in found.items():
+            if access == Access.OPEN:
+                self._closed.pop(article_id, None)
+            else:
+                # The next caller may be somebody else.
+                self._closed[article_id] = Access.HIDDEN if access == Access.READ_ONLY else access
+
+
+def _access(item: dict[str, Any]) -> Access:
+    if not item["hidden"]:
+        return Access.OPEN
+    return Access.READ_ONLY if item["readable"] else Access.HIDDEN
+
+
+articles = Articles()

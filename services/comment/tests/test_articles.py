@@ -1,0 +1,112 @@
+"""The comments of a deleted or hidden article are neither served nor accepted."""
+
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+from board_services import BoardServices
+from comment import api, articles
+from django.test import Client
+from service_suite import client_of
+
+pytestmark = [pytest.mark.usefixtures("database"), pytest.mark.parametrize("database", ["sqlite"], indirect=True)]
+AUTHOR, WRITER, STAFF = 7, 8, 9
+JSON = "application/json"
+
+
+@pytest.fixture
+def others(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[BoardServices]:
+    found = BoardServices()
+    for name, value in found.settings.items():
+        setattr(settings, name, value)
+    monkeypatch.setattr(api, "articles", articles.Articles())
+    yield found
+    found.stop()
+
+
+def write(article_id: str, by: int = WRITER, **more: str) -> Any:
+    return client_of(by).post("/v1/comments", {"article_id": article_id, "content": "secret", **more}, JSON)
+
+
+def reading(client: Client, comment: dict[str, Any]) -> tuple[set[int], list[int]]:
+    """The statuses of all that is about one article, and how many comments each list of several has."""
+    one, article = comment["id"], comment["article_id"]
+    paths = [f"comments?article_id={article}", f"comments/{one}", f"comments/{one}/place"]
+    paths += [f"articles/{article}/comment-count", f"articles/{article}/last-comment"]
+    lists = [len(client.get(f"/v1/{path}").json()["items"]) for path in (f"comments/states?ids={one}", "writers/8/comments")]
+    count = client.get(f"/v1/comment-counts?ids={article}").json()["items"][0]["comment_count"]
+    return {client.get(f"/v1/{path}").status_code for path in paths}, [*lists, count]
+
+
+def writing(comment: dict[str, Any]) -> set[int]:
+    article = comment["article_id"]
+    edit = client_of(WRITER).patch(f"/v1/comments/{comment['id']}", {"content": "other", "version": 9}, JSON)
+    return {one.status_code for one in (write(article), write(article, AUTHOR), write(article, parent_id=comment["id"]), edit)}
+
+
+def delete(others: BoardServices, article_id: str) -> None:
+    del others.now.articles[article_id]
+    others.now.deleted.add(article_id)
+
+
+def test_those_of_a_hidden_article_are_for_its_author_and_staff_until_it_is_shown_again(others: BoardServices) -> None:
+    post = others.article(writer_id=AUTHOR)
+    comment = write(post["id"]).json()
+    others.hold()
+    post["hidden_reason"] = "spam"
+    assert reading(Client(), comment) == reading(client_of(WRITER), comment) == ({403}, [0, 0, 0])
+    assert reading(client_of(AUTHOR), comment) == reading(client_of(STAFF, staff=True), comment) == ({200}, [1, 1, 1])
+    assert writing(comment) == {403}
+    assert Client().get(f"/v1/comment-counts?ids={post['id']}").json()["items"][0]["withheld"] is True
+    post["hidden_reason"] = ""
+    assert reading(Client(), comment) == ({200}, [1, 1, 1])
+    assert write(post["id"]).status_code == 201
+
+
+@pytest.mark.parametrize("read_view", ["current", "behind", "down"])
+def test_those_of_a_deleted_article_are_for_nobody(others: BoardServices, read_view: str) -> None:
+    post = others.article(writer_id=AUTHOR)
+    comment = write(post["id"]).json()
+    if read_view == "behind":
+        others.hold()
+    others.down = {"read-view"} if read_view == "down" else set()
+    delete(others, post["id"])
+    assert reading(Client(), comment) == reading(client_of(STAFF, staff=True), comment) == ({410}, [0, 0, 0])
+    assert writing(comment) == {410}
+    assert client_of(WRITER).delete(f"/v1/comments/{comment['id']}").status_code == 204
+
+
+def test_read_view_tells_while_the_article_service_is_down(others: BoardServices) -> None:
+    shown, hidden, deleted = posts = [others.article() for _ in range(3)]
+    for post in posts:
+        write(post["id"])
+    hidden["hidden_reason"] = "spam"
+    delete(others, deleted["id"])
+    for down in ({"article"}, {"article", "read-view"}):
+        others.down = down
+        assert [write(post["id"]).status_code for post in posts] == [201, 410, 410]
+        assert {one["article_id"] for one in Client().get("/v1/writers/8/comments").json()["items"]} == {shown["id"]}
+
+
+def test_an_article_that_was_never_written_takes_comments(others: BoardServices) -> None:
+    assert reading(Client(), write("123").json()) == ({200}, [1, 1, 1])
+
+
+def test_the_list_of_a_writer_goes_on_behind_what_is_withheld(others: BoardServices) -> None:
+    shown, hidden = others.article(), others.article()
+    wanted = [write(shown["id"]).json()["id"] for _ in range(3)][::-1]
+    for _ in range(5):
+        write(hidden["id"])
+    hidden["hidden_reason"] = "spam"
+    first = Client().get("/v1/writers/8/comments?page_size=2").json()
+    second = Client().get(f"/v1/writers/8/comments?page_size=2&cursor={first['next_cursor']}").json()
+    assert [[one["id"] for one in page["items"]] for page in (first, second)] == [wanted[:2], wanted[2:]]
+    assert second["next_cursor"] is None
+
+
+def test_the_last_comment_is_the_last_in_thread_order(others: BoardServices) -> None:
+    path = f"/v1/articles/{(post := others.article()['id'])}/last-comment"
+    assert Client().get(path).json()["comment_id"] is None
+    first, second = write(post).json(), write(post).json()
+    write(post, parent_id=first["id"])
+    assert Client().get(path).json() == {"article_id": post, "comment_id": second["id"]}

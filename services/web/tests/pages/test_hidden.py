@@ -1,0 +1,33 @@
+"""A hidden post and its comments are for its author and staff; those of a deleted post are for nobody."""
+
+from collections.abc import Callable
+
+from board_services import BoardServices
+from page_visitor import Visitor
+
+
+def test_its_author_and_staff_read_a_hidden_post(join: Callable[..., Visitor], services: BoardServices) -> None:
+    author, staff = join("minji"), join("olga", is_staff=True)
+    post = services.article(writer_id=author.id, hidden_reason="광고입니다")["id"]
+    comment = services.comment(post, content="비밀 댓글")["id"]
+    for reader in (author, staff):
+        page = reader.get(reader.get(f"/c/{comment}").location)
+        assert page.status == 200 and "비밀 댓글" in page.text and "광고입니다" in page.text
+        assert 'id="composer"' not in page.html and f"/a/{post}/like" not in page.html
+    refused = author.post(f"/a/{post}/comments", form_at="/", content="긴 글")
+    assert refused.status == 403 and "긴 글</textarea>" in refused.html and len(services.now.comments[post]) == 1
+
+
+def test_no_page_has_the_comments_for_others(join: Callable[..., Visitor], services: BoardServices) -> None:
+    member = join("jun")
+    hidden, deleted = services.article(hidden_reason="광고")["id"], services.article()["id"]
+    del services.now.articles[deleted]
+    services.now.deleted.add(deleted)
+    for post, status in ((hidden, 403), (deleted, 410)):
+        comment = services.comment(post, content="비밀 댓글", writer_id=member.id)["id"]
+        assert member.get(f"/a/{post}").status == 410
+        for path in (*(f"/c/{comment}{end}" for end in ("", "/reply", "/edit", "/delete")), f"/a/{post}/comments/latest"):
+            page = member.get(path)
+            assert (page.status, "비밀 댓글" in page.html) == (status, False)
+        edited = member.post(f"/c/{comment}/edit", form_at="/", content="고친 글")
+        assert edited.status == status and "고친 글</textarea>" in edited.html
