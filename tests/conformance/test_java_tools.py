@@ -153,6 +153,9 @@ def test_configs_of_brokers(target: Target) -> None:
     assert "Completed updating" in run("configs", target, "--alter", *default, "--add-config", "log.retention.ms=7654321")
     eventually(lambda: "log.retention.ms=7654321" in run("configs", target, "--describe", *default))
     run("configs", target, "--alter", *default, "--delete-config", "log.retention.ms")
+    run("configs", target, "--alter", *one, "--add-config", "log.cleaner.backoff.ms=14000")
+    eventually(lambda: "DYNAMIC_BROKER_CONFIG:log.cleaner.backoff.ms=14000" in run("configs", target, "--describe", *one))
+    run("configs", target, "--alter", *one, "--delete-config", "log.cleaner.backoff.ms")
     refused = run_raw("configs", target, "--alter", *one, "--add-config", "log.dirs=/elsewhere")
     assert refused.returncode != 0 or "Exception" in refused.stdout + refused.stderr
 
@@ -187,8 +190,6 @@ MASKS = (
     (re.compile(r"ClusterId: +\S+"), "ClusterId: ID"),
     (re.compile(r"127\.0\.0\.1:\d+"), "ADDRESS"),
 )
-# What a topic can be configured by here; Kafka has more, and ours refuses those by name.
-TOPIC_SETTINGS_MIN = 14
 
 
 @pytest.mark.parametrize(
@@ -210,10 +211,6 @@ def test_both_brokers_print_the_same(ours: Target, apache_kafka: Target, name: s
         for pattern, replacement in MASKS:
             text = pattern.sub(replacement, text)
         outputs.append(sorted(line.strip() for line in text.splitlines() if line.strip()))
-    if "--all" in arguments:
-        known = {line.partition("=")[0] for line in outputs[0]}
-        assert len(known) >= TOPIC_SETTINGS_MIN
-        outputs[1] = [line for line in outputs[1] if line.partition("=")[0] in known]
     assert outputs[0] == outputs[1]
 
 

@@ -48,7 +48,7 @@ def test_without_a_file_kafkas_shipped_values_hold() -> None:
 def test_a_file_that_cannot_be_read(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match=r"cannot read .*none: No such file"):
         load_config(str(tmp_path / "none"), [])
-    (tmp_path / "binary").write_bytes(b"\xff\xfe")
+    (tmp_path / "binary").write_bytes(bytes(8) + b"\xff\xfe")
     with pytest.raises(ConfigError, match=r"cannot read .*binary"):
         load_config(str(tmp_path / "binary"), [])
 

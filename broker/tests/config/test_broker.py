@@ -207,6 +207,6 @@ def test_a_value_that_only_apache_kafka_has_is_the_brokers_own(caplog: pytest.Lo
     """Its controller may have set it; a partition must not go without a log for that."""
     broker = BrokerConfig(SHIPPED)
     for _ in range(2):
-        assert TopicConfig.from_overrides(broker, {"compression.type": "lz4", "retention.ms": "7"}).retention_ms == 7
+        assert TopicConfig.from_overrides(broker, {"remote.storage.enable": "true", "retention.ms": "7"}).retention_ms == 7
     (said,) = caplog.messages
-    assert "compression.type=lz4" in said
+    assert "remote.storage.enable=true" in said

@@ -5,17 +5,17 @@ from pathlib import Path
 
 import pytest
 from tinykraft import config
-from tinykraft.config.broker import BOOTSTRAP_SERVERS, attribute
+from tinykraft.config.broker import attribute
 from tinykraft.config.definitions import (
     BROKER_SETTINGS,
     BY_NAME,
-    LATER_TOPIC_SETTINGS,
     TOPIC_SETTINGS,
     find,
     find_topic,
     parse_topic,
 )
 from tinykraft.config.setting import ConfigError
+from tinykraft.config.sources import BOOTSTRAP_SERVERS
 
 # Built-in defaults of Apache Kafka 4.3 (KafkaConfig and what it is made of), as they are written.
 KAFKA_DEFAULTS = {
@@ -111,7 +111,7 @@ def test_every_setting_is_sound(setting: object) -> None:
     assert isinstance(setting, Setting)
     assert setting.type in {"boolean", "int", "long", "double", "string", "list"}
     assert setting.doc.endswith(".")
-    assert re.fullmatch(r"[a-z]+(\.[a-z]+)*", setting.name)
+    assert re.fullmatch(r"[a-z]+(\.[a-z0-9]+)*", setting.name)
     if setting.default is None:
         assert BY_NAME[setting.coarser].unit_ms >= setting.unit_ms
     elif setting.name != "node.id":  # it has no default
@@ -140,6 +140,8 @@ def test_names_are_unique() -> None:
         ("log.cleaner.min.cleanable.ratio", "1.1", "a number from 0 to 1"),
         ("log.cleaner.min.cleanable.ratio", "half", "a number from 0 to 1"),
         ("compression.type", "zip", "producer"),
+        ("compression.gzip.level", "0", "one of -1, 1, 2"),
+        ("compression.zstd.level", "23", "a whole number from -131072 to 22"),
     ],
 )
 def test_a_bad_value_names_key_value_and_what_is_allowed(name: str, text: str, allowed: str) -> None:
@@ -182,13 +184,20 @@ def test_a_bad_topic_value_names_the_topics_key() -> None:
     assert parse_topic("retention.ms", "5") == 5
 
 
-def test_what_kafka_knows_and_this_broker_does_not_is_refused_by_name() -> None:
-    """Kafka 4.3 describes 33 settings of a topic; each of them either works or is refused."""
-    assert len(LATER_TOPIC_SETTINGS | set(TOPIC_SETTINGS)) == 33
-    assert not LATER_TOPIC_SETTINGS & set(TOPIC_SETTINGS)
-    for name in sorted(LATER_TOPIC_SETTINGS):
-        with pytest.raises(ConfigError, match=rf"^{re.escape(name)} is not supported yet$"):
-            find_topic(name)
+@pytest.mark.parametrize(
+    ("name", "default", "text"),
+    [
+        ("preallocate", "false", "true"),
+        ("remote.storage.enable", "false", "true"),
+        ("leader.replication.throttled.replicas", "", "*"),
+        ("follower.replication.throttled.replicas", "", "0:1"),
+    ],
+)
+def test_a_value_that_cannot_be_honoured_is_refused_by_name(name: str, default: str, text: str) -> None:
+    assert len(TOPIC_SETTINGS) == 33, "Kafka 4.3 describes so many"
+    assert parse_topic(name, default) == find_topic(name).default
+    with pytest.raises(ConfigError, match=rf"^{re.escape(f'{name}={text}')} is not supported yet: "):
+        parse_topic(name, text)
 
 
 SOURCES = Path(config.__file__).parents[1]

@@ -132,7 +132,7 @@ def test_a_topic_that_is_named_twice_is_refused_once() -> None:
             "INVALID_CONFIG",
             "min.compaction.lag.ms=6 is not allowed: it takes at most max.compaction.lag.ms=5",
         ),
-        (topic("t", compression_type="gzip"), "INVALID_CONFIG", "compression.type=gzip is not allowed: it takes producer"),
+        (topic("t", compression_type="zip"), "INVALID_CONFIG", "compression.type=zip is not allowed: it takes producer"),
         (topic("t", retention_ms=None), "INVALID_CONFIG", "Null value not supported for topic configs: retention.ms"),
     ],
 )

@@ -1,6 +1,7 @@
 """One partition's log: offsets, duplicates, rolling, reading over segments, finding times, retention."""
 
 from collections.abc import Callable
+from itertools import pairwise
 from typing import Any
 
 import pytest
@@ -419,3 +420,12 @@ def test_a_reader_of_what_is_dropped_finds_the_start() -> None:
     retained(disk, log, log.segments[0].max_timestamp + 1001)
     found = next(headers(log, 2))
     assert found.base_offset == log.log_start_offset
+
+
+def test_jitter_closes_each_segment_at_another_age() -> None:
+    log = Disk().open(Config(segment_ms=1000, segment_jitter_ms=500))
+    for now_ms in range(0, 8000, 50):
+        log.append_as_leader(build_batch([(b"k", b"v")], now_ms), 0, now_ms)
+    ages_ms = {50 * (after.base_offset - one.base_offset) for one, after in pairwise(log.segments)}
+    assert len(ages_ms) > 2
+    assert 500 < min(ages_ms) <= max(ages_ms) <= 1050

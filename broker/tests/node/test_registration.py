@@ -48,6 +48,12 @@ def test_every_address_is_advertised_as_this_machine(host: str) -> None:
     assert endpoints(register(listeners=f"PLAINTEXT://{host}:9092,CONTROLLER://:9093")) == [("PLAINTEXT", "localhost", 9092)]
 
 
+def test_in_a_cluster_every_address_is_advertised_as_the_other_nodes_know_it() -> None:
+    """As in Bitnami's files, which leave the host to the name of the container."""
+    request = register(advertised_listeners="PLAINTEXT://:9092", controller_quorum_voters="0@kafka-0:9093,1@kafka-1:9093")
+    assert endpoints(request) == [("PLAINTEXT", "kafka-1", 9092)]
+
+
 def test_any_free_port_is_advertised_as_the_one_that_was_got() -> None:
     request = register(listeners="PLAINTEXT://127.0.0.1:0,CONTROLLER://:0")
     assert endpoints(request) == [("PLAINTEXT", "127.0.0.1", 40_001)]

@@ -9,6 +9,9 @@ from tinykraft.config.files import decode
 def read_text(file: str) -> str:
     """The text, in whatever encoding an editor saved it. UsageError when the file cannot be read."""
     try:
-        return decode(Path(file).read_bytes(), file)
+        text = decode(Path(file).read_bytes(), file)
     except OSError as error:
         raise UsageError(f"cannot read {file}: {error.strerror or error}") from error
+    if "\0" in text:
+        raise UsageError(f"cannot read {file}: it is not text, or mixes UTF-16 with another encoding; save it as UTF-8")
+    return text

@@ -32,6 +32,8 @@ def main(argv: list[str]) -> int:
     storage = RealStorage(loop.call_soon_threadsafe)
     try:
         config = load_config(options.config, options.override)
+        for line in config.doubtful_paths():
+            print(f"tinykraft format: warning: {line}", file=sys.stderr)
         logs = LogManager(storage, RealClock(loop), config.log_directory, lambda failure: None)
         logs.claim()
         try:

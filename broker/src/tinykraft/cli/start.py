@@ -1,7 +1,8 @@
 """`tinykraft start [server.properties] [--override key=value]…`: run a broker in the foreground.
 
-Settings come from the file, then KAFKA_* variables, then --override; without a file the values of Kafka's shipped
-server.properties hold. CLUSTER_ID, as in the apache/kafka image, names the cluster of a directory that is formatted now.
+Settings come from the file, then KAFKA_* variables, then KAFKA_CFG_*, then --override; without a file the values of Kafka's
+shipped server.properties hold. CLUSTER_ID, or else KAFKA_KRAFT_CLUSTER_ID or KAFKA_CLUSTER_ID, names the cluster of a directory
+that is formatted now.
 --metrics HOST:PORT, or TINYKRAFT_METRICS, serves the broker's figures to Prometheus at http://HOST:PORT/metrics.
 """
 
@@ -15,7 +16,7 @@ import sys
 from tinykraft.cli.failures import UsageError
 from tinykraft.cli.files import read_text
 from tinykraft.config import BrokerConfig, ConfigError
-from tinykraft.config.sources import combine, foreign
+from tinykraft.config.sources import cluster_id, combine, foreign
 from tinykraft.node.broker import Broker
 from tinykraft.node.runtime import Address, MakeWorld, StartError, real_world, run
 
@@ -51,14 +52,14 @@ def main(argv: list[str], world: MakeWorld = real_world) -> int:
     try:
         logging.basicConfig(level=_log_level(), stream=sys.stderr, format="[%(asctime)s] %(levelname)s %(message)s (%(name)s)")
         config = load_config(options.file, options.override)
-        for line in [*foreign(os.environ), *config.without_effect()]:
+        for line in [*foreign(os.environ), *config.without_effect(), *config.doubtful_paths()]:
             log.warning(line)
         metrics = _metrics_address(options.metrics)
         if metrics is not None and metrics[1] and metrics[1] in [endpoint.port for endpoint in config.listeners]:
             raise ConfigError(
                 f"the port {metrics[1]} is that of a listener; metrics need one of their own (--metrics, {METRICS})"
             )
-        run(config, os.environ.get("CLUSTER_ID") or None, _say_ready, world, metrics=metrics)
+        run(config, cluster_id(os.environ), _say_ready, world, metrics=metrics)
     except (ConfigError, StartError) as error:
         print(f"tinykraft start: {_explain(error)}", file=sys.stderr)
         return 1

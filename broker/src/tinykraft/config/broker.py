@@ -1,21 +1,31 @@
 """Typed settings: `BrokerConfig` for a node, `TopicConfig` for a topic, with the node's settings as defaults."""
 
+import copy
 import logging
 import posixpath
+import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache, partial
 from typing import Any
 
-from tinykraft.config.definitions import BROKER_SETTINGS, BY_NAME, TOPIC_SETTINGS, find, parse_topic
-from tinykraft.config.later import TUNING
+from tinykraft.config.definitions import BROKER_SETTINGS, BY_NAME, TOPIC_ONLY, TOPIC_SETTINGS, find, parse_topic
+from tinykraft.config.later import DYNAMIC_TUNING, TUNING, can_do_without, is_ignored_by_kafka
 from tinykraft.config.setting import ConfigError, Setting, shown
-from tinykraft.config.sources import SHIPPED
+from tinykraft.config.sources import BOOTSTRAP_SERVERS, SHIPPED
 
 log = logging.getLogger("tinykraft.config")
 WARNINGS_MAX = 1000
 PLAINTEXT = "PLAINTEXT"
-BOOTSTRAP_SERVERS = "controller.quorum.bootstrap.servers"
+PROTOCOLS = (PLAINTEXT, "SSL", "SASL_PLAINTEXT", "SASL_SSL")
+PATHS = ("log.dirs", "log.dir", "metadata.log.dir")
+# What a shell would have made something else of, and how to write it instead.
+NOT_EXPANDED = (
+    (re.compile(r"""["'\u2018\u2019\u201c\u201d]"""), "quotes are part of the name; leave them out"),
+    (re.compile(r"^~"), "~ is a directory of that name, not the home directory; write the full path"),
+    (re.compile(r"\$[{\w]|%\w+%"), "variables are not expanded; write the full path"),
+    (re.compile(r"\s#"), "the comment is part of the name; give it a line of its own"),
+)
 
 
 @dataclass(frozen=True)
@@ -75,16 +85,44 @@ class BrokerConfig:
 
     def __init__(self, settings: Mapping[str, str]) -> None:
         """`settings`: names to texts. ConfigError names the first invalid one."""
-        self._done_without = sorted(TUNING.intersection(settings))
+        self._done_without = {name: text for name, text in settings.items() if can_do_without(name, text)}
+        # Without roles it is the file of a broker under ZooKeeper, which must not become a cluster of its own.
+        self._ignored = sorted(filter(is_ignored_by_kafka, settings)) if "process.roles" in settings else []
         self.given: dict[str, Any] = {}
         for name, text in settings.items():
-            if name not in TUNING:
+            if name not in self._done_without and name not in self._ignored:
                 self.given[name] = _find(name, text).parse(text)
-        self._values = {setting.name: self._value_of(setting) for setting in BROKER_SETTINGS}
-        for name, value in self._values.items():
+        values = {setting.name: self._value_of(setting) for setting in (*BROKER_SETTINGS, *TOPIC_ONLY)}
+        if values["queued.max.request.bytes"] <= 0:
+            # In Kafka that is no bound; here everything has one.
+            values["queued.max.request.bytes"] = BY_NAME["queued.max.request.bytes"].default
+        self._take(values)
+        self._check()
+
+    def _take(self, values: dict[str, Any]) -> None:
+        self._values = values
+        for name, value in values.items():
             if attribute(name) in BrokerConfig.__annotations__:
                 setattr(self, attribute(name), value)
-        self._check()
+
+    def changed_by(self, dynamic: Mapping[str, str]) -> "BrokerConfig":
+        """A copy with the values that were set at run time."""
+        values = dict(self._values)
+        for name, text in dynamic.items():
+            setting = BY_NAME.get(name) or DYNAMIC_TUNING.get(name)
+            if setting is None or not setting.dynamic:
+                _warn_once(f"{name} cannot be changed at run time")
+            elif setting.without_effect:
+                _warn_once(f"{name}: {setting.without_effect}")
+            else:
+                values[name] = _read(setting.parse_change, text, values[name])
+        changed = copy.copy(self)
+        changed._take(values)
+        return changed
+
+    def given_text(self, name: str) -> str | None:
+        """The value that a setting was given at the start, also one that has no effect."""
+        return BY_NAME[name].render(self.given[name]) if name in self.given else self._done_without.get(name)
 
     def _value_of(self, setting: Setting) -> Any:
         """The given value, in this unit or a larger one, or the default. A negative value means no limit, in any unit."""
@@ -101,11 +139,16 @@ class BrokerConfig:
             setting = BY_NAME[name]
             if setting.without_effect and setting.render(value) not in (setting.render(setting.default), SHIPPED.get(name)):
                 found.append(f"{name}={setting.render(value)} has no effect: {setting.without_effect}")
-        if self._done_without:
-            found.append(
-                f"these settings have no effect, as only Apache Kafka has their features: {', '.join(self._done_without)}"
-            )
+        if tuning := sorted(TUNING.intersection(self._done_without)):
+            found.append(f"these settings have no effect, as only Apache Kafka has their features: {', '.join(tuning)}")
+        if self._ignored:
+            found.append(f"these settings are ignored, as by Apache Kafka 4: {', '.join(self._ignored)}")
         return found
+
+    def doubtful_paths(self) -> list[str]:
+        """Paths that are taken letter by letter, as by Kafka, but look as if they were written for a shell."""
+        paths = {name: self.given_text(name) or "" for name in PATHS}
+        return [f"{name}={path}: {hint}" for name, path in paths.items() for sign, hint in NOT_EXPANDED if sign.search(path)]
 
     def value(self, name: str) -> Any:
         """The typed value of the setting with Kafka's name; the most common are attributes as well."""
@@ -121,7 +164,7 @@ class BrokerConfig:
         self._check_metadata_directory()
         self._check_voters()
         names = [endpoint.name for endpoint in self.listeners]
-        for name in self.value("controller.listener.names"):
+        for name in self.controller_listener_names:
             if name not in names:
                 last = self.listeners[-1]
                 added = f"{name}://{last.host}:{last.port + 1 if last.port else 0}"
@@ -157,12 +200,15 @@ class BrokerConfig:
     def _check_protocols(self, names: list[str]) -> None:
         """Check only the configured listeners: Kafka's shipped file maps more."""
         pairs = self.value("listener.security.protocol.map")
-        protocols = {name.upper(): protocol.upper() for name, _, protocol in (pair.partition(":") for pair in pairs)}
+        protocols = {
+            name.strip().upper(): protocol.strip().upper() for name, _, protocol in (pair.partition(":") for pair in pairs)
+        }
         for name in names:
             if protocols and name not in protocols:
                 raise ConfigError(f"listener.security.protocol.map={_listed(pairs)} is not allowed: it lacks the listener {name}")
-            if protocols.get(name, PLAINTEXT) != PLAINTEXT:
-                pair = f"{name}:{protocols[name]}"
+            protocol = protocols.get(name, name if name in PROTOCOLS else PLAINTEXT)
+            if protocol != PLAINTEXT:
+                pair = f"{name}:{protocol}"
                 raise ConfigError(f"listener.security.protocol.map={pair} is not supported yet: {PLAINTEXT} is the only protocol")
 
     def _check_voters(self) -> None:
@@ -198,7 +244,7 @@ class BrokerConfig:
 
     @property
     def controller_listener_names(self) -> tuple[str, ...]:
-        return tuple(self.value("controller.listener.names"))
+        return tuple(name.upper() for name in self.value("controller.listener.names"))
 
     @property
     def broker_listeners(self) -> list[Endpoint]:
@@ -238,6 +284,11 @@ class TopicConfig:
     segment_index_bytes: int
     index_interval_bytes: int
     max_message_bytes: int
+    segment_jitter_ms: int
+    compression_type: str
+    compression_gzip_level: int
+    compression_lz4_level: int
+    compression_zstd_level: int
     message_timestamp_type: str
     message_timestamp_before_max_ms: int
     message_timestamp_after_max_ms: int
@@ -260,7 +311,7 @@ class TopicConfig:
             assert name is not None
             value = broker.value(setting.name)
             if dynamic and setting.name in dynamic:
-                value = _read(setting.parse, dynamic[setting.name], value)
+                value = _read(setting.parse_change, dynamic[setting.name], value)
             if name in overrides:
                 value = _read(partial(parse_topic, name), overrides[name], value)
             setattr(self, attribute(name), setting.render(value) if name == "cleanup.policy" else value)

@@ -13,6 +13,7 @@ INT_MAX = 2**31 - 1
 MINUTE_MS = 60_000
 HOUR_MS = 60 * MINUTE_MS
 DAY_MS = 24 * HOUR_MS
+ONLY_TIERED = "as in Kafka, it applies only to tiered storage"
 
 
 BROKER_SETTINGS = (
@@ -132,6 +133,17 @@ BROKER_SETTINGS = (
     ),
     Setting("log.roll.hours", "int", 168, "Age in hours at which a segment is closed.", low=1, unit_ms=HOUR_MS),
     Setting(
+        "log.roll.jitter.ms",
+        "long",
+        None,
+        "Up to how much earlier a segment is closed, so that not all are at once; default: log.roll.jitter.hours.",
+        low=0,
+        topic="segment.jitter.ms",
+        dynamic=True,
+        coarser="log.roll.jitter.hours",
+    ),
+    Setting("log.roll.jitter.hours", "int", 0, "Up to how many hours earlier a segment is closed.", low=0, unit_ms=HOUR_MS),
+    Setting(
         "log.retention.ms",
         "long",
         None,
@@ -156,7 +168,6 @@ BROKER_SETTINGS = (
         "long",
         -1,
         "Size beyond which a partition's oldest segments are deleted; -1 for no limit.",
-        low=-1,
         topic="retention.bytes",
         dynamic=True,
     ),
@@ -183,12 +194,15 @@ BROKER_SETTINGS = (
         topic="cleanup.policy",
         dynamic=True,
     ),
-    Setting("log.cleaner.backoff.ms", "long", 15_000, "How often logs are looked for that are to be compacted.", low=1),
+    Setting(
+        "log.cleaner.backoff.ms", "long", 15_000, "How often logs are looked for that are to be compacted.", low=0, dynamic=True
+    ),
     Setting(
         "log.cleaner.min.cleanable.ratio",
         "double",
         0.5,
         "The part of a log that must be new before it is compacted.",
+        high=1,
         topic="min.cleanable.dirty.ratio",
         dynamic=True,
     ),
@@ -250,10 +264,69 @@ BROKER_SETTINGS = (
         "compression.type",
         "string",
         "producer",
-        "Batches are stored as the producer compressed them.",
-        choices=("producer",),
+        "The codec of stored batches; producer keeps the one that they arrive with.",
+        choices=("producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"),
         topic="compression.type",
         dynamic=True,
+    ),
+    Setting(
+        "compression.gzip.level",
+        "int",
+        -1,
+        "The level at which batches are converted to gzip; -1 for the codec's default.",
+        choices=("-1", *"123456789"),
+        topic="compression.gzip.level",
+        dynamic=True,
+    ),
+    Setting(
+        "compression.lz4.level",
+        "int",
+        9,
+        "The level at which batches are converted to lz4.",
+        low=1,
+        high=17,
+        topic="compression.lz4.level",
+        dynamic=True,
+    ),
+    Setting(
+        "compression.zstd.level",
+        "int",
+        3,
+        "The level at which batches are converted to zstd; 20 to 22 compress as 19 does.",
+        low=-131072,
+        high=22,
+        topic="compression.zstd.level",
+        dynamic=True,
+    ),
+    Setting(
+        "log.preallocate",
+        "boolean",
+        False,
+        "Whether a new segment takes its full size on disk at once.",
+        topic="preallocate",
+        dynamic=True,
+        without_effect="segments grow as they are written",
+        unsupported="segments grow as they are written",
+    ),
+    Setting(
+        "log.local.retention.ms",
+        "long",
+        -2,
+        "Age at which the local copy of a segment in tiered storage is deleted; -2: retention.ms.",
+        low=-2,
+        topic="local.retention.ms",
+        dynamic=True,
+        without_effect=ONLY_TIERED,
+    ),
+    Setting(
+        "log.local.retention.bytes",
+        "long",
+        -2,
+        "Size beyond which local copies of segments in tiered storage are deleted; -2: retention.bytes.",
+        low=-2,
+        topic="local.retention.bytes",
+        dynamic=True,
+        without_effect=ONLY_TIERED,
     ),
     Setting(
         "unclean.leader.election.enable",
@@ -293,21 +366,44 @@ BROKER_SETTINGS = (
     Setting("replica.fetch.min.bytes", "int", 1, "Bytes that a leader waits for in a follower's fetch.", low=1),
     Setting("replica.fetch.wait.max.ms", "int", 500, "Maximum time a follower's fetch waits at the leader.", low=0),
     Setting("replica.fetch.backoff.ms", "int", 1000, "Pause before a follower fetches a partition again after an error.", low=0),
-    Setting("producer.id.expiration.ms", "int", DAY_MS, "Time after which the state of an idle producer expires.", low=1),
+    Setting(
+        "producer.id.expiration.ms", "int", DAY_MS, "Time after which the state of an idle producer expires.", low=1, dynamic=True
+    ),
     Setting("socket.request.max.bytes", "int", 100 * 2**20, "The largest request.", low=1),
     Setting("queued.max.requests", "int", 500, "Requests in flight on one connection before reading pauses.", low=1),
-    Setting("queued.max.request.bytes", "long", 256 * 2**20, "Bytes of large requests in memory over all connections.", low=1),
+    Setting("queued.max.request.bytes", "long", 256 * 2**20, "Bytes of large requests in memory; -1 or 0: the default.", low=-1),
     Setting("connections.max.idle.ms", "long", 600_000, "Idle time after which a connection is closed.", low=1),
-    Setting("max.connections", "int", 10_000, "Client connections before the least recently used are closed.", low=1),
-    Setting("max.connections.per.ip", "int", INT_MAX, "Client connections from one address, as in max.connections.", low=1),
+    Setting(
+        "max.connections", "int", 10_000, "Client connections before the least recently used are closed.", low=1, dynamic=True
+    ),
+    Setting(
+        "max.connections.per.ip",
+        "int",
+        INT_MAX,
+        "Client connections from one address, as in max.connections.",
+        low=1,
+        dynamic=True,
+    ),
     Setting("fetch.max.bytes", "int", 55 * 2**20, "Maximum bytes of one fetch response.", low=1024),
     Setting("max.incremental.fetch.session.cache.slots", "int", 1000, "Maximum number of fetch sessions.", low=0),
     Setting("max.request.partition.size.limit", "int", 2000, "Partitions in one DescribeTopicPartitions response.", low=1),
     Setting(
-        "num.network.threads", "int", 3, "Threads that read and write.", low=1, without_effect="one event loop does the work"
+        "num.network.threads",
+        "int",
+        3,
+        "Threads that read and write.",
+        low=1,
+        dynamic=True,
+        without_effect="one event loop does the work",
     ),
     Setting(
-        "num.io.threads", "int", 8, "Threads that do what requests ask for.", low=1, without_effect="one event loop does the work"
+        "num.io.threads",
+        "int",
+        8,
+        "Threads that do what requests ask for.",
+        low=1,
+        dynamic=True,
+        without_effect="one event loop does the work",
     ),
     Setting("socket.send.buffer.bytes", "int", 102400, "SO_SNDBUF.", low=-1, without_effect="the operating system decides"),
     Setting("socket.receive.buffer.bytes", "int", 102400, "SO_RCVBUF.", low=-1, without_effect="the operating system decides"),
@@ -317,6 +413,7 @@ BROKER_SETTINGS = (
         2,
         "Threads that check logs at the start.",
         low=1,
+        dynamic=True,
         without_effect="one thread checks them",
     ),
     Setting("offsets.topic.num.partitions", "int", 50, "Partitions of __consumer_offsets.", low=1),
@@ -385,25 +482,27 @@ BROKER_SETTINGS = (
     Setting("broker.session.timeout.ms", "int", 9000, "Time without a heartbeat after which a broker is fenced.", low=1),
 )
 BY_NAME = {setting.name: setting for setting in BROKER_SETTINGS}
+# Topic settings for which a broker has no default of its own.
+TOPIC_ONLY = (
+    Setting("remote.storage.enable", "boolean", False, "Use tiered storage.", unsupported="there is no tiered storage"),
+    Setting("remote.log.copy.disable", "boolean", False, "Copy no more to tiered storage.", without_effect=ONLY_TIERED),
+    Setting(
+        "remote.log.delete.on.disable", "boolean", False, "Empty tiered storage when it is disabled.", without_effect=ONLY_TIERED
+    ),
+    *(
+        Setting(
+            f"{side}.replication.throttled.replicas",
+            "list",
+            (),
+            f"The replicas whose replication is throttled at the {side}.",
+            unsupported="replication cannot be throttled",
+        )
+        for side in ("leader", "follower")
+    ),
+)
 # Topic settings under their topic-level names; the broker setting gives type, bounds and default.
 TOPIC_SETTINGS = {setting.topic: setting for setting in BROKER_SETTINGS if setting.topic is not None}
-# Topic settings of Kafka 4.3 that this broker lacks: refused, never silently ignored.
-LATER_TOPIC_SETTINGS = frozenset(
-    {
-        "compression.gzip.level",
-        "compression.lz4.level",
-        "compression.zstd.level",
-        "follower.replication.throttled.replicas",
-        "leader.replication.throttled.replicas",
-        "local.retention.bytes",
-        "local.retention.ms",
-        "preallocate",
-        "remote.log.copy.disable",
-        "remote.log.delete.on.disable",
-        "remote.storage.enable",
-        "segment.jitter.ms",
-    }
-)
+TOPIC_SETTINGS |= {setting.name: setting for setting in TOPIC_ONLY}
 
 
 def find(name: str) -> Setting:
@@ -416,8 +515,6 @@ def find(name: str) -> Setting:
 
 def find_topic(name: str) -> Setting:
     """The setting behind a topic-level name; ConfigError names the nearest one."""
-    if name in LATER_TOPIC_SETTINGS:
-        raise ConfigError(f"{name} is not supported yet")
     setting = TOPIC_SETTINGS.get(name)
     if setting is None:
         raise ConfigError(f"Unknown topic config name: {name}{nearest(name, [key for key in TOPIC_SETTINGS if key])}")
@@ -428,6 +525,6 @@ def parse_topic(name: str, text: str) -> Any:
     """The typed value of a topic setting; ConfigError names the topic-level key."""
     setting = find_topic(name)
     try:
-        return setting.parse(text)
+        return setting.parse_change(text)
     except ConfigError as error:
         raise ConfigError(str(error).replace(setting.name, name, 1)) from None

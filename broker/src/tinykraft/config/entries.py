@@ -6,6 +6,7 @@ from enum import IntEnum
 
 from tinykraft.config.broker import BrokerConfig
 from tinykraft.config.definitions import BROKER_SETTINGS, BY_NAME, TOPIC_SETTINGS
+from tinykraft.config.later import DYNAMIC_TUNING
 from tinykraft.config.setting import Setting
 
 
@@ -58,14 +59,16 @@ def topic_entries(broker: BrokerConfig, overrides: Mapping[str, str], dynamic: D
     for name, setting in sorted(TOPIC_SETTINGS.items()):
         synonyms = [Synonym(name, overrides[name], ConfigSource.TOPIC)] if name in overrides else []
         value = setting.render(broker.value(setting.name))
-        found.append(_entry(name, setting, value, synonyms + _broker_synonyms(broker, setting, dynamic)))
+        if setting.topic is not None:
+            synonyms += _broker_synonyms(broker, setting, dynamic)
+        found.append(_entry(name, setting, value, synonyms))
     return found
 
 
 def broker_entries(broker: BrokerConfig, dynamic: DynamicSettings) -> list[ConfigEntry]:
     """Every setting of a broker, by name."""
     found = []
-    for setting in sorted(BROKER_SETTINGS, key=lambda setting: setting.name):
+    for setting in sorted((*BROKER_SETTINGS, *DYNAMIC_TUNING.values()), key=lambda setting: setting.name):
         value = None if setting.default is None else setting.render(setting.default)
         synonyms = _broker_synonyms(broker, setting, dynamic)
         found.append(_entry(setting.name, setting, value, synonyms, read_only=not setting.dynamic))
@@ -94,8 +97,8 @@ def _broker_synonyms(broker: BrokerConfig, setting: Setting, dynamic: DynamicSet
 
 def _static_synonyms(broker: BrokerConfig, setting: Setting) -> list[Synonym]:
     found = []
-    if setting.name in broker.given:
-        found.append(Synonym(setting.name, setting.render(broker.given[setting.name]), ConfigSource.STATIC_BROKER))
+    if (given := broker.given_text(setting.name)) is not None:
+        found.append(Synonym(setting.name, given, ConfigSource.STATIC_BROKER))
     if setting.default is not None:
         found.append(Synonym(setting.name, setting.render(setting.default), ConfigSource.DEFAULT))
     return found

@@ -1,13 +1,17 @@
 """The names of Apache Kafka 4.3's broker settings (``KafkaConfig``) that this broker does not support yet.
 
 Most of them tune features that it lacks: they are accepted and logged, so that a node can start with the file that it had under
-Apache Kafka. The others are refused: users who set one rely on it.
+Apache Kafka. The others are refused: users who set one rely on it, unless they give its default.
 """
+
+import sys
+
+from tinykraft.config.setting import Setting
 
 _NAMES = """
 add.partitions.to.txn.retry.backoff.max.ms add.partitions.to.txn.retry.backoff.ms alter.config.policy.class.name
 alter.log.dirs.replication.quota.window.num alter.log.dirs.replication.quota.window.size.seconds authorizer.class.name
-background.threads client.quota.callback.class compression.gzip.level compression.lz4.level compression.zstd.level
+background.threads client.quota.callback.class
 config.providers connection.failed.authentication.delay.ms connections.max.reauth.ms
 controller.performance.always.log.threshold.ms controller.performance.sample.period.ms controller.quorum.auto.join.enable
 controller.quorum.fetch.max.bytes controller.quorum.fetch.snapshot.max.bytes controller.quota.window.num
@@ -36,9 +40,8 @@ group.streams.session.timeout.ms internal.metadata.delete.delay.millis internal.
 internal.metadata.max.batch.size.in.bytes kafka.metrics.polling.interval.secs kafka.metrics.reporters
 log.cleaner.dedupe.buffer.size log.cleaner.enable
 log.cleaner.io.buffer.load.factor log.cleaner.io.buffer.size log.cleaner.io.max.bytes.per.second log.cleaner.threads
-log.dir.failure.timeout.ms
-log.flush.start.offset.checkpoint.interval.ms log.initial.task.delay.ms log.local.retention.bytes log.local.retention.ms
-log.preallocate log.roll.jitter.hours log.roll.jitter.ms max.connection.creation.rate
+log.dir.failure.timeout.ms log.flush.start.offset.checkpoint.interval.ms log.initial.task.delay.ms
+max.connection.creation.rate
 max.connections.per.ip.overrides metric.reporters metrics.num.samples metrics.recording.level
 metrics.sample.window.ms num.replica.alter.log.dirs.threads num.replica.fetchers
 offsets.topic.compression.codec principal.builder.class producer.id.expiration.check.interval.ms
@@ -99,3 +102,75 @@ principal.builder.class remote.log.storage.system.enable security.providers
 """
 LATER = frozenset(_NAMES.split())
 TUNING = frozenset(name for name in LATER if not name.startswith(("sasl.", "ssl."))).difference(_RELIED_ON.split())
+# Kafka's defaults of the refused settings, where they are not empty.
+_DEFAULTS = """
+controller.quorum.auto.join.enable=false max.connection.creation.rate=2147483647
+principal.builder.class=org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder
+remote.log.storage.system.enable=false sasl.enabled.mechanisms=GSSAPI sasl.kerberos.kinit.cmd=/usr/bin/kinit
+sasl.kerberos.min.time.before.relogin=60000 sasl.kerberos.principal.to.local.rules=DEFAULT
+sasl.kerberos.ticket.renew.jitter=0.05 sasl.kerberos.ticket.renew.window.factor=0.8 sasl.login.refresh.buffer.seconds=300
+sasl.login.refresh.min.period.seconds=60 sasl.login.refresh.window.factor=0.8 sasl.login.refresh.window.jitter=0.05
+sasl.login.retry.backoff.max.ms=10000 sasl.login.retry.backoff.ms=100 sasl.mechanism.controller.protocol=GSSAPI
+sasl.mechanism.inter.broker.protocol=GSSAPI sasl.oauthbearer.assertion.algorithm=RS256
+sasl.oauthbearer.assertion.claim.exp.seconds=300 sasl.oauthbearer.assertion.claim.jti.include=false
+sasl.oauthbearer.assertion.claim.nbf.seconds=60 sasl.oauthbearer.clock.skew.seconds=30
+sasl.oauthbearer.jwks.endpoint.refresh.ms=3600000 sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms=10000
+sasl.oauthbearer.jwks.endpoint.retry.backoff.ms=100
+sasl.oauthbearer.jwt.retriever.class=org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever
+sasl.oauthbearer.jwt.validator.class=org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator
+sasl.oauthbearer.scope.claim.name=scope sasl.oauthbearer.sub.claim.name=sub sasl.server.max.receive.size=524288
+ssl.allow.dn.changes=false ssl.allow.san.changes=false ssl.client.auth=none ssl.enabled.protocols=TLSv1.2,TLSv1.3
+ssl.endpoint.identification.algorithm=https ssl.keymanager.algorithm=SunX509 ssl.keystore.type=JKS
+ssl.principal.mapping.rules=DEFAULT ssl.protocol=TLSv1.3 ssl.trustmanager.algorithm=PKIX ssl.truststore.type=JKS
+"""
+DEFAULTS = dict(pair.split("=") for pair in _DEFAULTS.split())
+# Those of TUNING that Kafka changes at run time: name, type, default, lowest value.
+_DYNAMIC = (
+    ("background.threads", "int", 10, 1),
+    ("follower.fetch.last.tiered.offset.enable", "boolean", False, None),
+    ("group.consumer.assignment.interval.ms", "int", 1000, 0),
+    ("group.coordinator.cached.buffer.max.bytes", "int", 1048588, 524288),
+    ("group.share.assignment.interval.ms", "int", 1000, 0),
+    ("group.streams.assignment.interval.ms", "int", 1000, 0),
+    ("log.cleaner.dedupe.buffer.size", "long", 134217728, None),
+    ("log.cleaner.io.buffer.load.factor", "double", 0.9, None),
+    ("log.cleaner.io.buffer.size", "int", 524288, 0),
+    ("log.cleaner.io.max.bytes.per.second", "double", sys.float_info.max, None),
+    ("log.cleaner.threads", "int", 1, 1),
+    ("metric.reporters", "list", ("org.apache.kafka.common.metrics.JmxReporter",), None),
+    ("num.replica.fetchers", "int", 1, 1),
+    ("remote.fetch.max.wait.ms", "int", 500, 1),
+    ("remote.list.offsets.request.timeout.ms", "long", 30000, 1),
+    ("remote.log.index.file.cache.total.size.bytes", "long", 1073741824, 1),
+    ("remote.log.manager.copier.thread.pool.size", "int", 10, 1),
+    ("remote.log.manager.copy.max.bytes.per.second", "long", 2**63 - 1, 1),
+    ("remote.log.manager.expiration.thread.pool.size", "int", 10, 1),
+    ("remote.log.manager.fetch.max.bytes.per.second", "long", 2**63 - 1, 1),
+    ("remote.log.manager.follower.thread.pool.size", "int", 2, 1),
+    ("remote.log.reader.threads", "int", 10, 1),
+    ("share.coordinator.cached.buffer.max.bytes", "int", 1048588, 524288),
+    ("transaction.partition.verification.enable", "boolean", True, None),
+)
+NO_FEATURE = "only Apache Kafka has its feature"
+DYNAMIC_TUNING = {
+    name: Setting(name, kind, default, f"Without effect: {NO_FEATURE}.", low=low, dynamic=True, without_effect=NO_FEATURE)
+    for name, kind, default, low in _DYNAMIC
+}
+# Files of Kafka 3 have these, and Kafka 4 ignores them.
+_REMOVED = """
+auto.include.jmx.reporter broker.id.generation.enable control.plane.listener.name controlled.shutdown.max.retries
+controlled.shutdown.retry.backoff.ms inter.broker.protocol.version leader.imbalance.per.broker.percentage
+log.message.downconversion.enable log.message.format.version log.message.timestamp.difference.max.ms
+offsets.commit.required.acks reserved.broker.max.id
+"""
+REMOVED = frozenset(_REMOVED.split())
+
+
+def can_do_without(name: str, text: str) -> bool:
+    """Whether this is a setting of Kafka's that this broker lacks, and that is accepted with this value."""
+    return name in TUNING or (name in LATER and "".join(text.split()).lower() == DEFAULTS.get(name, "").lower())
+
+
+def is_ignored_by_kafka(name: str) -> bool:
+    """Whether this is a setting of an earlier Kafka, or of Confluent's server."""
+    return name in REMOVED or name.startswith(("zookeeper.", "confluent."))

@@ -2,6 +2,7 @@
 
 import difflib
 import re
+import sys
 from dataclasses import dataclass
 from typing import Any
 
@@ -32,6 +33,8 @@ class Setting:
     unit_ms: int = 1
     # Why this broker does not use it: it is accepted because Kafka's shipped files and images have it, and README.md lists it.
     without_effect: str = ""
+    # Why no value but the default can be set for a topic or at run time.
+    unsupported: str = ""
 
     def parse(self, text: str) -> Any:
         """The typed value; ConfigError says what is allowed."""
@@ -53,6 +56,13 @@ class Setting:
             raise self._refusal(text, " or ".join(self.choices))
         return text
 
+    def parse_change(self, text: str) -> Any:
+        """As `parse`, for a topic or at run time."""
+        value = self.parse(text)
+        if self.unsupported and value != self.default:
+            raise ConfigError(f"{self.name}={text.strip()} is not supported yet: {self.unsupported}")
+        return value
+
     def _number(self, text: str) -> int:
         bits = 31 if self.type == "int" else 63
         low = self.low if self.low is not None else -(2**bits)
@@ -61,6 +71,8 @@ class Setting:
             value = int(text)
         except ValueError:
             raise self._refusal(text, f"a whole number from {low} to {high}") from None
+        if self.choices and str(value) not in self.choices:
+            raise self._refusal(text, "one of " + ", ".join(self.choices))
         if not low <= value <= high:
             raise self._refusal(text, f"a whole number from {low} to {high}")
         return value
@@ -70,8 +82,8 @@ class Setting:
             value = float(text)
         except ValueError:
             value = -1.0
-        if not 0 <= value <= 1:
-            raise self._refusal(text, "a number from 0 to 1")
+        if not 0 <= value <= (self.high or sys.float_info.max):
+            raise self._refusal(text, f"a number from 0 to {self.high}" if self.high else "a number of 0 or more")
         return value
 
     def _refusal(self, text: str, allowed: str) -> ConfigError:
@@ -81,6 +93,8 @@ class Setting:
         """The value in the format of a properties file."""
         if isinstance(value, bool):
             return str(value).lower()
+        if isinstance(value, float):
+            return str(value).replace("e+", "E")
         return ",".join(value) if isinstance(value, tuple) else str(value)
 
 

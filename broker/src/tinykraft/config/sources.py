@@ -1,6 +1,7 @@
-"""The sources of settings: a properties file, KAFKA_* variables as in the apache/kafka image, and --override.
+"""The sources of settings: a properties file, KAFKA_* variables as in the apache/kafka image, KAFKA_CFG_* as in Bitnami's,
+and --override.
 
-Later ones take precedence in that order. Without a file the values of Kafka's shipped server.properties apply. A KAFKA_* variable
+Later ones take precedence in that order. Without a file the values of Kafka's shipped server.properties apply. A variable
 that names no broker setting of Kafka's (an application's KAFKA_BOOTSTRAP_SERVERS) is ignored, as by the image, and `foreign`
 reports it.
 """
@@ -9,7 +10,7 @@ from collections.abc import Iterable, Mapping
 
 from tinykraft.config.definitions import BY_NAME
 from tinykraft.config.files import parse_properties
-from tinykraft.config.later import LATER, TUNING
+from tinykraft.config.later import LATER, can_do_without
 from tinykraft.config.setting import ConfigError, nearest, shown
 
 # The values of Kafka's shipped server.properties that differ from the built-in defaults.
@@ -28,18 +29,25 @@ SHIPPED = {
 VOTERS = "controller.quorum.voters"
 # A listener on every interface.
 ANY_HOST = ("", "0.0.0.0", "[::]", "::")
+BOOTSTRAP_SERVERS = "controller.quorum.bootstrap.servers"
 PREFIX = "KAFKA_"
+BITNAMI_PREFIX = "KAFKA_CFG_"
+# The id of the cluster: in the images of Apache and Confluent, and in Bitnami's. The first one that is set applies.
+CLUSTER_IDS = ("CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID", "KAFKA_CLUSTER_ID")
 OLD_NODE_ID = "broker.id"
 # The settings of one listener: listener.name.internal.ssl.keystore.password.
 LISTENER_PREFIX = "listener.name."
-# Variables of the image's own scripts, which are not settings (KafkaDockerWrapper), and KAFKA_HOME.
+# Variables of the images' own scripts, which are not settings (KafkaDockerWrapper), and KAFKA_HOME.
 NOT_SETTINGS = frozenset(
     {
+        *CLUSTER_IDS,
+        "KAFKA_ENABLE_KRAFT",
         "KAFKA_GC_LOG_OPTS",
         "KAFKA_HEAP_OPTS",
         "KAFKA_HOME",
         "KAFKA_JMX_HOSTNAME",
         "KAFKA_JMX_OPTS",
+        "KAFKA_JMX_PORT",
         "KAFKA_JVM_PERFORMANCE_OPTS",
         "KAFKA_LOG4J_LOGGERS",
         "KAFKA_LOG4J_OPTS",
@@ -52,17 +60,23 @@ NOT_SETTINGS = frozenset(
 
 
 def from_environment(environment: Mapping[str, str]) -> dict[str, str]:
-    """KAFKA_LOG_RETENTION_MS -> log.retention.ms; `__` is `_`, `___` is `-`."""
+    """KAFKA_LOG_RETENTION_MS or KAFKA_CFG_LOG_RETENTION_MS -> log.retention.ms; `__` is `_`, `___` is `-`."""
     return {key: environment[name] for name, key in _keys(environment).items()}
 
 
 def _keys(environment: Mapping[str, str]) -> dict[str, str]:
-    """Variables -> the settings that they would name."""
-    return {
-        name: name[len(PREFIX) :].lower().replace("___", "-").replace("__", "\0").replace("_", ".").replace("\0", "_")
-        for name in sorted(environment)
-        if name.startswith(PREFIX) and name not in NOT_SETTINGS
-    }
+    """Variables -> the settings that they would name, from the lowest to the highest precedence."""
+    found = {}
+    for name in sorted(environment, key=lambda name: (name.startswith(BITNAMI_PREFIX), name)):
+        if name.startswith(PREFIX) and name not in NOT_SETTINGS:
+            words = name.removeprefix(BITNAMI_PREFIX if name.startswith(BITNAMI_PREFIX) else PREFIX).lower()
+            found[name] = words.replace("___", "-").replace("__", "\0").replace("_", ".").replace("\0", "_")
+    return found
+
+
+def cluster_id(environment: Mapping[str, str]) -> str | None:
+    """None when no variable names the cluster."""
+    return next(filter(None, (environment.get(name, "").strip() for name in CLUSTER_IDS)), None)
 
 
 def _is_known(key: str) -> bool:
@@ -81,13 +95,19 @@ def foreign(environment: Mapping[str, str]) -> list[str]:
 
 def _meant(environment: Mapping[str, str]) -> dict[str, str]:
     """The settings among the variables; ConfigError for one that users rely on and this broker lacks."""
+    found = {}
     for name, key in _keys(environment).items():
-        if environment[name] != "" and key not in BY_NAME and key not in TUNING and key != OLD_NODE_ID and _is_known(key):
+        text = environment[name]
+        # Compose makes `${UNSET}` an empty variable, which is a value of texts and lists only.
+        if not _is_known(key) or (text == "" and (key not in BY_NAME or BY_NAME[key].type not in ("string", "list"))):
+            continue
+        if key not in BY_NAME and key != OLD_NODE_ID and not can_do_without(key, text):
             raise ConfigError(
                 f"{key} is a setting of Apache Kafka that is not supported yet; it comes from the environment variable {name}: "
                 f"`unset {name}` to do without"
             )
-    return {key: value for key, value in from_environment(environment).items() if _is_known(key)}
+        found[key] = text
+    return found
 
 
 def parse_override(text: str) -> tuple[str, str]:
@@ -103,20 +123,25 @@ def combine(file_text: str | None, environment: Mapping[str, str], overrides: It
     given = {} if file_text is None else parse_properties(file_text)
     given |= _meant(environment)
     given |= dict(parse_override(text) for text in overrides)
-    if OLD_NODE_ID in given:
-        given["node.id"] = _same_id(given.pop(OLD_NODE_ID), given.get("node.id"))
-    settings = given if file_text is not None else SHIPPED | _own_voter(given) | given
-    return {name: value for name, value in settings.items() if name in BY_NAME or value != ""}
+    defaults = {} if file_text is not None else SHIPPED | {VOTERS: _own_voter(given)}
+    # -1 is Kafka's default: no id.
+    if (old_id := given.pop(OLD_NODE_ID, "-1")) != "-1":
+        given["node.id"] = _same_id(old_id, given.get("node.id"))
+    return {name: value for name, value in (defaults | given).items() if name in BY_NAME or value != ""}
 
 
-def _own_voter(given: Mapping[str, str]) -> dict[str, str]:
-    """Without a file this node is the only voter: its address follows the configured controller listener."""
-    for listener in given.get("listeners", "").split(","):
-        name, _, address = listener.strip().partition("://")
-        host, _, port = address.rpartition(":")
-        if name == SHIPPED["controller.listener.names"] and port not in ("", "0"):
-            return {VOTERS: f"{SHIPPED['node.id']}@{host if host not in ANY_HOST else 'localhost'}:{port}"}
-    return {}
+def _own_voter(given: Mapping[str, str]) -> str:
+    """Without a file this node is the only voter, at its controller listener; unless it is told where a quorum is."""
+    if given.get(BOOTSTRAP_SERVERS):
+        return ""
+    settings = SHIPPED | dict(given)
+    address = SHIPPED[VOTERS].partition("@")[2]
+    for listener in settings["listeners"].split(","):
+        name, _, bound = listener.strip().partition("://")
+        host, _, port = bound.rpartition(":")
+        if name.upper() == settings["controller.listener.names"].split(",")[0].strip().upper() and port not in ("", "0"):
+            address = f"{host if host not in ANY_HOST else 'localhost'}:{port}"
+    return f"{settings['node.id'].strip()}@{address}"
 
 
 def _same_id(broker_id: str, node_id: str | None) -> str:

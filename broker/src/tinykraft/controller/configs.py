@@ -18,6 +18,7 @@ from tinykraft_wire.protocol.messages.metadata_records import ClearElrRecord, Co
 
 from tinykraft.config import ConfigError, TopicConfig
 from tinykraft.config.definitions import find, find_topic, parse_topic
+from tinykraft.config.later import DYNAMIC_TUNING, LATER, TUNING
 from tinykraft.config.setting import Setting
 from tinykraft.controller.context import DecisionContext
 from tinykraft.core import Result
@@ -120,9 +121,20 @@ def _alter(resource: AlterConfigsResource, context: DecisionContext) -> list[Rec
         if value != current.get(item.name):
             _check_minimum(kind, name, item.name, value)
             changed.append(ConfigRecord(resource_type=kind, resource_name=name, name=item.name, value=value))
+    settings = {key: value for key, value in after.items() if value is not None}
     if kind == TOPIC_RESOURCE:
-        check_together({key: value for key, value in after.items() if value is not None}, context)
+        check_together(settings, context)
+    else:
+        _check_defaults({**context.dynamic, **settings} if name else settings, context)
     return changed
+
+
+def _check_defaults(dynamic: Mapping[str, str], context: DecisionContext) -> None:
+    """Defaults that contradict each other would make every new topic fail."""
+    try:
+        TopicConfig.from_overrides(context.config, {}, dynamic).check()
+    except ConfigError as error:
+        raise KafkaError(ErrorCode.INVALID_CONFIG, f"as the default of topics, {error}") from error
 
 
 def check_together(settings: Mapping[str, str], context: DecisionContext) -> None:
@@ -172,10 +184,12 @@ def _setting(kind: int, name: str) -> Setting:
     try:
         if kind == TOPIC_RESOURCE:
             return find_topic(name)
-        setting = find(name)
+        if name in LATER and name not in TUNING:
+            raise ConfigError(f"{name} is not supported yet")
+        setting = DYNAMIC_TUNING.get(name) if name in TUNING else find(name)
     except ConfigError as error:
         raise KafkaError(ErrorCode.INVALID_CONFIG, str(error)) from error
-    if not setting.dynamic:
+    if setting is None or not setting.dynamic:
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"Cannot update these configs dynamically: [{name}]")
     return setting
 
@@ -192,7 +206,7 @@ def _new_value(kind: int, item: AlterableConfig, current: dict[str, str], contex
     if operation is not Operation.SET:
         text = _listed(setting, item, current, context, append=operation is Operation.APPEND)
     try:
-        value = parse_topic(item.name, text) if kind == TOPIC_RESOURCE else setting.parse(text)
+        value = parse_topic(item.name, text) if kind == TOPIC_RESOURCE else setting.parse_change(text)
     except ConfigError as error:
         # Kafka's brokers answer for their own settings in another way than the controller for those of topics.
         code = ErrorCode.INVALID_CONFIG if kind == TOPIC_RESOURCE else ErrorCode.INVALID_REQUEST

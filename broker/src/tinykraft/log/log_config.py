@@ -11,6 +11,11 @@ class LogConfig(Protocol):
     segment_index_bytes: int
     index_interval_bytes: int
     max_message_bytes: int
+    segment_jitter_ms: int
+    compression_type: str
+    compression_gzip_level: int
+    compression_lz4_level: int
+    compression_zstd_level: int
     message_timestamp_type: str
     message_timestamp_before_max_ms: int
     message_timestamp_after_max_ms: int

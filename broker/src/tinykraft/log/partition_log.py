@@ -10,6 +10,7 @@ Source: ``UnifiedLog``, ``LocalLog``.
 """
 
 import logging
+import zlib
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
@@ -24,6 +25,7 @@ from tinykraft_wire.record.batch import (
 )
 
 from tinykraft.log import producer_snapshot
+from tinykraft.log.conversion import compression_of
 from tinykraft.log.durability import Durability
 from tinykraft.log.failure import LogDirFailure, is_of_directory
 from tinykraft.log.file_names import DELETED, SNAPSHOT, SWAP, segment_path
@@ -129,6 +131,7 @@ class PartitionLog:
             timestamp_before_max_ms=config.message_timestamp_before_max_ms,
             timestamp_after_max_ms=config.message_timestamp_after_max_ms,
             keys_required=compacts(config),
+            compression=compression_of(config),
         )
         self._segment_ms = min(config.segment_ms, config.max_compaction_lag_ms) if compacts(config) else config.segment_ms
 
@@ -219,9 +222,14 @@ class PartitionLog:
             size,
             now_ms,
             segment_bytes=config.segment_bytes,
-            segment_ms=self._segment_ms,
+            segment_ms=self._segment_ms - self._jitter_ms() if config.segment_jitter_ms else self._segment_ms,
             index_bytes=config.segment_index_bytes,
         )
+
+    def _jitter_ms(self) -> int:
+        """How much earlier the active segment is closed. A hash spreads partitions as a random number would, and has no state."""
+        spread = zlib.crc32(f"{self.directory}/{self.active.base_offset}".encode(errors="replace"))
+        return spread % min(self.config.segment_jitter_ms, self._segment_ms)
 
     def _roll_for(self, header: BatchHeader, size: int, now_ms: int) -> None:
         """Begin a new segment when this batch needs one; KafkaError when none can hold it."""

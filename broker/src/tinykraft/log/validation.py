@@ -5,7 +5,8 @@ Records are opened in four cases only: the topic is compacted (each needs a key)
 (a batch's oldest timestamp is not in its header), a timestamp is out of bounds and the answer names the records, or the header
 has no max timestamp. Retention, ListOffsets and the expiry of producers rely on that field, so it is repaired whenever the
 records are opened; otherwise it is trusted (docs/adr/0001). `iter_records` bounds the decompressed size.
-Opening takes long, so Produce does it in steps before the append (`check_ahead`).
+A batch whose codec is not the topic's is converted (`conversion`).
+Opening and converting take long, so Produce does them in steps before the append (`check_ahead`).
 """
 
 from dataclasses import dataclass
@@ -36,6 +37,7 @@ from tinykraft_wire.record.compression import ZSTD
 from tinykraft_wire.record.records import InvalidRecord, iter_records
 
 from tinykraft.clock.slices import Steps, finish
+from tinykraft.log.conversion import Compression, convert
 from tinykraft.log.decoding import paced
 
 # Kafka's default of message.timestamp.before.max.ms: no bound.
@@ -70,12 +72,15 @@ class ValidationRules:
     timestamp_before_max_ms: int
     timestamp_after_max_ms: int
     keys_required: bool
+    compression: Compression | None = None
 
 
 class CheckedBatch(bytes):
     """The result of `check_ahead`. It is for one append, which raises `refusal` unless the partition has an error."""
 
     refusal: KafkaError | None = None
+    # The codec that the client used.
+    sent_codec: int
 
     def raise_if_refused(self) -> None:
         try:
@@ -150,23 +155,22 @@ def validate_client_batch(
 ) -> tuple[BatchHeader, Buffer] | None:
     """Everything a batch of a client must be; raises KafkaError with the code of the answer.
 
-    Returns the batch to append instead when its max timestamp had to be repaired. Source: ``LogValidator``.
+    Returns the batch to append instead when its max timestamp had to be repaired, or its codec changed.
+    Source: ``LogValidator``.
     """
     _validate_header(batch, header, rules)
     if isinstance(batch, CheckedBatch):
         batch.raise_if_refused()
         return None
-    if not _needs_records(header, rules, now_ms):
-        return None
-    return _repaired(batch, header, finish(_validate_records(batch, header, rules, now_ms)))
+    return finish(_rewritten(batch, header, rules, now_ms)) if _needs_steps(header, rules, now_ms) else None
 
 
 def needs_check_ahead(buffer: Buffer, rules: ValidationRules, now_ms: int) -> bool:
-    """Whether appending this would open its records, and might take longer than a step."""
+    """Whether appending this would open or convert its records, and might take longer than a step."""
     try:
         if len(buffer) <= SMALL_BATCH_BYTES and not peek_attributes(buffer) & CODEC_MASK:
             return False
-        return _needs_records(only_batch(buffer)[0], rules, now_ms)
+        return _needs_steps(only_batch(buffer)[0], rules, now_ms)
     except KafkaError:
         return False
 
@@ -176,14 +180,37 @@ def check_ahead(buffer: Buffer, rules: ValidationRules, now_ms: int) -> Steps[Ch
     header, batch = only_batch(buffer)
     try:
         _validate_header(batch, header, rules)
-        repaired = _repaired(batch, header, (yield from _validate_records(batch, header, rules, now_ms)))
+        rewritten = yield from _rewritten(batch, header, rules, now_ms)
+        checked = CheckedBatch(rewritten[1] if rewritten else batch)
     except KafkaError as error:
-        refused = CheckedBatch(batch)
+        checked = CheckedBatch(batch)
         # Tracebacks would keep the decompressed records in memory.
         error.__cause__ = error.__context__ = None
-        refused.refusal = error.with_traceback(None)
-        return refused
-    return CheckedBatch(repaired[1] if repaired else batch)
+        checked.refusal = error.with_traceback(None)
+    checked.sent_codec = header.codec
+    return checked
+
+
+def sent_codec(batch: Buffer) -> int:
+    """The codec of a batch as its client sent it."""
+    return batch.sent_codec if isinstance(batch, CheckedBatch) else peek_attributes(batch) & CODEC_MASK
+
+
+def _needs_steps(header: BatchHeader, rules: ValidationRules, now_ms: int) -> bool:
+    return _needs_records(header, rules, now_ms) or (rules.compression is not None and rules.compression.codec != header.codec)
+
+
+def _rewritten(
+    batch: Buffer, header: BatchHeader, rules: ValidationRules, now_ms: int
+) -> Steps[tuple[BatchHeader, Buffer] | None]:
+    """Check the records and convert them, where the rules ask for it. None when the batch stays as it is."""
+    repaired = None
+    if _needs_records(header, rules, now_ms):
+        repaired = _repaired(batch, header, (yield from _validate_records(batch, header, rules, now_ms)))
+    if rules.compression is None or rules.compression.codec == header.codec:
+        return repaired
+    header, batch = repaired or (header, batch)
+    return (yield from convert(batch, header, rules.compression, rules.max_message_bytes))
 
 
 def _validate_header(batch: Buffer, header: BatchHeader, rules: ValidationRules) -> None:

@@ -43,7 +43,7 @@ from tinykraft.raft.driver import RaftDriver
 from tinykraft.raft.election_store import ElectionStateError, ElectionStore
 from tinykraft.replication.fetcher import FetchLimits, ReplicaFetcher
 from tinykraft.replication.log_ends import has_lost_a_leader, log_ends
-from tinykraft.replication.manager import ReplicaManager
+from tinykraft.replication.manager import ReplicaManager, dynamic_broker_settings
 from tinykraft.server.acceptor import Acceptor
 from tinykraft.server.api_table import BROKER, CONTROLLER
 from tinykraft.server.fetch_sessions import FetchSessions
@@ -180,8 +180,8 @@ class Broker:
         )
         offsets_log = NodeOffsetsLog(config, world.clock, self.metadata, replicas, self.channel)
         groups = GroupManager(world.clock, self._slices, world.randomness, config, offsets_log)
-        self.metadata.subscribe(replicas.apply)
-        for follow in (self._follow_groups, self._follow_brokers, self._follow_leaders, self.controller_registration.follow):
+        followers = (replicas.apply, self._follow_groups, self._follow_brokers, self._follow_leaders, self._follow_settings)
+        for follow in (*followers, self.controller_registration.follow):
             self.metadata.subscribe(follow)
         self.services = BrokerServices(
             config=config,
@@ -293,6 +293,14 @@ class Broker:
     def _follow_leaders(self, before: MetadataImage, after: MetadataImage) -> None:
         if has_lost_a_leader(before, after):
             self.lifecycle.report()
+
+    def _follow_settings(self, before: MetadataImage, after: MetadataImage) -> None:
+        """Settings changed at run time; the partitions follow the defaults of topics by themselves."""
+        dynamic = dynamic_broker_settings(after, self.config.node_id)
+        if dynamic != dynamic_broker_settings(before, self.config.node_id):
+            changed = self.config.changed_by(dynamic)
+            self.upkeep.reconfigure(changed)
+            self.acceptor.reconfigure(changed)
 
     # Nodes that are gone.
 

@@ -17,6 +17,11 @@ class MetadataLogConfig:
     segment_index_bytes: int = 10 * 2**20
     index_interval_bytes: int = 4096
     max_message_bytes: int = 2**31 - 1
+    segment_jitter_ms: int = 0
+    compression_type: str = "producer"
+    compression_gzip_level: int = -1
+    compression_lz4_level: int = 9
+    compression_zstd_level: int = 3
     message_timestamp_type: str = "CreateTime"
     message_timestamp_before_max_ms: int = 2**63 - 1
     message_timestamp_after_max_ms: int = 2**63 - 1

@@ -36,9 +36,11 @@ def registration_request(
     previous_broker_epoch: int,
 ) -> BrokerRegistrationRequest:
     """`ports`: what each listener is bound to, for those that asked for any free port."""
+    # Other nodes would look for their leader on their own machine.
+    known_as = _voter_host(config) if len(config.voters) > 1 else LOCAL_HOST
     listeners = [
         Listener(name=name, host=host, port=port)
-        for name, host, port in _advertised(config, [one.name for one in config.broker_listeners], ports, LOCAL_HOST)
+        for name, host, port in _advertised(config, [one.name for one in config.broker_listeners], ports, known_as)
     ]
     return BrokerRegistrationRequest(
         broker_id=config.node_id,
@@ -59,20 +61,23 @@ def controller_registration_request(
     config: BrokerConfig, ports: Mapping[str, int], incarnation_id: uuid.UUID
 ) -> controllers.ControllerRegistrationRequest:
     """A controller that is bound to every address is where `controller.quorum.voters` says it is."""
-    known_as = next((voter.host for voter in config.voters if voter.node_id == config.node_id), LOCAL_HOST)
     return controllers.ControllerRegistrationRequest(
         controller_id=config.node_id,
         incarnation_id=incarnation_id,
         zk_migration_ready=False,
         listeners=[
             controllers.Listener(name=name, host=host, port=port)
-            for name, host, port in _advertised(config, config.controller_listener_names, ports, known_as)
+            for name, host, port in _advertised(config, config.controller_listener_names, ports, _voter_host(config))
         ],
         features=[
             controllers.Feature(name=name, min_supported_version=lowest, max_supported_version=highest)
             for name, (lowest, highest) in SUPPORTED_FEATURES.items()
         ],
     )
+
+
+def _voter_host(config: BrokerConfig) -> str:
+    return next((voter.host for voter in config.voters if voter.node_id == config.node_id), LOCAL_HOST)
 
 
 def _advertised(

@@ -18,21 +18,31 @@ class Upkeep:
         self, config: BrokerConfig, clock: Clock, logs: LogManager, replicas: ReplicaManager, cleaner: LogCleaner
     ) -> None:
         self._clock = clock
+        self._config = config
         self._timers: dict[int, Timer] = {}
-        self._tasks: list[tuple[int, Callable[[], None]]] = [
-            (config.log_flush_offset_checkpoint_interval_ms, logs.flush_soon),
-            (config.replica_high_watermark_checkpoint_interval_ms, replicas.checkpoint_high_watermarks),
-            (config.log_retention_check_interval_ms, replicas.apply_retention),
-            (PRODUCER_EXPIRATION_CHECK_MS, lambda: logs.expire_producers(config.producer_id_expiration_ms)),
-            (config.log_cleaner_backoff_ms, lambda: cleaner.clean(replicas.high_watermark_of)),
+        # The interval of each task under some settings, and the task.
+        self._tasks: list[tuple[Callable[[BrokerConfig], int], Callable[[], None]]] = [
+            (lambda config: config.log_flush_offset_checkpoint_interval_ms, logs.flush_soon),
+            (lambda config: config.replica_high_watermark_checkpoint_interval_ms, replicas.checkpoint_high_watermarks),
+            (lambda config: config.log_retention_check_interval_ms, replicas.apply_retention),
+            (lambda config: PRODUCER_EXPIRATION_CHECK_MS, lambda: logs.expire_producers(self._config.producer_id_expiration_ms)),
+            (lambda config: max(config.log_cleaner_backoff_ms, 1), lambda: cleaner.clean(replicas.high_watermark_of)),
         ]
+
+    def reconfigure(self, config: BrokerConfig) -> None:
+        """Obey other settings from now on; an interval that has changed begins anew."""
+        before, self._config = self._config, config
+        for number, (interval_ms, _) in enumerate(self._tasks):
+            if number in self._timers and interval_ms(before) != interval_ms(config):
+                self._timers[number].cancel()
+                self._schedule(number)
 
     def start(self) -> None:
         for number in range(len(self._tasks)):
             self._schedule(number)
 
     def _schedule(self, number: int) -> None:
-        interval_ms, _ = self._tasks[number]
+        interval_ms = self._tasks[number][0](self._config)
         self._timers[number] = self._clock.call_at(self._clock.monotonic_ms() + interval_ms, lambda: self._run(number))
 
     def _run(self, number: int) -> None:

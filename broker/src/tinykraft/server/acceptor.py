@@ -41,6 +41,10 @@ class Acceptor:
         self._closing_lines = 0
         self._closing_unlogged = 0
 
+    def reconfigure(self, config: BrokerConfig) -> None:
+        """Obey other limits of connections, from the next sweep on."""
+        self._quotas = ConnectionQuotas(config, self.network.connections_max)
+
     def listen(self) -> None:
         """Bind every listener. OSError names the address that is taken."""
         for endpoint in self.config.listeners:

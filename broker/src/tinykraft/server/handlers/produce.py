@@ -3,7 +3,7 @@
 acks=0: no response is sent, and after an error the connection is closed, so that the client refreshes its metadata. acks=1 is
 answered after the append, and after the fsync if flush.messages asks for one; acks=all when every partition's high watermark has
 passed its batch, or the timeout has expired.
-Batches whose records must be checked (`log.validation`) are checked first, in steps; then all are appended at once.
+Batches whose records must be checked or converted (`log.validation`) come first, in steps; then all are appended at once.
 Not done: transactions, quotas; a batch that belongs to a transaction is refused.
 """
 
@@ -22,12 +22,12 @@ from tinykraft_wire.protocol.messages.produce import (
     TopicProduceData,
     TopicProduceResponse,
 )
-from tinykraft_wire.record.batch import CODEC_MASK, TRANSACTIONAL_FLAG, Buffer, peek_attributes
+from tinykraft_wire.record.batch import TRANSACTIONAL_FLAG, Buffer, peek_attributes
 from tinykraft_wire.record.compression import ZSTD
 
 from tinykraft.clock.slices import Steps
 from tinykraft.log.partition_log import AppendInfo
-from tinykraft.log.validation import RecordValidationError, ValidationRules, check_ahead, needs_check_ahead
+from tinykraft.log.validation import RecordValidationError, ValidationRules, check_ahead, needs_check_ahead, sent_codec
 from tinykraft.metadata import topic_names
 from tinykraft.replication.partition import ALL_REPLICAS, Partition
 from tinykraft.server.services import (
@@ -197,7 +197,7 @@ def _check(name: str, batch: Buffer, request: ProduceRequest, context: RequestCo
     attributes = peek_attributes(batch)
     if attributes & TRANSACTIONAL_FLAG and request.transactional_id is None:
         raise KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "a batch of a transaction without transactional.id")
-    if context.api_version < ZSTD_SINCE and attributes & CODEC_MASK == ZSTD:
+    if context.api_version < ZSTD_SINCE and sent_codec(batch) == ZSTD:
         raise KafkaError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, f"zstd requires version {ZSTD_SINCE} or later of Produce")
     if request.acks not in VALID_ACKS:
         raise KafkaError(ErrorCode.INVALID_REQUIRED_ACKS, f"acks={request.acks} is not one of -1, 0, 1")

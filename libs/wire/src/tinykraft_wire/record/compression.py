@@ -3,6 +3,7 @@
 Invariant: decompression never returns more than `DECOMPRESSED_BYTES_MAX`, whatever the input.
 """
 
+from collections.abc import Iterator
 from typing import Any
 
 import cramjam
@@ -22,6 +23,9 @@ _GUESS_BYTES_MIN = 64 << 10
 _XERIAL_MAGIC = b"\x82SNAPPY\x00"
 _XERIAL_HEADER = _XERIAL_MAGIC + b"\x00\x00\x00\x01\x00\x00\x00\x01"
 _XERIAL_BLOCK_BYTES = 32 << 10
+# The input of one part of `compress_in_parts`. From this level on, zstd compresses only a few megabytes a second.
+_PART_BYTES, _SLOW_PART_BYTES = 64 << 10, 8 << 10
+_SLOW_ZSTD_LEVEL = 13
 
 
 class CompressionError(KafkaError):
@@ -31,21 +35,47 @@ class CompressionError(KafkaError):
         super().__init__(ErrorCode.INVALID_RECORD, message)
 
 
-def compress(codec: int, data: Buffer) -> bytes:
-    """Compress in the format that Kafka's clients expect."""
+def compress(codec: int, data: Buffer, level: int | None = None) -> bytes:
+    """Compress in the format that Kafka's clients expect. Without a `level`, at the codec's default."""
     if codec == NONE:
         return bytes(data)
     if codec == GZIP:
-        return bytes(cramjam.gzip.compress(data))
+        return bytes(cramjam.gzip.compress(data, level))
     if codec == SNAPPY:
-        return _compress_snappy(memoryview(data))
+        return b"".join(_compress_snappy(memoryview(data)))
     if codec == LZ4:
-        # Kafka's reader accepts only frames of independent blocks.
-        compressor = cramjam.lz4.Compressor(block_linked=False, content_checksum=False)
+        compressor = _compressor(LZ4, level)
         compressor.compress(bytes(data))  # it takes no other buffer
         return bytes(compressor.finish())
     if codec == ZSTD:
-        return bytes(cramjam.zstd.compress(data))
+        return bytes(cramjam.zstd.compress(data, level))
+    raise _unknown(codec)
+
+
+def compress_in_parts(codec: int, data: Buffer, level: int | None = None) -> Iterator[bytes]:
+    """As `compress`, but each part takes a few milliseconds at most. Together they are one frame: some clients read no more."""
+    view = memoryview(data)
+    size = _SLOW_PART_BYTES if codec == ZSTD and (level or 0) >= _SLOW_ZSTD_LEVEL else _PART_BYTES
+    if len(view) <= size:
+        yield compress(codec, data, level)
+    elif codec == SNAPPY:
+        yield from _compress_snappy(view)
+    elif codec == NONE:
+        yield from (bytes(view[start : start + size]) for start in range(0, len(view), size))
+    else:
+        compressor = _compressor(codec, level)
+        for start in range(0, len(view), size):
+            compressor.compress(bytes(view[start : start + size]))
+            yield bytes(compressor.flush())
+        yield bytes(compressor.finish())
+
+
+def _compressor(codec: int, level: int | None) -> Any:
+    if codec == LZ4:
+        # Kafka's reader accepts only frames of independent blocks.
+        return cramjam.lz4.Compressor(level, block_linked=False, content_checksum=False)
+    if codec in (GZIP, ZSTD):
+        return (cramjam.gzip if codec == GZIP else cramjam.zstd).Compressor(level)
     raise _unknown(codec)
 
 
@@ -87,12 +117,11 @@ def _too_large(limit_bytes: int) -> CompressionError:
     return CompressionError(f"the records are larger than {limit_bytes} bytes when decompressed")
 
 
-def _compress_snappy(data: memoryview) -> bytes:
-    parts = [_XERIAL_HEADER]
+def _compress_snappy(data: memoryview) -> Iterator[bytes]:
+    yield _XERIAL_HEADER
     for start in range(0, len(data), _XERIAL_BLOCK_BYTES):
         block = bytes(cramjam.snappy.compress_raw(data[start : start + _XERIAL_BLOCK_BYTES]))
-        parts += [len(block).to_bytes(4, "big"), block]
-    return b"".join(parts)
+        yield len(block).to_bytes(4, "big") + block
 
 
 def _decompress_snappy(data: memoryview, limit_bytes: int) -> bytes:

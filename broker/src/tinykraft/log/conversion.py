@@ -1,0 +1,56 @@
+"""Gives a client's batch the codec that `compression.type` of its topic asks for. Source: ``LogValidator``.
+
+Only the codec, the length and the checksum change. The records are not decoded (docs/adr/0001), so producer id, sequence numbers,
+timestamps and headers stay as they are. Leaves out: batches of followers and of compaction, which keep their codec.
+"""
+
+from typing import NamedTuple
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.record.batch import CODEC_MASK, HEADER_SIZE, LOG_OVERHEAD, BatchHeader, Buffer, stamp
+from tinykraft_wire.record.compression import CODEC_NAMES, GZIP, LZ4, NONE, SNAPPY, ZSTD, compress_in_parts, decompress
+
+from tinykraft.clock.slices import Steps
+from tinykraft.log.log_config import LogConfig
+
+# Higher levels need up to 700 MB for one batch, and clearing them would hold the loop for a second.
+ZSTD_LEVEL_MAX = 19
+
+
+class Compression(NamedTuple):
+    """A codec, and its level; None is the codec's default."""
+
+    codec: int
+    level: int | None = None
+
+
+def compression_of(config: LogConfig) -> Compression | None:
+    """None when batches are stored as their producers sent them."""
+    return {
+        "producer": None,
+        "uncompressed": Compression(NONE),
+        "gzip": Compression(GZIP, config.compression_gzip_level if config.compression_gzip_level > 0 else None),
+        "snappy": Compression(SNAPPY),
+        "lz4": Compression(LZ4, config.compression_lz4_level),
+        "zstd": Compression(ZSTD, min(config.compression_zstd_level, ZSTD_LEVEL_MAX)),
+    }[config.compression_type]
+
+
+def convert(batch: Buffer, header: BatchHeader, target: Compression, max_message_bytes: int) -> Steps[tuple[BatchHeader, Buffer]]:
+    """The batch with another codec. KafkaError when it cannot be decompressed, or has become too large."""
+    records = decompress(header.codec, memoryview(batch)[HEADER_SIZE:])
+    converted = bytearray(HEADER_SIZE)
+    for number, part in enumerate(compress_in_parts(target.codec, records, target.level)):
+        if number:
+            yield
+        converted += part
+        if len(converted) > max_message_bytes:
+            raise KafkaError(
+                ErrorCode.MESSAGE_TOO_LARGE,
+                f"with the topic's compression ({CODEC_NAMES[target.codec]}) the record batch has more than "
+                f"max.message.bytes={max_message_bytes}",
+            )
+    attributes = header.attributes & ~CODEC_MASK | target.codec
+    header = header._replace(batch_length=len(converted) - LOG_OVERHEAD, attributes=attributes)
+    header, parts = stamp(converted, header, timestamp_type=header.timestamp_type, max_timestamp=header.max_timestamp)
+    return header, b"".join(parts)

@@ -1,0 +1,111 @@
+"""The settings that people bring: those of testcontainers, of the usual compose files, and Kafka's defaults written out."""
+
+from pathlib import Path
+
+import pytest
+from tinykraft.config import BrokerConfig, ConfigError
+from tinykraft.config.files import parse_properties
+from tinykraft.config.sources import SHIPPED, cluster_id, combine, foreign
+
+TESTCONTAINERS = """
+CLUSTER_ID=4L6g3nShT-eMCtK--X86sw KAFKA_NODE_ID=1 KAFKA_BROKER_ID=1 KAFKA_PROCESS_ROLES=broker,controller
+KAFKA_LISTENERS=PLAINTEXT://0.0.0.0:9092,BROKER://0.0.0.0:9093,CONTROLLER://0.0.0.0:9094,TC-0://0.0.0.0:19092
+KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=BROKER:PLAINTEXT,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,TC-0:PLAINTEXT
+KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:32771,BROKER://4f2a:9093,TC-0://kafka:19092
+KAFKA_INTER_BROKER_LISTENER_NAME=BROKER KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER KAFKA_CONTROLLER_QUORUM_VOTERS=1@localhost:9094
+KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1 KAFKA_OFFSETS_TOPIC_NUM_PARTITIONS=1 KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR=1
+KAFKA_TRANSACTION_STATE_LOG_MIN_ISR=1 KAFKA_LOG_FLUSH_INTERVAL_MESSAGES=9223372036854775807
+KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS=0
+"""
+CONFLUENT = """
+CLUSTER_ID=MkU3OEVBNTcwNTJENDM2Qk KAFKA_NODE_ID=1 KAFKA_PROCESS_ROLES=broker,controller KAFKA_JMX_PORT=9101
+KAFKA_JMX_HOSTNAME=localhost KAFKA_LISTENERS=PLAINTEXT://broker:29092,CONTROLLER://broker:29093,PLAINTEXT_HOST://0.0.0.0:9092
+KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT
+KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://broker:29092,PLAINTEXT_HOST://localhost:9092 KAFKA_INTER_BROKER_LISTENER_NAME=PLAINTEXT
+KAFKA_CONTROLLER_QUORUM_VOTERS=1@broker:29093 KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER KAFKA_LOG_DIRS=/tmp/kraft-combined-logs
+KAFKA_SHARE_COORDINATOR_STATE_TOPIC_REPLICATION_FACTOR=1 KAFKA_SHARE_COORDINATOR_STATE_TOPIC_MIN_ISR=1 KAFKA_LOG_RETENTION_MS=
+"""
+BITNAMI = """
+KAFKA_ENABLE_KRAFT=yes ALLOW_PLAINTEXT_LISTENER=yes KAFKA_KRAFT_CLUSTER_ID=abcdefghijklmnopqrstuv KAFKA_CFG_NODE_ID=0
+KAFKA_CFG_PROCESS_ROLES=controller,broker KAFKA_CFG_LISTENERS=PLAINTEXT://:9092,CONTROLLER://:9093,EXTERNAL://:9094
+KAFKA_CFG_ADVERTISED_LISTENERS=PLAINTEXT://:9092,EXTERNAL://localhost:9094 KAFKA_CFG_CONTROLLER_LISTENER_NAMES=CONTROLLER
+KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:PLAINTEXT,EXTERNAL:PLAINTEXT,PLAINTEXT:PLAINTEXT
+"""
+KAFKA_DEFAULTS = parse_properties((Path(__file__).parent / "testdata" / "kafka-defaults.properties").read_text())
+
+
+def variables(text: str) -> dict[str, str]:
+    return dict(pair.split("=", 1) for pair in text.split())
+
+
+@pytest.mark.parametrize(
+    ("text", "node_id", "voters", "listeners", "cluster"),
+    [
+        (TESTCONTAINERS, 1, [1], 4, "4L6g3nShT-eMCtK--X86sw"),
+        (CONFLUENT, 1, [1], 3, "MkU3OEVBNTcwNTJENDM2Qk"),
+        (BITNAMI, 0, [0], 3, "abcdefghijklmnopqrstuv"),
+        (f"{BITNAMI} KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=0@k0:9093,1@k1:9093", 0, [0, 1], 3, "abcdefghijklmnopqrstuv"),
+        (f"{BITNAMI} KAFKA_CFG_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=kafka:9093 CLUSTER_ID=first", 0, [], 3, "first"),
+    ],
+    ids=["testcontainers", "confluent", "bitnami", "bitnami-cluster", "bitnami-4"],
+)
+def test_environments(text: str, node_id: int, voters: list[int], listeners: int, cluster: str) -> None:
+    environment = variables(text)
+    config = BrokerConfig(combine(None, environment, []))
+    assert (config.node_id, [one.node_id for one in config.voters], len(config.listeners)) == (node_id, voters, listeners)
+    assert (cluster_id(environment), foreign(environment)) == (cluster, [])
+
+
+def test_a_node_of_a_dynamic_quorum_does_not_become_a_cluster_of_its_own() -> None:
+    with pytest.raises(ConfigError, match=r"name the nodes in controller\.quorum\.voters"):
+        BrokerConfig(combine(None, {"KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS": "k1:9093,k2:9093"}, []))
+
+
+def test_bitnamis_variables_stand_between_the_others_and_overrides() -> None:
+    environment = variables("KAFKA_CFG_NUM_PARTITIONS=3 KAFKA_NUM_PARTITIONS=2 KAFKA_BROKER_RACK=a KAFKA_CFG_BROKER_RACK=b")
+    assert combine("num.partitions=1", environment, []) == {"num.partitions": "3", "broker.rack": "b"}
+    assert combine("", environment, ["num.partitions=4"])["num.partitions"] == "4"
+    with pytest.raises(ConfigError, match="`unset KAFKA_CFG_AUTHORIZER_CLASS_NAME`"):
+        combine(None, {"KAFKA_CFG_AUTHORIZER_CLASS_NAME": "StandardAuthorizer"}, [])
+
+
+def test_every_setting_may_be_given_at_kafkas_default() -> None:
+    # With these two, Kafka has no controller listener either.
+    defaults = {name: text for name, text in KAFKA_DEFAULTS.items() if not name.startswith("listener")}
+    environment = {f"KAFKA_{name.upper().replace('.', '_')}": text for name, text in defaults.items()}
+    overrides = [f"{name}={text}" for name, text in defaults.items()]
+    assert len(defaults) > 290
+    for settings in (combine(None, environment, []), combine(None, {}, overrides)):
+        config = BrokerConfig(settings)
+        assert (config.node_id, config.max_connections, config.queued_max_request_bytes) == (1, 2**31 - 1, 256 * 2**20)
+
+
+def test_what_kafka_4_ignores_in_an_older_file_is_ignored_and_named() -> None:
+    old = {"zookeeper.connect": "zk:2181", "inter.broker.protocol.version": "3.4"}
+    (line,) = BrokerConfig(SHIPPED | old).without_effect()
+    assert line.endswith("as by Apache Kafka 4: inter.broker.protocol.version, zookeeper.connect")
+    with pytest.raises(ConfigError, match=r"^zookeeper\.connect is not a setting"):
+        BrokerConfig({"node.id": "2"} | old)
+
+
+def test_a_listener_named_after_a_protocol_has_that_protocol() -> None:
+    with pytest.raises(ConfigError, match="SSL:SSL is not supported yet"):
+        BrokerConfig(SHIPPED | {"listeners": "SSL://:9092,CONTROLLER://:9093"})
+
+
+@pytest.mark.parametrize("name", ["log.dirs", "log.dir"])
+@pytest.mark.parametrize(
+    ("path", "hint"),
+    [
+        ('"/x"', "quotes"),
+        ("'/x'", "quotes"),
+        ("\u201c/x\u201d", "quotes"),
+        ("~/x", "~ is a directory"),
+        ("${HOME}/x", "variables"),
+        ("/x # data", "the comment"),
+    ],
+)
+def test_a_path_that_was_written_for_a_shell_is_named(name: str, path: str, hint: str) -> None:
+    (line,) = BrokerConfig(SHIPPED | {name: path}).doubtful_paths()
+    assert line.startswith(f"{name}={path}: {hint}")
+    assert BrokerConfig(SHIPPED | {name: "/내 자료/a~1"}).doubtful_paths() == []

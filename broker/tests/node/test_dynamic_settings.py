@@ -1,0 +1,98 @@
+"""Broker settings that are changed at run time take effect, on the brokers that they are meant for, and after a restart."""
+
+import pytest
+from tinykraft.client import ClientConnection
+from tinykraft.config.entries import ConfigSource
+from tinykraft.log.cleaner import LogCleaner
+from tinykraft.log.log_manager import LogManager
+from tinykraft.metadata.image import BROKER_RESOURCE
+from tinykraft.node.upkeep import PRODUCER_EXPIRATION_CHECK_MS
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
+from tinykraft_wire.protocol.messages.incremental_alter_configs import (
+    AlterableConfig,
+    AlterConfigsResource,
+    IncrementalAlterConfigsRequest,
+)
+from tinykraft_wire.protocol.messages.metadata import MetadataRequest
+
+from .machines import IDS, Machines
+
+SET, DELETE = 0, 1
+BACKOFF = "log.cleaner.backoff.ms"
+
+
+def alter(machines: Machines, broker: str, settings: dict[str, str | None]) -> ErrorCode:
+    changes = [AlterableConfig(name=key, config_operation=SET if text else DELETE, value=text) for key, text in settings.items()]
+    resource = AlterConfigsResource(resource_type=BROKER_RESOURCE, resource_name=broker, configs=changes)
+    code = ErrorCode(machines.ask(1, IncrementalAlterConfigsRequest(resources=[resource])).responses[0].error_code)
+    machines.run(1000)
+    return code
+
+
+def described(machines: Machines, node_id: int, name: str) -> tuple[str, int]:
+    resource = DescribeConfigsResource(resource_type=BROKER_RESOURCE, resource_name=str(node_id), configuration_keys=[name])
+    (entry,) = machines.ask(node_id, DescribeConfigsRequest(resources=[resource])).results[0].configs
+    assert not entry.read_only
+    return entry.value, entry.config_source
+
+
+def test_the_backoff_of_the_cleaner(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
+    cleaned: list[LogManager] = []
+    monkeypatch.setattr(LogCleaner, "clean", lambda self, high_watermark_of: cleaned.append(self._logs))
+
+    def rounds() -> list[int]:
+        cleaned.clear()
+        machines.run(1000)
+        return [cleaned.count(machines[one].broker.logs) for one in IDS]
+
+    assert alter(machines, "", {BACKOFF: "500"}) is alter(machines, "2", {BACKOFF: "100"}) is ErrorCode.NONE
+    assert rounds() == [2, 10, 2]
+    machines[2].stop()
+    machines.start(2)
+    assert rounds() == [2, 10, 2]
+    assert described(machines, 1, BACKOFF) == ("500", ConfigSource.DYNAMIC_DEFAULT_BROKER)
+    assert described(machines, 2, BACKOFF) == ("100", ConfigSource.DYNAMIC_BROKER)
+    alter(machines, "", {BACKOFF: None})
+    assert rounds() == [0, 10, 0]
+
+
+def test_the_limit_of_connections(machines: Machines) -> None:
+    lost: list[str] = []
+    for _ in range(5):
+        connection = ClientConnection(machines.client, machines.time, machines[3].host, 9092, "client", on_lost=lost.append)
+        connection.submit(MetadataRequest(topics=[]), 30_000, lambda answer: None)
+    alter(machines, "3", {"max.connections": "2"})
+    machines.run(3000)
+    assert len(lost) == 3
+
+
+def test_the_expiration_of_producers(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
+    ages: list[int] = []
+    monkeypatch.setattr(LogManager, "expire_producers", lambda self, expiration_ms: ages.append(expiration_ms))
+    monkeypatch.setattr("tinykraft.node.upkeep.PRODUCER_EXPIRATION_CHECK_MS", PRODUCER_EXPIRATION_CHECK_MS // 1000)
+    alter(machines, "", {"producer.id.expiration.ms": "1234"})
+    machines[2].stop()
+    machines.start(2)
+    machines.until(lambda: bool(ages))
+    assert ages == [1234]
+
+
+@pytest.mark.parametrize(
+    ("settings", "code"),
+    [
+        ({"log.cleaner.threads": "2", "num.io.threads": "16", "log.cleaner.io.max.bytes.per.second": "1.5"}, "NONE"),
+        ({"compression.type": "zstd", "compression.zstd.level": "9", "log.roll.jitter.ms": "5"}, "NONE"),
+        ({"log.cleaner.threads": "many"}, "INVALID_REQUEST"),
+        ({"log.cleaner.enable": "false"}, "INVALID_REQUEST"),
+        ({"log.preallocate": "true"}, "INVALID_REQUEST"),
+        ({"max.connection.creation.rate": "5"}, "INVALID_CONFIG"),
+        ({"log.cleaner.min.compaction.lag.ms": "9", "log.cleaner.max.compaction.lag.ms": "8"}, "INVALID_CONFIG"),
+    ],
+)
+def test_what_is_accepted_is_described(machines: Machines, settings: dict[str, str], code: str) -> None:
+    assert alter(machines, "1", {**settings}).name == code
+    if code == "NONE":
+        assert {name: described(machines, 1, name)[0] for name in settings} == settings
+    else:
+        assert machines[1].broker.metadata.image.config(BROKER_RESOURCE, "1") == {}

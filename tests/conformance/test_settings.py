@@ -1,0 +1,42 @@
+"""What a client sees of compression.type and of the resources that have settings."""
+
+from collections.abc import Callable
+
+import pytest
+from confluent_kafka import Consumer, Producer, TopicPartition
+from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
+from tinykraft_wire.protocol.messages.list_config_resources import ListConfigResourcesRequest
+from tinykraft_wire.record.batch import iter_batches
+
+from .conftest import Target
+from .raw import Raw
+
+TYPES = ("uncompressed", "gzip", "snappy", "lz4", "zstd")
+TOPIC, BROKER = 2, 4
+VALUES = [b"%d" % number * 2000 for number in range(50)]
+
+
+@pytest.mark.parametrize("name", TYPES)
+def test_batches_get_the_codec_of_their_topic(target: Target, make_topic: Callable[..., str], name: str) -> None:
+    topic = make_topic(compression_type=name)
+    address = {"bootstrap.servers": target.bootstrap_servers}
+    producer = Producer(address | {"compression.type": "lz4" if name == "gzip" else "gzip", "linger.ms": 100})
+    for number, value in enumerate(VALUES, 1):
+        producer.produce(topic, value, timestamp=number)
+    assert producer.flush(30) == 0
+    consumer = Consumer(address | {"group.id": target.fresh("group"), "enable.auto.commit": False, "fetch.wait.max.ms": 20})
+    consumer.assign([TopicPartition(topic, 0, 0)])
+    read = [(one.timestamp()[1], one.value()) for one in consumer.consume(len(VALUES), 30)]
+    consumer.close()
+    assert read == list(enumerate(VALUES, 1))
+    wanted = FetchTopic(topic=topic, partitions=[FetchPartition(partition=0, fetch_offset=0, partition_max_bytes=2**20)])
+    with Raw(target) as raw:
+        records = raw.ask(FetchRequest(topics=[wanted]), 12).responses[0].partitions[0].records
+    assert {header.codec for header, _ in iter_batches(records)} == {TYPES.index(name)}
+
+
+def test_resources_are_listed(target: Target, make_topic: Callable[..., str]) -> None:
+    topic = make_topic()
+    with Raw(target) as raw:
+        listed = raw.ask(ListConfigResourcesRequest(resource_types=[TOPIC, BROKER])).config_resources
+    assert {(TOPIC, topic), (BROKER, "1")} <= {(one.resource_type, one.resource_name) for one in listed}
