@@ -1,10 +1,6 @@
 """Django's command line for this service: web, worker, migrate."""
 
-import os
-import sys
-
-from django.core.management import execute_from_command_line
+from servicekit.command_line import main
 
 if __name__ == "__main__":
-    os.environ["DJANGO_SETTINGS_MODULE"] = "comment.settings"  # another project's may be exported
-    execute_from_command_line(sys.argv)
+    main("comment.settings")
