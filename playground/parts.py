@@ -61,7 +61,8 @@ def _pyodide() -> Path:
             raise DemoError(f"{archive} has the SHA-256 {found}, not {PYODIDE_SHA256}; remove it and try again")
         # In one step: what was interrupted is not taken for whole.
         with tarfile.open(archive) as tar, tempfile.TemporaryDirectory(dir=directory) as temporary:
-            tar.extractall(temporary, filter="data")
+            tar.extraction_filter = getattr(tarfile, "data_filter", None)  # since 3.11.4; Debian 12 has 3.11.2
+            tar.extractall(temporary)
             (Path(temporary) / "package").rename(directory / "package")
     return directory / "package"
 

@@ -27,7 +27,8 @@ Json = dict[str, Any]
 
 def unpack(name: str, directory: Path) -> None:
     with tarfile.open(TESTDATA / f"{name}.tar.xz") as archive:
-        archive.extractall(directory, filter="data")
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)  # since Python 3.11.4
+        archive.extractall(directory)
 
 
 def story_of(name: str, place: str) -> Json:
