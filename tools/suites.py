@@ -68,9 +68,9 @@ DRILLS = ("test_control_port.py", "test_drills.py", "test_verify.py")
 SUITES = (
     Suite("simulation", "simulation", "simulation/tests", cpu_bound=True, parallel=True),
     Suite("broker", "unit", "broker/tests", cpu_bound=True, without=BROKER_IN_REAL_TIME),
+    Suite("tidy", "unit", "tests/tidy", cpu_bound=True),
     Suite("playground", "unit", "playground/tests", cpu_bound=True),
     Suite("wire", "unit", "libs/wire/tests", cpu_bound=True),
-    Suite("tidy", "unit", "tests/tidy", cpu_bound=True),
     Suite("events", "unit", "libs/events", cpu_bound=True),
     Suite("lessons", "unit", "libs/lessons/tests", cpu_bound=True),
     Suite("bench", "unit", "bench/tests", cpu_bound=True),
@@ -84,7 +84,7 @@ SUITES = (
     Suite("promises", "promises", "tests/promises"),
     Suite("broker.real-time", "unit", "broker/tests", only=BROKER_IN_REAL_TIME),
     Suite("demo", "unit", "demo/tests"),
-    *(Suite(service.name, "services", f"services/{service.name}") for service in SERVICES.values()),
     Suite("fuzz", "fuzz", "tests/fuzz", FULL),
+    *(Suite(service.name, "services", f"services/{service.name}") for service in SERVICES.values()),
     Suite("cluster", "unit", "libs/cluster/tests"),
 )

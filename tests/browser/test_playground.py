@@ -13,7 +13,6 @@ from browser.page_with_brokers import GUEST, build, served
 from browser.test_quality import RULES
 from browser.visitor import Theme, Visitor
 from playwright.sync_api import Browser, Page, expect
-from repeats import soak_after
 from simulation.scenario import run
 
 pytestmark = pytest.mark.timeout(900)  # the first test also builds the page
@@ -62,6 +61,15 @@ def open_cluster(page: Page, address: str) -> None:
     expect(page.locator("#promise")).to_have_text(re.compile(r"^0 of [1-9]\d* acknowledged records lost$"))
 
 
+def assert_accessible_and_no_wider_than_the_screen(page: Page) -> None:
+    for theme, width in LOOKS:
+        page.emulate_media(color_scheme=theme)
+        page.set_viewport_size({"width": width, "height": 900})
+        found = Axe().run(page, options={"runOnly": RULES})
+        assert found.violations_count == 0, f"{theme}, {width} px: {found.generate_report()}"
+        assert page.evaluate("document.documentElement.scrollWidth") <= width, (theme, width)
+
+
 def test_a_file_without_a_network_shows_who_takes_over(file: str, reader: Visitor) -> None:
     reader.page.context.set_offline(True)
     open_cluster(reader.page, file)
@@ -75,9 +83,12 @@ def test_a_file_without_a_network_shows_who_takes_over(file: str, reader: Visito
     assert reader.page.locator("#promise").inner_text().startswith("0 of ")
 
 
-def test_a_site_needs_no_more_than_web_assembly(built: Path, reader: Visitor) -> None:
-    with served(built / "site") as (address, _):
-        open_cluster(reader.page, address)
+def test_a_site_needs_no_more_than_web_assembly(built: Path, chromium: Browser) -> None:
+    with served(built / "site") as (address, _), Visitor(chromium, address, language="ko") as reader:
+        page = reader.open("/")
+        expect(page.locator("#kill-leader")).to_be_enabled()
+        assert page.locator("html").get_attribute("lang") == "ko"
+        assert_accessible_and_no_wider_than_the_screen(page)
 
 
 def test_a_lesson_is_told_by_what_happens(file: str, reader: Visitor) -> None:
@@ -91,13 +102,6 @@ def test_a_lesson_is_told_by_what_happens(file: str, reader: Visitor) -> None:
     expect(lesson.locator(".verdict")).to_contain_text("0 were lost")
 
 
-def test_a_record_is_followed(file: str, reader: Visitor) -> None:
-    open_cluster(reader.page, file)
-    reader.page.get_by_label("Key").fill("sora")
-    reader.page.get_by_role("button", name="Send").click()
-    expect(reader.page.locator("#journey")).to_contain_text("group read-view has read it")
-
-
 # Whether the simulated time has stood still for a second; it is asked again and again.
 STANDS_STILL = """() => {
   const now = document.getElementById("clock").textContent.split(" ")[0];
@@ -106,8 +110,11 @@ STANDS_STILL = """() => {
 }"""
 
 
-def test_time_can_be_stopped_and_stepped(file: str, reader: Visitor) -> None:
+def test_a_record_is_followed_and_time_is_stopped_and_stepped(file: str, reader: Visitor) -> None:
     open_cluster(reader.page, file)
+    reader.page.get_by_label("Key").fill("sora")
+    reader.page.get_by_role("button", name="Send").click()
+    expect(reader.page.locator("#journey")).to_contain_text("group read-view has read it")
     reader.page.get_by_role("button", name="Stop").click()
     reader.page.wait_for_function(STANDS_STILL)
     before = reader.page.evaluate("window.seen")
@@ -121,10 +128,13 @@ def test_a_seed_is_the_same_run_here(file: str, reader: Visitor) -> None:
     expect(reader.page.locator("#run-command")).to_contain_text(run(1, "process").digest)
     reader.page.locator("#back").click()
     expect(reader.page.locator("#lines [aria-current]")).to_have_count(1)
+    assert_accessible_and_no_wider_than_the_screen(reader.page)
 
 
 def test_a_planted_bug_is_a_story(file: str, reader: Visitor) -> None:
     reader.page.goto(f"{file}#bugs")
+    reader.page.locator("#bugs a").first.wait_for()
+    assert_accessible_and_no_wider_than_the_screen(reader.page)
     reader.page.get_by_role("link", name="Followers that cut off too much").click()
     expect(reader.page.locator("#run-verdict")).to_contain_text("It ended here: ")
 
@@ -133,6 +143,7 @@ def test_examples_run_and_one_that_never_ends_is_stopped(file: str, reader: Visi
     reader.page.goto(f"{file}#examples")
     example = reader.page.locator(".example").first
     expect(reader.page.locator("#status")).to_have_text("")
+    assert_accessible_and_no_wider_than_the_screen(reader.page)
     said = example.locator("output").inner_text()
     example.get_by_role("button", name="Run").click()
     expect(example.get_by_role("button", name="Run")).to_be_enabled()
@@ -142,19 +153,14 @@ def test_examples_run_and_one_that_never_ends_is_stopped(file: str, reader: Visi
     expect(example.locator("output")).to_contain_text("did not end")
 
 
-@pytest.mark.parametrize("language", soak_after(1, ["ko", "en"]))
+@pytest.mark.soak
 @pytest.mark.parametrize(("part", "ready"), PARTS_OF_PAGE)
-def test_accessible_and_no_wider_than_the_screen(built: Path, chromium: Browser, part: str, ready: str, language: str) -> None:
-    with Visitor(chromium, "http://127.0.0.1", language=language) as reader:
+def test_every_part_is_accessible_in_korean_too(built: Path, chromium: Browser, part: str, ready: str) -> None:
+    with Visitor(chromium, "http://127.0.0.1", language="ko") as reader:
         page = reader.open(f"{(built / 'cluster.html').as_uri()}{part}")
         page.locator(ready).first.wait_for()
-        assert page.locator("html").get_attribute("lang") == language
-        for theme, width in LOOKS:
-            page.emulate_media(color_scheme=theme)
-            page.set_viewport_size({"width": width, "height": 900})
-            found = Axe().run(page, options={"runOnly": RULES})
-            assert found.violations_count == 0, f"{theme}, {width} px: {found.generate_report()}"
-            assert page.evaluate("document.documentElement.scrollWidth") <= width, (theme, width)
+        assert page.locator("html").get_attribute("lang") == "ko"
+        assert_accessible_and_no_wider_than_the_screen(page)
 
 
 def test_it_is_small_enough_to_be_sent(built: Path) -> None:

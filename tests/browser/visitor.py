@@ -15,7 +15,8 @@ from typing import Literal, Self
 from playwright.sync_api import Browser, ConsoleMessage, Locator, Page, ViewportSize, expect, sync_playwright
 from waiting import wait_until
 
-CHROMIUM_NAMES = ("chromium", "chromium-browser", "google-chrome")
+# The headless shell is the same engine without the browser's own windows, and starts a page with far less work.
+CHROMIUM_NAMES = ("chromium-headless-shell", "chromium", "chromium-browser", "google-chrome")
 
 PASSWORD = "correct horse battery staple"
 TIMEOUT_MS = 60_000
