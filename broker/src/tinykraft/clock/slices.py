@@ -63,7 +63,7 @@ class WorkPool:
     """Work that holds much memory: at most `size` take turns, and the others wait in order, as in a thread pool."""
 
     def __init__(self, slices: Slices, size: int) -> None:
-        self._slices = slices
+        self.slices = slices
         self._idle = size
         self._waiting: deque[Iterator[None]] = deque()
 
@@ -72,7 +72,7 @@ class WorkPool:
         self._waiting.append(work)
         if self._idle:
             self._idle -= 1
-            self._slices.add(self._work())
+            self.slices.add(self._work())
 
     def _work(self) -> Iterator[None]:
         while self._waiting:

@@ -163,10 +163,10 @@ class GroupManager:
             coordinator.offsets.expire()
         self._schedule_expiry()
 
-    def forget_topic(self, topic: str) -> None:
-        """A topic was deleted."""
+    def forget_topic(self, topic: str, *others: str) -> None:
+        """Topics were deleted."""
         for coordinator in self._coordinators.values():
-            coordinator.offsets.forget_topic(topic)
+            coordinator.offsets.forget_topic(topic, *others)
 
     def ensure_topic(self) -> None:
         """Ask for `__consumer_offsets` to be made, with the settings that the coordinator wants."""

@@ -167,13 +167,13 @@ class Offsets:
         known = sorted(self._shard.offsets.get(group_id, {}))
         return [*(offset_record(group_id, topic, index, None) for topic, index in known), group_record(group_id, None)]
 
-    def forget_topic(self, topic: str) -> None:
-        """The topic was deleted: so are the offsets in it."""
+    def forget_topic(self, topic: str, *others: str) -> None:
+        """These topics were deleted: so are the offsets in them."""
+        gone = {topic, *others}
         records = [
-            offset_record(group_id, topic, index, None)
+            offset_record(group_id, name, index, None)
             for group_id, known in sorted(self._shard.offsets.items())
-            for name, index in sorted(known)
-            if name == topic
+            for name, index in sorted(key for key in known if key[0] in gone)
         ]
         self._shard.write_in_parts(records)
 

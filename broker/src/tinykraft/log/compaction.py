@@ -15,7 +15,7 @@ from tinykraft_wire.record.builder import ControlType, builder_like, control_typ
 from tinykraft_wire.record.records import Record, iter_records
 
 from tinykraft.clock.slices import Steps
-from tinykraft.log.decoding import paced
+from tinykraft.log.decoding import decoded, paced
 from tinykraft.log.producer_state import NO_OFFSET
 
 # The keys that one round can take in, about 150 bytes each. What is behind them waits for the next round.
@@ -45,7 +45,7 @@ class NewestOffsets:
             self._end_transaction(header, batch)
         elif header.last_offset >= self.end_offset:
             found = self._undecided.setdefault(header.producer_id, {}) if header.is_transactional else self._newest
-            for record, ends_step in paced(iter_records(batch, header)):
+            for record, ends_step in (yield from decoded(batch, header)):
                 if record.key is not None and record.offset >= self.end_offset:
                     found[_digest(record.key)] = record.offset
                 if ends_step:
@@ -120,7 +120,7 @@ class Compaction:
         else:
             if header.is_transactional:
                 self._in_transaction.add(header.producer_id)
-            for record, ends_step in paced(iter_records(batch, header)):
+            for record, ends_step in (yield from decoded(batch, header)):
                 if self._stays(record, expired=expired):
                     kept.append(record)
                     has_tombstones |= record.value is None

@@ -8,9 +8,10 @@ from typing import NamedTuple
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.record.batch import CODEC_MASK, HEADER_SIZE, LOG_OVERHEAD, BatchHeader, Buffer, stamp
-from tinykraft_wire.record.compression import CODEC_NAMES, GZIP, LZ4, NONE, SNAPPY, ZSTD, compress_in_parts, decompress
+from tinykraft_wire.record.compression import CODEC_NAMES, GZIP, LZ4, NONE, SNAPPY, ZSTD, compress_in_parts
 
 from tinykraft.clock.slices import Steps
+from tinykraft.log.decoding import decompressed
 from tinykraft.log.log_config import LogConfig
 
 # Higher levels need up to 700 MB for one batch, and clearing them would hold the loop for a second.
@@ -38,7 +39,7 @@ def compression_of(config: LogConfig) -> Compression | None:
 
 def convert(batch: Buffer, header: BatchHeader, target: Compression, max_message_bytes: int) -> Steps[tuple[BatchHeader, Buffer]]:
     """The batch with another codec. KafkaError when it cannot be decompressed, or has become too large."""
-    records = decompress(header.codec, memoryview(batch)[HEADER_SIZE:])
+    records = yield from decompressed(batch, header)
     converted = bytearray(HEADER_SIZE)
     for number, part in enumerate(compress_in_parts(target.codec, records, target.level)):
         if number:

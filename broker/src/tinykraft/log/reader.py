@@ -12,10 +12,9 @@ from itertools import islice
 from typing import NamedTuple
 
 from tinykraft_wire.record.batch import BatchHeader
-from tinykraft_wire.record.records import iter_records
 
 from tinykraft.clock.slices import Steps
-from tinykraft.log.decoding import paced
+from tinykraft.log.decoding import decoded
 from tinykraft.log.file_slice import Batches, FileSlice
 from tinykraft.log.scan import scan_headers
 from tinykraft.log.segment import Segment
@@ -166,7 +165,7 @@ def search(segments: Iterable[Segment], timestamp: int, offsets: range) -> Searc
 
 def _first_record(batches: list[tuple[BatchHeader, bytes]], timestamp: int, offsets: range) -> Search:
     for header, batch in batches:
-        for record, ends_step in paced(iter_records(batch, header)):
+        for record, ends_step in (yield from decoded(batch, header)):
             if record.offset >= offsets.stop:
                 return None
             if record.timestamp >= timestamp and record.offset >= offsets.start:

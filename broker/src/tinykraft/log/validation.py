@@ -4,7 +4,7 @@ and checksum, as Kafka 4.3 answers.
 Records are opened in four cases only: the topic is compacted (each needs a key), `message.timestamp.before.max.ms` is set
 (a batch's oldest timestamp is not in its header), a timestamp is out of bounds and the answer names the records, or the header
 has no max timestamp. Retention, ListOffsets and the expiry of producers rely on that field, so it is repaired whenever the
-records are opened; otherwise it is trusted (docs/adr/0001). `iter_records` bounds the decompressed size.
+records are opened; otherwise it is trusted (docs/adr/0001). `decoding` bounds the decompressed size.
 A batch whose codec is not the topic's is converted (`conversion`).
 Opening and converting take long, so Produce does them in steps before the append (`check_ahead`).
 """
@@ -34,11 +34,11 @@ from tinykraft_wire.record.batch import (
     stamp,
 )
 from tinykraft_wire.record.compression import ZSTD
-from tinykraft_wire.record.records import InvalidRecord, iter_records
+from tinykraft_wire.record.records import InvalidRecord
 
 from tinykraft.clock.slices import Steps, finish
 from tinykraft.log.conversion import Compression, convert
-from tinykraft.log.decoding import paced
+from tinykraft.log.decoding import decoded
 
 # Kafka's default of message.timestamp.before.max.ms: no bound.
 TIMESTAMP_BOUND_NONE = 2**63 - 1
@@ -253,7 +253,7 @@ def _validate_records(batch: Buffer, header: BatchHeader, rules: ValidationRules
     errors: list[RecordError] = []
     code = ErrorCode.INVALID_RECORD
     rejected = 0
-    for index, (record, ends_step) in enumerate(paced(iter_records(batch, header))):
+    for index, (record, ends_step) in enumerate((yield from decoded(batch, header))):
         max_timestamp = max(max_timestamp, record.timestamp)
         if rules.keys_required and record.key is None:
             problem: str | None = "Compacted topic cannot accept message without key"

@@ -286,9 +286,8 @@ class Broker:
                 groups.on_elected(index)
             else:
                 groups.on_resigned(index)
-        for name in before.topics:
-            if name not in after.topics:
-                groups.forget_topic(name)
+        if deleted := [name for name in before.topics if name not in after.topics]:
+            groups.forget_topic(*deleted)
 
     def _follow_leaders(self, before: MetadataImage, after: MetadataImage) -> None:
         if has_lost_a_leader(before, after):

@@ -21,6 +21,7 @@ from tinykraft.config import BrokerConfig
 from tinykraft.network.real import RealNetwork
 from tinykraft.node.broker import START_ERRORS, Broker, World
 from tinykraft.node.fault_handler import FaultHandler
+from tinykraft.node.garbage import Freezer
 from tinykraft.storage.real import RealStorage, raise_descriptor_limit
 
 try:
@@ -144,6 +145,8 @@ def run(
 ) -> None:
     """Run a broker in this process until SIGTERM or SIGINT."""
     sys.setswitchinterval(SWITCH_INTERVAL_S)
+    freezer = Freezer()
+    gc.callbacks.append(freezer)
     # Before the world is made: logs and connections each take their share of it.
     log.info("this process can open %d files", raise_descriptor_limit())
     # Ends the process when the loop of a broker that has failed does not end: it waits for its threads.
@@ -174,4 +177,5 @@ def run(
         run_loop(main())
     finally:
         failed.cancel()
+        gc.callbacks.remove(freezer)
         threading.excepthook = thread_hook

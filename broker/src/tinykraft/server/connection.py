@@ -17,6 +17,7 @@ from tinykraft_wire.protocol.api_keys import ApiKey
 from tinykraft_wire.protocol.codec import MalformedMessage
 from tinykraft_wire.protocol.headers import peek_api
 from tinykraft_wire.protocol.message import Response
+from tinykraft_wire.protocol.pieces import long_array
 from tinykraft_wire.protocol.types import Buffer
 
 from tinykraft.clock.port import Clock
@@ -30,7 +31,7 @@ from tinykraft.server.api_table import NODES
 from tinykraft.server.frames import FrameReader
 from tinykraft.server.request_budget import Budget, Share
 from tinykraft.server.requests import FETCH_FOLLOWER, read_request
-from tinykraft.server.responses import ResponseQueue, Slot, framed
+from tinykraft.server.responses import LONG_ARRAY_MIN, ResponseQueue, Slot, framed, framed_in_steps
 from tinykraft.server.services import NO_RESPONSE, BrokerServices, CloseConnection, Reply, RequestContext, closing_reason
 from tinykraft.server.transfer import Transfer
 
@@ -39,6 +40,8 @@ log = logging.getLogger("tinykraft.connection")
 # parts of files holds no memory, so its client has `connections.max.idle.ms`.
 WRITE_STALL_MS = 60_000
 FRAME_MS = 60_000
+# After so many requests, or so much time for them, a connection lets the others have their turn: one read may bring thousands.
+REQUESTS_PER_TURN, BUSY_MS_PER_TURN = 250, 20
 
 
 class Server(Protocol):
@@ -81,6 +84,9 @@ class Connection(asyncio.BufferedProtocol):
         self._in_steps = False
         self._steps_share: Share | None = None
         self._running = False
+        # Since the others last had their turn.
+        self._requests_run = self._busy_ms = 0
+        self._gives_way = False
         # While the frames of one read are cut.
         self._cutting = False
         # The id of the node at the other end, once known, and whether the other end is a node at all.
@@ -166,6 +172,7 @@ class Connection(asyncio.BufferedProtocol):
             or self._write_paused
             or self.transfer
             or self._in_steps
+            or self._gives_way
             or len(self._slots) >= self._acceptor.config.queued_max_requests
         ):
             return False
@@ -176,8 +183,10 @@ class Connection(asyncio.BufferedProtocol):
         return key == ApiKey.PRODUCE and self._slots[-1].api_key == ApiKey.PRODUCE
 
     def _run_and_give_back(self, frame: Buffer, share: Share | None, arrived_ms: int, queued_ms: int) -> None:
+        began_ms = self._acceptor.clock.monotonic_ms()
         try:
             self._run(frame, arrived_ms, queued_ms)
+            self._count_work(began_ms)
         except (MalformedMessage, CloseConnection):
             raise
         except Exception as error:
@@ -190,6 +199,19 @@ class Connection(asyncio.BufferedProtocol):
             elif share is not None:
                 share.give_back()
 
+    def _count_work(self, began_ms: int) -> None:
+        clock = self._acceptor.clock
+        self._requests_run += 1
+        self._busy_ms += clock.monotonic_ms() - began_ms
+        if not self._gives_way and (self._requests_run >= REQUESTS_PER_TURN or self._busy_ms >= BUSY_MS_PER_TURN):
+            self._gives_way = True
+            clock.call_soon(self._next_turn)
+
+    def _next_turn(self) -> None:
+        self._requests_run = self._busy_ms = 0
+        self._gives_way = False
+        self._advance()
+
     def _run(self, frame: Buffer, arrived_ms: int, queued_ms: int) -> None:
         api, version, client_id, request, counted_as, response_header, response_version = read_request(
             frame, self.listener_name, self._listener_kind
@@ -198,12 +220,14 @@ class Connection(asyncio.BufferedProtocol):
         def respond(response: Response) -> None:
             if self._transport is None:
                 return
+            if array := long_array(response, response_version, LONG_ARRAY_MIN):
+                steps = framed_in_steps(response_header, response, response_version, array)
+                self._acceptor.services.slices.add(self._answer_in_steps(slot, response, steps))
+                return
             try:
                 parts = framed(response_header, response, response_version)
-            except Exception as error:
-                # A bug; a missing response would block the whole connection.
-                log.exception("failed to write %s", type(response).__name__)
-                self.abort(f"an internal error while answering: {error}")
+            except Exception as error:  # noqa: BLE001 - it closes this connection, not the node
+                self._unwritable(response, error)
                 return
             self._answer(slot, parts)
 
@@ -251,6 +275,20 @@ class Connection(asyncio.BufferedProtocol):
             slot.context = context
 
     # Answers.
+
+    def _answer_in_steps(self, slot: Slot, response: Response, steps: Steps[list[Buffer]]) -> Iterator[None]:
+        try:
+            while self._transport is not None and not self._transport.is_closing():
+                yield next(steps)
+        except StopIteration as end:
+            self._answer(slot, end.value)
+        except Exception as error:  # noqa: BLE001 - it closes this connection, not the node
+            self._unwritable(response, error)
+
+    def _unwritable(self, response: Response, error: Exception) -> None:
+        """A bug; a missing response would block the whole connection."""
+        log.error("failed to write %s", type(response).__name__, exc_info=error)
+        self.abort(f"an internal error while answering: {error}")
 
     def _answer(self, slot: Slot, parts: list[Buffer]) -> None:
         slot.context = None

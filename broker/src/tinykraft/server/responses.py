@@ -8,12 +8,17 @@ from collections.abc import Sequence
 
 from tinykraft_wire.protocol import codec
 from tinykraft_wire.protocol.message import Response
-from tinykraft_wire.protocol.types import Buffer
+from tinykraft_wire.protocol.pieces import encode_in_pieces
+from tinykraft_wire.protocol.types import Buffer, Field
 
+from tinykraft.clock.slices import Steps
 from tinykraft.log.file_slice import FileSlice
 from tinykraft.metrics import ApiFigures
 from tinykraft.server.frames import LENGTH
 from tinykraft.server.services import RequestContext
+
+# A response with so many topics or other results is encoded in steps.
+LONG_ARRAY_MIN, ELEMENTS_PER_STEP = 200, 20
 
 
 class Slot:
@@ -61,5 +66,13 @@ class ResponseQueue(deque[Slot]):
 
 def framed(header: bytes, response: Response, version: int) -> list[Buffer]:
     """A response with its length and header in front."""
-    parts = codec.encode(response, version)
+    return _with_header(header, codec.encode(response, version))
+
+
+def framed_in_steps(header: bytes, response: Response, version: int, array: Field) -> Steps[list[Buffer]]:
+    """As `framed`, for a response with a long array."""
+    return _with_header(header, (yield from encode_in_pieces(response, version, array, ELEMENTS_PER_STEP)))
+
+
+def _with_header(header: bytes, parts: list[Buffer]) -> list[Buffer]:
     return [LENGTH.pack(len(header) + codec.encoded_size(parts)) + header + parts[0], *parts[1:]]

@@ -11,7 +11,7 @@ from tinykraft_wire.protocol.message import Request, Response
 
 from tinykraft.clock.port import Clock
 from tinykraft.clock.randomness import Randomness
-from tinykraft.clock.slices import WorkPool
+from tinykraft.clock.slices import Slices, WorkPool
 from tinykraft.config import BrokerConfig
 from tinykraft.group.manager import GroupManager
 from tinykraft.log.log_manager import LogManager
@@ -24,6 +24,8 @@ from tinykraft.server.producer_ids import ProducerIds
 
 log = logging.getLogger("tinykraft.connection")
 OnDone = Callable[[Any], None]
+# A request that has more partitions is handled in steps of so many, where each may cost a system call.
+PARTITIONS_AT_ONCE, PARTITIONS_PER_STEP = 100, 10
 
 
 class Controller(Protocol):
@@ -59,7 +61,7 @@ class BrokerServices:
     quorum: RaftDriver
     producer_ids: ProducerIds
     fetch_sessions: FetchSessions
-    # Runs the steps of requests that decode records.
+    # Runs the steps of handlers, which may decode records.
     decoders: WorkPool
     # Called when a connection from another node has ended.
     on_peer_lost: Callable[[int], None]
@@ -73,6 +75,11 @@ class BrokerServices:
     @property
     def node_id(self) -> int:
         return self.config.node_id
+
+    @property
+    def slices(self) -> Slices:
+        """For steps that hold little memory, and must not wait for the decoders."""
+        return self.decoders.slices
 
     def leader_of(self, topic: str, index: int) -> tuple[int, int]:
         """The id and epoch of a partition's leader; -1 and -1 when unknown (KIP-951)."""

@@ -1,10 +1,20 @@
 """CreatePartitions (API key 37), versions 0-3: handed to the controller."""
 
-from tinykraft_wire.protocol.messages.create_partitions import CreatePartitionsRequest
+from tinykraft_wire.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 
+from tinykraft.controller.topics import PARTITIONS_PER_REQUEST_MAX
+from tinykraft.server.in_parts import Lists, submit_in_parts
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
 
 def handle(request: CreatePartitionsRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
-    broker.controller.submit(request, context.api_version, context.respond)
+    def added(topic: CreatePartitionsTopic) -> int:
+        known = broker.metadata.image.topics.get(topic.name)
+        return max(topic.count - len(known.partitions), 0) if known is not None else 0
+
+    if sum(map(added, request.topics)) > PARTITIONS_PER_REQUEST_MAX:
+        # The controller refuses it as a whole.
+        broker.controller.submit(request, context.api_version, context.respond)
+    else:
+        submit_in_parts(request, context, broker, Lists("topics", "results"), key=lambda topic: topic.name, partitions=added)
     return DEFERRED

@@ -1,10 +1,20 @@
 """CreateTopics (API key 19), versions 2-7: handed to the controller."""
 
-from tinykraft_wire.protocol.messages.create_topics import CreateTopicsRequest
+from tinykraft_wire.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 
+from tinykraft.controller.topics import PARTITIONS_PER_REQUEST_MAX
+from tinykraft.server.in_parts import Lists, submit_in_parts
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
 
 def handle(request: CreateTopicsRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
-    broker.controller.submit(request, context.api_version, context.respond)
+    def partitions(topic: CreatableTopic) -> int:
+        count = broker.config.num_partitions if topic.num_partitions == -1 else topic.num_partitions
+        return len(topic.assignments) or max(int(count), 0)
+
+    if sum(map(partitions, request.topics)) > PARTITIONS_PER_REQUEST_MAX:
+        # The controller refuses it as a whole.
+        broker.controller.submit(request, context.api_version, context.respond)
+    else:
+        submit_in_parts(request, context, broker, Lists("topics", "topics"), key=lambda topic: topic.name, partitions=partitions)
     return DEFERRED

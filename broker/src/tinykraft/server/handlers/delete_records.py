@@ -13,33 +13,25 @@ from tinykraft_wire.protocol.messages.delete_records import (
     DeleteRecordsTopicResult,
 )
 
+from tinykraft.clock.slices import Steps, finish
 from tinykraft.log.log_config import deletes
 from tinykraft.metadata.topic_names import INTERNAL
 from tinykraft.replication.partition import Partition
-from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+from tinykraft.server.services import DEFERRED, PARTITIONS_AT_ONCE, PARTITIONS_PER_STEP, BrokerServices, Reply, RequestContext
 
 HIGH_WATERMARK = -1
 UNKNOWN = -1
 
 
-def handle(request: DeleteRecordsRequest, context: RequestContext, broker: BrokerServices) -> DeleteRecordsResponse | Deferred:
+def handle(request: DeleteRecordsRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
+    steps = _delete_all(request, context, broker)
+    return finish(steps) if sum(len(topic.partitions) for topic in request.topics) <= PARTITIONS_AT_ONCE else steps
+
+
+def _delete_all(request: DeleteRecordsRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
     response = DeleteRecordsResponse()
-    waiting: list[tuple[Partition, DeleteRecordsPartitionResult]] = []
-    for topic in request.topics:
-        results = DeleteRecordsTopicResult(name=topic.name)
-        response.topics.append(results)
-        for item in topic.partitions:
-            result = DeleteRecordsPartitionResult(partition_index=item.partition_index, low_watermark=UNKNOWN)
-            results.partitions.append(result)
-            try:
-                waiting.append((_delete(topic.name, item.partition_index, item.offset, broker), result))
-            except KafkaError as error:
-                result.error_code = error.code
-    if not waiting:
-        return response
-    # Deleted records stay deleted when this process dies.
-    broker.logs.write_recovery_points()
-    left = len(waiting)
+    # The partitions that wait, and the deleting itself.
+    left = 1
 
     def settled(partition: Partition, result: DeleteRecordsPartitionResult, code: ErrorCode) -> None:
         nonlocal left
@@ -50,9 +42,28 @@ def handle(request: DeleteRecordsRequest, context: RequestContext, broker: Broke
         if left == 0:
             context.respond(response)
 
-    for partition, result in waiting:
-        broker.replicas.when_deleted(partition, request.timeout_ms, partial(settled, partition, result))
-    return DEFERRED
+    count, has_deleted = 0, False
+    for topic in request.topics:
+        results = DeleteRecordsTopicResult(name=topic.name)
+        response.topics.append(results)
+        for item in topic.partitions:
+            count += 1
+            if count % PARTITIONS_PER_STEP == 0:
+                yield
+            result = DeleteRecordsPartitionResult(partition_index=item.partition_index, low_watermark=UNKNOWN)
+            results.partitions.append(result)
+            try:
+                partition = _delete(topic.name, item.partition_index, item.offset, broker)
+            except KafkaError as error:
+                result.error_code = error.code
+                continue
+            left, has_deleted = left + 1, True
+            broker.replicas.when_deleted(partition, request.timeout_ms, partial(settled, partition, result))
+    if has_deleted:
+        # Deleted records stay deleted when this process dies.
+        broker.logs.write_recovery_points()
+    left -= 1
+    return DEFERRED if left else response
 
 
 def _delete(topic: str, index: int, offset: int, broker: BrokerServices) -> Partition:

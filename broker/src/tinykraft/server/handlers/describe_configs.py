@@ -13,14 +13,28 @@ from tinykraft_wire.protocol.messages.describe_configs import (
     DescribeConfigsSynonym,
 )
 
+from tinykraft.clock.slices import Steps, finish
 from tinykraft.config.entries import ConfigEntry, DynamicSettings, broker_entries, cluster_entries, topic_entries
 from tinykraft.metadata import topic_names
 from tinykraft.metadata.image import BROKER_RESOURCE, TOPIC_RESOURCE
-from tinykraft.server.services import BrokerServices, RequestContext
+from tinykraft.server.services import BrokerServices, Reply, RequestContext
+
+# A request for more resources is handled in steps of so many.
+RESOURCES_AT_ONCE, RESOURCES_PER_STEP = 50, 5
 
 
-def handle(request: DescribeConfigsRequest, context: RequestContext, broker: BrokerServices) -> DescribeConfigsResponse:
-    return DescribeConfigsResponse(results=[_describe(resource, request, broker) for resource in request.resources])
+def handle(request: DescribeConfigsRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
+    steps = _describe_all(request, broker)
+    return finish(steps) if len(request.resources) <= RESOURCES_AT_ONCE else steps
+
+
+def _describe_all(request: DescribeConfigsRequest, broker: BrokerServices) -> Steps[Reply]:
+    response = DescribeConfigsResponse()
+    for number, resource in enumerate(request.resources, 1):
+        response.results.append(_describe(resource, request, broker))
+        if number % RESOURCES_PER_STEP == 0:
+            yield
+    return response
 
 
 def _describe(

@@ -36,6 +36,10 @@ READ_COMMITTED = 1
 TOPIC_IDS_SINCE, LEADERS_SINCE = 13, 16
 MISSING = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 WRONG_LEADER = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
+# Partitions with records that one turn of the loop reads. A consumer's fetch goes on in the next turn. A follower gets no more
+# in one response, because it appends them all at once.
+FILLED_PER_TURN = 200
+Due = Sequence[tuple[PartitionKey, Wanted]]
 _SIZE = attrgetter("size")
 
 
@@ -91,7 +95,18 @@ class PendingFetch:
         if not self._is_over:
             self._reader.leave()
             self._context.abandon = self._end
-            self._reads.run(self._read, self._take)
+            self._read_from(list(self._reader.due()), [])
+
+    def _read_from(self, due: Due, found: list[Found]) -> None:
+        """Read what is `due` after what is `found` already."""
+        if not self._is_over:
+            self._reads.run(lambda: self._read(due, found), lambda more: self._collect(due, found + more))
+
+    def _collect(self, due: Due, found: list[Found]) -> None:
+        if len(found) == len(due):
+            self._take(found)
+            return
+        self._broker.clock.call_soon(lambda: self._read_from(due, found))
 
     def _take(self, found: list[Found]) -> None:
         if self._is_over:
@@ -101,7 +116,9 @@ class PendingFetch:
             self._reader.arrived(found, self._arrived_ms)
         self._reader.looked(found)
         size = sum(map(_SIZE, found))
-        if self._is_due or size >= self._min_bytes or self._is_urgent(found):
+        # After more than one turn it must not wait: it would have missed what happened to its first partitions meanwhile.
+        is_full = len(found) >= FILLED_PER_TURN and sum(1 for one in found if one.size) >= FILLED_PER_TURN
+        if self._is_due or size >= self._min_bytes or is_full or self._is_urgent(found):
             self._answer(found, size)
         elif self._reads.waited and not self._looks_again:
             # Records may have arrived meanwhile, before this request was listening.
@@ -142,14 +159,19 @@ class PendingFetch:
 
     # Reading.
 
-    def _read(self) -> list[Found]:
-        """Read all partitions that are due. It may run again, so it changes nothing."""
-        left, found, is_empty = self._max_bytes, [], True
-        for key, wanted in self._reader.due():
-            one = self._read_partition(key, wanted, min(wanted.max_bytes, left), at_least_one=is_empty)
+    def _read(self, due: Due, before: list[Found]) -> list[Found]:
+        """Read the next partitions that are due. It may run again, so it changes nothing."""
+        size = sum(map(_SIZE, before))
+        left, found, filled = max(0, self._max_bytes - size), [], 0
+        for key, wanted in due[len(before) :]:
+            one = self._read_partition(key, wanted, min(wanted.max_bytes, left), at_least_one=not (size or filled))
             found.append(one)
             if one.size:
-                left, is_empty = max(0, left - one.size), False
+                left, filled = max(0, left - one.size), filled + 1
+                if filled == FILLED_PER_TURN:
+                    if not self._reader.is_follower:
+                        break
+                    left = 0
         return found
 
     def _read_partition(self, key: PartitionKey, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Found:

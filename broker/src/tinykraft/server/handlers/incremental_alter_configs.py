@@ -2,9 +2,11 @@
 
 from tinykraft_wire.protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest
 
+from tinykraft.server.in_parts import Lists, submit_in_parts
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
 
 def handle(request: IncrementalAlterConfigsRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
-    broker.controller.submit(request, context.api_version, context.respond)
+    lists = Lists("resources", "responses")
+    submit_in_parts(request, context, broker, lists, key=lambda resource: (resource.resource_type, resource.resource_name))
     return DEFERRED

@@ -5,6 +5,7 @@ The error of a topic that is being created is UNKNOWN_TOPIC_OR_PARTITION; client
 
 import logging
 import uuid
+from collections.abc import Iterable
 
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest, CreateTopicsResponse
@@ -17,6 +18,7 @@ from tinykraft_wire.protocol.messages.metadata import (
 )
 from tinykraft_wire.protocol.types import ZERO_UUID
 
+from tinykraft.clock.slices import Steps
 from tinykraft.metadata import topic_names
 from tinykraft.metadata.image import NO_LEADER, PartitionImage, TopicImage
 from tinykraft.server.authorized_operations import CLUSTER_OPERATIONS, NOT_ASKED, TOPIC_OPERATIONS
@@ -31,25 +33,45 @@ CREATE_TIMEOUT_MS = 30_000
 NEWS_MS = 3
 # Topics that are created automatically at the same time; further ones wait for the client's next request.
 CREATING_MAX = 1000
+# Topics and partitions that one step describes; a topic is not divided.
+DESCRIBED_PER_STEP = 500
 
 
 def handle(request: MetadataRequest, context: RequestContext, broker: BrokerServices) -> MetadataResponse | Deferred:
     if context.api_version < IDS_SINCE and any(item.name is None or item.topic_id != ZERO_UUID for item in request.topics or []):
         return _refusal(request)
+
+    def answer() -> None:
+        # Most responses take one step, which does not wait for background work.
+        steps = _answer(request, context, broker)
+        if next(steps, steps) is None:
+            context.abandon = steps.close
+            broker.decoders.add(steps)
+
     if len(broker.metadata.image.brokers) <= 1:
-        return _answer(request, context, broker)
-    # When another node is just dying, the client may have noticed sooner than this node.
-    broker.clock.call_at(broker.clock.monotonic_ms() + NEWS_MS, lambda: context.respond(_answer(request, context, broker)))
+        answer()
+    else:
+        # When another node is just dying, the client may have noticed sooner than this node.
+        broker.clock.call_at(broker.clock.monotonic_ms() + NEWS_MS, answer)
     return DEFERRED
 
 
-def _answer(request: MetadataRequest, context: RequestContext, broker: BrokerServices) -> MetadataResponse:
-    image = broker.metadata.image
+def _answer(request: MetadataRequest, context: RequestContext, broker: BrokerServices) -> Steps[None]:
     wants_all = request.topics is None or (context.api_version == 0 and not request.topics)
+    found: Iterable[MetadataResponseTopic]
     if wants_all:
-        topics = [_topic(topic, request, context, broker) for _, topic in sorted(image.topics.items())]
+        found = (_topic(topic, request, context, broker) for _, topic in sorted(broker.metadata.image.topics.items()))
     else:
-        topics = [_asked(item.name, item.topic_id, request, context, broker) for item in request.topics or []]
+        found = (_asked(item.name, item.topic_id, request, context, broker) for item in request.topics or [])
+    topics = []
+    count = 0
+    for topic in found:
+        if count >= DESCRIBED_PER_STEP:
+            count = 0
+            yield
+        topics.append(topic)
+        count += 1 + len(topic.partitions)
+    image = broker.metadata.image
     brokers = []
     for _, registered in sorted(image.brokers.items()):
         endpoint = registered.endpoint(context.listener_name)
@@ -61,7 +83,7 @@ def _answer(request: MetadataRequest, context: RequestContext, broker: BrokerSer
     response = MetadataResponse(brokers=brokers, cluster_id=broker.cluster_id, controller_id=controller, topics=topics)
     if request.include_cluster_authorized_operations:
         response.cluster_authorized_operations = CLUSTER_OPERATIONS
-    return response
+    context.respond(response)
 
 
 def _refusal(request: MetadataRequest) -> MetadataResponse:

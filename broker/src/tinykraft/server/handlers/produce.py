@@ -3,7 +3,7 @@
 acks=0: no response is sent, and after an error the connection is closed, so that the client refreshes its metadata. acks=1 is
 answered after the append, and after the fsync if flush.messages asks for one; acks=all when every partition's high watermark has
 passed its batch, or the timeout has expired.
-Batches whose records must be checked or converted (`log.validation`) come first, in steps; then all are appended at once.
+Batches whose records must be checked or converted (`log.validation`) come first, in steps; then all are appended, many in steps too.
 Not done: transactions, quotas; a batch that belongs to a transaction is refused.
 """
 
@@ -25,7 +25,7 @@ from tinykraft_wire.protocol.messages.produce import (
 from tinykraft_wire.record.batch import TRANSACTIONAL_FLAG, Buffer, peek_attributes
 from tinykraft_wire.record.compression import ZSTD
 
-from tinykraft.clock.slices import Steps
+from tinykraft.clock.slices import Steps, finish
 from tinykraft.log.partition_log import AppendInfo
 from tinykraft.log.validation import RecordValidationError, ValidationRules, check_ahead, needs_check_ahead, sent_codec
 from tinykraft.metadata import topic_names
@@ -33,6 +33,8 @@ from tinykraft.replication.partition import ALL_REPLICAS, Partition
 from tinykraft.server.services import (
     DEFERRED,
     NO_RESPONSE,
+    PARTITIONS_AT_ONCE,
+    PARTITIONS_PER_STEP,
     BrokerServices,
     CloseConnection,
     Reply,
@@ -40,8 +42,8 @@ from tinykraft.server.services import (
 )
 
 VALID_ACKS = (-1, 0, 1)
-# An appended batch, and its part of the response.
-Appended = tuple[Partition, AppendInfo, PartitionProduceResponse]
+# Where a batch was appended.
+Appended = tuple[Partition, AppendInfo]
 # A batch whose records must be checked, and the rules of its topic.
 Unchecked = tuple[PartitionProduceData, ValidationRules]
 ZSTD_SINCE, LEADERS_SINCE, TOPIC_IDS_SINCE = 7, 10, 13
@@ -49,8 +51,8 @@ ZSTD_SINCE, LEADERS_SINCE, TOPIC_IDS_SINCE = 7, 10, 13
 
 def handle(request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
     unchecked = _unchecked(request, context, broker)
-    if not unchecked:
-        return _append_all(request, context, broker)
+    if not unchecked and sum(len(topic.partition_data) for topic in request.topic_data) <= PARTITIONS_AT_ONCE:
+        return finish(_append_all(request, context, broker))
     # The batches are views of a buffer that the next read of any connection overwrites.
     for topic in request.topic_data:
         for data in topic.partition_data:
@@ -78,7 +80,7 @@ def _check_and_append(
         if number:
             yield
         data.records = yield from check_ahead(cast("Buffer", data.records), rules, broker.clock.wall_ms())
-    return _append_all(request, context, broker)
+    return (yield from _append_all(request, context, broker))
 
 
 def _name_of(topic: TopicProduceData, context: RequestContext, broker: BrokerServices) -> str | None:
@@ -86,33 +88,12 @@ def _name_of(topic: TopicProduceData, context: RequestContext, broker: BrokerSer
     return broker.replicas.name_of(topic.topic_id) if context.api_version >= TOPIC_IDS_SINCE else topic.name
 
 
-def _append_all(request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Reply:
-    appended: list[Appended] = []
-    answers = [_append_topic(topic, request, context, broker, appended=appended) for topic in request.topic_data]
-    if request.acks == 0:
-        failed = [p.error_code for topic in answers for p in topic.partition_responses if p.error_code]
-        if failed:
-            raise CloseConnection(f"an acks=0 produce failed with {ErrorCode(failed[0]).name}")
-        return NO_RESPONSE
-    if request.acks == ALL_REPLICAS:
-        waiting = [one for one in appended if one[0].high_watermark <= one[1].last_offset]
-    else:
-        waiting = [one for one in appended if one[0].is_flush_due]
-    if not waiting:
-        return ProduceResponse(responses=answers, node_endpoints=_leaders(answers, context, broker))
-    _answer_when_committed(waiting, answers, request, context, broker)
-    return DEFERRED
-
-
-def _answer_when_committed(
-    waiting: list[Appended],
-    answers: list[TopicProduceResponse],
-    request: ProduceRequest,
-    context: RequestContext,
-    broker: BrokerServices,
-) -> None:
+def _append_all(request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
     """Answer when every partition has committed its batch (with acks=1: fsynced it) or failed."""
-    left = len(waiting)
+    answers: list[TopicProduceResponse] = []
+    wait = broker.replicas.when_committed if request.acks == ALL_REPLICAS else broker.replicas.when_flushed
+    # The batches that wait, and the appending itself.
+    left = 1
 
     def settled(partition: Partition, answer: PartitionProduceResponse, code: ErrorCode) -> None:
         nonlocal left
@@ -125,41 +106,43 @@ def _answer_when_committed(
         if left == 0:
             context.respond(ProduceResponse(responses=answers, node_endpoints=_leaders(answers, context, broker)))
 
-    wait = broker.replicas.when_committed if request.acks == ALL_REPLICAS else broker.replicas.when_flushed
-    for partition, info, answer in waiting:
-        wait(partition, info, request.timeout_ms, partial(settled, partition, answer))
-
-
-def _append_topic(
-    topic: TopicProduceData,
-    request: ProduceRequest,
-    context: RequestContext,
-    broker: BrokerServices,
-    appended: list[Appended],
-) -> TopicProduceResponse:
-    name = _name_of(topic, context, broker)
-    return TopicProduceResponse(
-        name=topic.name,
-        topic_id=topic.topic_id,
-        partition_responses=[
-            PartitionProduceResponse(index=data.index, error_code=ErrorCode.UNKNOWN_TOPIC_ID, base_offset=-1)
-            if name is None
-            else _append(name, data, request, context, broker, appended=appended)
-            for data in topic.partition_data
-        ],
-    )
+    count = 0
+    for topic in request.topic_data:
+        answers.append(TopicProduceResponse(name=topic.name, topic_id=topic.topic_id))
+        for data in topic.partition_data:
+            if count and count % PARTITIONS_PER_STEP == 0:
+                yield
+            count += 1
+            answer = PartitionProduceResponse(index=data.index, base_offset=-1)
+            answers[-1].partition_responses.append(answer)
+            appended = _append(topic, data, request, context, broker, answer=answer)
+            if appended is not None and request.acks != 0:
+                # Not in a later step: by then the partition may have another leader, and other records at these offsets.
+                left += 1
+                wait(*appended, request.timeout_ms, partial(settled, appended[0], answer))
+    if request.acks == 0:
+        failed = [p.error_code for topic in answers for p in topic.partition_responses if p.error_code]
+        if failed:
+            raise CloseConnection(f"an acks=0 produce failed with {ErrorCode(failed[0]).name}")
+        return NO_RESPONSE
+    left -= 1
+    return DEFERRED if left else ProduceResponse(responses=answers, node_endpoints=_leaders(answers, context, broker))
 
 
 def _append(
-    name: str,
+    topic: TopicProduceData,
     data: PartitionProduceData,
     request: ProduceRequest,
     context: RequestContext,
     broker: BrokerServices,
     *,
-    appended: list[Appended],
-) -> PartitionProduceResponse:
-    answer = PartitionProduceResponse(index=data.index, base_offset=-1)
+    answer: PartitionProduceResponse,
+) -> Appended | None:
+    """Append one batch and fill in its `answer`; None when it is refused."""
+    name = _name_of(topic, context, broker)
+    if name is None:
+        answer.error_code = ErrorCode.UNKNOWN_TOPIC_ID
+        return None
     try:
         partition = broker.replicas.find(name, data.index)
         if data.records is None:
@@ -177,12 +160,11 @@ def _append(
             ]
         if error.code is ErrorCode.NOT_LEADER_OR_FOLLOWER:
             _name_leader(answer, name, context, broker)
-        return answer
+        return None
     answer.base_offset = info.first_offset
     answer.log_append_time_ms = info.log_append_time_ms
     answer.log_start_offset = partition.log.log_start_offset
-    appended.append((partition, info, answer))
-    return answer
+    return partition, info
 
 
 def _name_leader(answer: PartitionProduceResponse, topic: str, context: RequestContext, broker: BrokerServices) -> None:

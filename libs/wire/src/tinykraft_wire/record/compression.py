@@ -19,6 +19,8 @@ DECOMPRESSED_BYTES_MAX = 128 << 20
 # The first guess of the decompressed size, as a multiple of the compressed one, and the least it may be.
 _GUESS_FACTOR = 4
 _GUESS_BYTES_MIN = 64 << 10
+# What cramjam's error says when the output does not fit.
+_NO_ROOM = "write whole buffer"
 # snappy-java's frame: magic, version, compatible version, then blocks with a length each.
 _XERIAL_MAGIC = b"\x82SNAPPY\x00"
 _XERIAL_HEADER = _XERIAL_MAGIC + b"\x00\x00\x00\x01\x00\x00\x00\x01"
@@ -33,6 +35,10 @@ class CompressionError(KafkaError):
 
     def __init__(self, message: str) -> None:
         super().__init__(ErrorCode.INVALID_RECORD, message)
+
+
+class TooLarge(CompressionError):
+    """The result would be too large."""
 
 
 def compress(codec: int, data: Buffer, level: int | None = None) -> bytes:
@@ -87,11 +93,30 @@ def decompress(codec: int, data: Buffer, limit_bytes: int = DECOMPRESSED_BYTES_M
         if codec == SNAPPY:
             return _decompress_snappy(memoryview(data), limit_bytes)
         if codec in (GZIP, LZ4, ZSTD):
-            module = (cramjam.gzip, cramjam.lz4, cramjam.zstd)[(GZIP, LZ4, ZSTD).index(codec)]
-            return _decompress_growing(module, data, limit_bytes)
+            return _decompress_growing(_module(codec), data, limit_bytes)
     except cramjam.DecompressionError as error:
-        raise CompressionError(f"{CODEC_NAMES[codec]} data cannot be decompressed: {error}") from error
+        raise _damaged(codec, error) from error
     raise _unknown(codec)
+
+
+def decompress_into(codec: int, data: Buffer, out: memoryview) -> int:
+    """As `decompress`, with the size of `out` as the limit; how many bytes were written."""
+    if codec not in (GZIP, LZ4, ZSTD):
+        whole = decompress(codec, data, len(out))
+        out[: len(whole)] = whole
+        return len(whole)
+    try:
+        return int(_module(codec).decompress_into(data, out))
+    except cramjam.DecompressionError as error:
+        raise _too_large(len(out)) if _NO_ROOM in str(error) else _damaged(codec, error) from error
+
+
+def _module(codec: int) -> Any:
+    return {GZIP: cramjam.gzip, LZ4: cramjam.lz4, ZSTD: cramjam.zstd}[codec]
+
+
+def _damaged(codec: int, error: Exception) -> CompressionError:
+    return CompressionError(f"{CODEC_NAMES[codec]} data cannot be decompressed: {error}")
 
 
 def _unknown(codec: int) -> CompressionError:
@@ -106,7 +131,7 @@ def _decompress_growing(module: Any, data: Buffer, limit_bytes: int) -> bytes:
         try:
             return bytes(memoryview(out)[: module.decompress_into(data, out)])
         except cramjam.DecompressionError as error:
-            if "write whole buffer" not in str(error):
+            if _NO_ROOM not in str(error):
                 raise
             if size >= limit_bytes:
                 raise _too_large(limit_bytes) from error
@@ -114,7 +139,7 @@ def _decompress_growing(module: Any, data: Buffer, limit_bytes: int) -> bytes:
 
 
 def _too_large(limit_bytes: int) -> CompressionError:
-    return CompressionError(f"the records are larger than {limit_bytes} bytes when decompressed")
+    return TooLarge(f"the records are larger than {limit_bytes} bytes when decompressed")
 
 
 def _compress_snappy(data: memoryview) -> Iterator[bytes]:

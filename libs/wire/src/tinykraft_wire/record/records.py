@@ -4,7 +4,7 @@ Invariant: whatever the bytes are, reading ends with records or with an InvalidR
 """
 
 from collections.abc import Iterator, Sequence
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.record.batch import HEADER_SIZE, BatchHeader, Buffer, TimestampType, read_header
@@ -41,10 +41,16 @@ def iter_records(batch: Buffer, header: BatchHeader | None = None, limit_bytes: 
     """
     if header is None:
         header = read_header(batch)
-    if header.records_count < 0:
-        raise InvalidRecord(f"a record batch declares {header.records_count} records")
     payload = memoryview(batch)[HEADER_SIZE : header.size]
     data = bytes(payload) if header.codec == NONE else decompress(header.codec, payload, limit_bytes)
+    yield from read_records(data, header)
+
+
+def read_records(records: bytes | memoryview, header: BatchHeader) -> Iterator[Record]:
+    """As `iter_records`, for records that are decompressed already. The values in a view are views, too."""
+    if header.records_count < 0:
+        raise InvalidRecord(f"a record batch declares {header.records_count} records")
+    data = cast("bytes", records)
     log_append_time = header.max_timestamp if header.timestamp_type is TimestampType.LOG_APPEND_TIME else None
     position = 0
     for number in range(header.records_count):
@@ -68,6 +74,8 @@ def _read_record(data: bytes, position: int, header: BatchHeader, log_append_tim
     timestamp_delta, position = read_varint(data, position)
     offset_delta, position = read_varint(data, position)
     key, position = _read_bytes(data, position, end, "key")
+    if type(key) is memoryview:
+        key = bytes(key)
     value, position = _read_bytes(data, position, end, "value")
     count, position = read_varint(data, position)
     headers: Sequence[Header] = ()
@@ -103,5 +111,5 @@ def _read_headers(data: bytes, position: int, end: int, count: int) -> tuple[lis
         if key is None:
             raise ValueError("a header has no key")
         value, position = _read_bytes(data, position, end, "header value")
-        headers.append((key.decode("utf-8", "replace"), value))
+        headers.append((str(key, "utf-8", "replace"), value))
     return headers, position

@@ -1,0 +1,83 @@
+"""Hands a request for very many topics to the controller in parts, one after the other, and joins the responses.
+
+The controller decides on a request at once, and every broker applies its records at once. Each topic has its own result anyway,
+so only the time between the parts is new. Not divided: one topic, however many partitions it has.
+"""
+
+from collections import deque
+from collections.abc import Callable, Hashable, Iterable
+from copy import copy
+from typing import Any, NamedTuple
+
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.message import Request
+
+from tinykraft.controller.manager import refuse
+from tinykraft.server.services import BrokerServices, RequestContext
+
+# The work of one part, in partitions: a topic with its settings costs as much as `TOPIC_COST` of them.
+PART_COST_MAX, TOPIC_COST = 1000, 10
+# After these the other parts are not tried: each would wait as long.
+NO_CONTROLLER = (ErrorCode.NOT_CONTROLLER, ErrorCode.REQUEST_TIMED_OUT)
+
+
+class Lists(NamedTuple):
+    """The names of the request's list and of the response's."""
+
+    asked: str
+    answered: str
+
+
+def submit_in_parts(
+    request: Request,
+    context: RequestContext,
+    broker: BrokerServices,
+    lists: Lists,
+    *,
+    key: Callable[[Any], Hashable],
+    partitions: Callable[[Any], int] = lambda item: 0,
+) -> None:
+    """Items with the same `key` stay together, so that the controller sees what is named twice."""
+    parts = deque(_divided(getattr(request, lists.asked), key, partitions))
+    if len(parts) <= 1:
+        broker.controller.submit(request, context.api_version, context.respond)
+        return
+    results: list[Any] = []
+
+    def with_items(items: list[Any]) -> Request:
+        part = copy(request)
+        setattr(part, lists.asked, items)
+        return part
+
+    def submit() -> None:
+        broker.controller.submit(with_items(parts.popleft()), context.api_version, answered)
+
+    def answered(response: Any) -> None:
+        latest = getattr(response, lists.answered)
+        results.extend(latest)
+        if parts and latest and latest[0].error_code in NO_CONTROLLER:
+            rest = with_items([item for part in parts for item in part])
+            results.extend(getattr(refuse(rest, ErrorCode(latest[0].error_code)), lists.answered))
+        elif parts:
+            broker.clock.call_soon(submit)
+            return
+        setattr(response, lists.answered, results)
+        context.respond(response)
+
+    submit()
+
+
+def _divided(items: Iterable[Any], key: Callable[[Any], Hashable], partitions: Callable[[Any], int]) -> list[list[Any]]:
+    alike: dict[Hashable, list[Any]] = {}
+    for item in items:
+        alike.setdefault(key(item), []).append(item)
+    parts: list[list[Any]] = []
+    room = 0
+    for same in alike.values():
+        cost = TOPIC_COST + partitions(same[0])
+        if cost > room:
+            parts.append([])
+            room = PART_COST_MAX
+        parts[-1] += same
+        room -= cost
+    return parts

@@ -1,0 +1,63 @@
+"""Encodes a message with a long array piece by piece, so that an event loop can do other work in between.
+
+The result is that of `codec.encode`. Only an array of the message itself is divided, not one inside its elements.
+"""
+
+from collections.abc import Generator, Iterator
+from copy import copy
+from functools import cache
+from typing import Any
+
+from tinykraft_wire.protocol import compiler
+from tinykraft_wire.protocol.message import Message
+from tinykraft_wire.protocol.types import Buffer, Field
+
+
+class _Gap:
+    """Stands in for an array: its length is written, and it notes where its elements would begin."""
+
+    def __init__(self, length: int, parts: list[Any]) -> None:
+        self._length = length
+        self._parts = parts
+        self.position = 0
+
+    def __len__(self) -> int:
+        return self._length
+
+    def __iter__(self) -> Iterator[Any]:
+        self.position = len(self._parts[-1])
+        return iter(())
+
+
+@cache
+def _arrays(cls: type[Message], version: int) -> tuple[Field, ...]:
+    """The arrays of structs that this version has."""
+    arrays = (field for field in cls.FIELDS if field.kind == "array" and not isinstance(field.element, str))
+    return tuple(field for field in arrays if version in field.versions and field.tag is None)
+
+
+def long_array(message: Message, version: int, length_min: int) -> Field | None:
+    """An array of at least so many structs, if the message has one."""
+    for field in _arrays(type(message), version):
+        if len(getattr(message, field.name) or ()) >= length_min:
+            return field
+    return None
+
+
+def encode_in_pieces(message: Message, version: int, array: Field, piece_length: int) -> Generator[None, None, list[Buffer]]:
+    """Yields after every `piece_length` elements of `array`, which `long_array` has returned."""
+    cls, elements = type(message), getattr(message, array.name)
+    parts: list[Any] = [bytearray()]
+    outline, gap = copy(message), _Gap(len(elements), parts)
+    setattr(outline, array.name, gap)
+    compiler.compile_encoder(cls, version)(outline, parts)
+    # No message has records outside of its arrays.
+    (around,) = parts
+    parts = [around[: gap.position]]
+    encoder = compiler.compile_encoder(array.element, version, cls.is_flexible(version))
+    for number, element in enumerate(elements, 1):
+        encoder(element, parts)
+        if number % piece_length == 0:
+            yield
+    parts[-1] += around[gap.position :]
+    return parts
