@@ -7,7 +7,6 @@ import pytest
 from browser.conftest import NewVisitor
 from browser.visitor import PASSWORD
 from playwright.sync_api import expect
-from running_board import EmbeddedBoard
 
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
 SENTENCE = "여러 서비스가 이벤트를 생산하고 소비하면서"
@@ -16,7 +15,7 @@ RUN_MS = 120_000
 
 
 @pytest.mark.parametrize("script", [True, False], ids=["script", "no-script"])
-def test_predict_press_see_why(board: EmbeddedBoard, visitor: NewVisitor, script: bool) -> None:
+def test_predict_press_see_why(visitor: NewVisitor, script: bool) -> None:
     one = visitor(script=script, width=360)
     one.open("/").get_by_role("link", name="배우기").click()
     one.page.get_by_role("link", name=re.compile(SENTENCE)).click()
@@ -31,14 +30,7 @@ def test_predict_press_see_why(board: EmbeddedBoard, visitor: NewVisitor, script
     one.page.get_by_label("비밀번호").fill(PASSWORD)
     one.press("가입")
     expect(one.page.get_by_label("토픽에서 이벤트를 읽는다")).to_be_checked()
-    press = one.page.get_by_role("button", name="글 하나 쓰기")
-    command = one.page.get_by_text(f"./board staff {name}")
-    expect(press.or_(command)).to_be_visible()
-    if command.is_visible():
-        # Somebody has signed up on this board before.
-        board.must("staff", name)
-        one.page.reload()
-    press.click()
+    one.page.get_by_role("button", name="글 하나 쓰기").click()
 
     expect(one.page.locator("#run [role=status]")).to_contain_text("예상과 같았습니다", timeout=RUN_MS)
     # What the lesson is about is on the screen together with its result.

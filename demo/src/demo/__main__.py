@@ -91,7 +91,7 @@ def build_parser() -> argparse.ArgumentParser:
     token.add_argument("name", metavar="NAME", help="whose")
     token.add_argument("--staff", action="store_true", help="make them staff, who may delete posts of others")
     token.add_argument("--existing", action="store_true", help="with --staff: also an account that was signed up with a password")
-    staff = add("staff", "Make somebody who has signed up staff: they may start drills on the page, and delete posts of others.")
+    staff = add("staff", "Make somebody who has signed up staff: they may delete posts of others, and start drills from afar.")
     staff.add_argument("name", metavar="NAME", help="whose")
     seed = add("seed", "Add a sample board: 60 people, 400 posts of the last ten days, in Korean and English.")
     seed.add_argument("--small", action="store_true", help="30 posts only")

@@ -1,4 +1,4 @@
-"""`./board staff NAME`: make somebody who has signed up staff, who may start drills on the page and delete posts of others."""
+"""`./board staff NAME`: make somebody who has signed up staff, who may delete posts of others and start drills from afar."""
 
 import argparse
 

@@ -92,7 +92,7 @@ COMPOSE_BROKERS = os.environ.get("BOARD_COMPOSE_BROKERS", "")
 
 # With a proxy people reach the board over HTTPS alone.
 PROXIES = proxies()
-# Where drills can be started, and who may start them: on somebody's own machine, the first person who signs up (ADR 0033).
+# Where drills can be started. That is somebody's own machine, where the first person who signs up is staff (ADR 0033).
 CONTROL = control()
 FIRST_IS_STAFF = CONTROL is not None and not PROXIES
 # HSTS for other names of the same domain is not for this service to decide.

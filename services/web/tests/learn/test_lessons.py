@@ -19,6 +19,12 @@ def press(visitor: Any, answer: str = HARDLY_STOPS, **fields: str) -> Any:
     return visitor.post("/learn/12", answer=answer, **fields)
 
 
+def at_the_machine(visitor: Any) -> Any:
+    """Django's test client asks for the host `testserver`, which is not of the loopback interface."""
+    visitor.client.defaults["HTTP_HOST"] = "localhost:8000"
+    return visitor
+
+
 def test_sixteen_sentences_lead_to_their_lessons(guest: Any, control: ControlPort) -> None:
     page = guest.get("/learn")
     assert "0/16" in page.text and page.text.count("아직") == 16
@@ -37,7 +43,7 @@ def test_every_drill_has_a_page_of_its_own(guest: Any, control: ControlPort) -> 
 
 
 def test_the_first_person_predicts_signs_up_presses_and_understands(guest: Any, control: ControlPort) -> None:
-    assert "먼저 가입하기" in guest.get("/learn/12").text
+    assert "먼저 가입하기" in at_the_machine(guest).get("/learn/12").text
     answer = press(guest)
     assert answer.location == "/signup?next=%2Flearn%2F12" and control.orders == []
     assert guest.post("/signup", name="minji", password="outbox before broker", next="/learn/12").location == "/learn/12"
@@ -161,7 +167,46 @@ def test_a_cluster_that_is_not_whole_is_restored_first(join: Any, control: Contr
     assert LEADER_DIES.button.ko not in page.text
 
 
-def test_members_read_how_they_become_staff(join: Any, control: ControlPort) -> None:
+@pytest.mark.parametrize("host", ["localhost:8000", "127.0.0.1:8000", "[::1]:8000"])
+def test_at_the_machine_every_member_starts_drills(join: Any, control: ControlPort, host: str) -> None:
+    join("minji", is_staff=True)
+    member = join("jun_h")
+    member.client.defaults["HTTP_HOST"] = host
+    page = member.get("/learn/12")
+    assert LEADER_DIES.button.ko in page.text and "운영진만" not in page.text
+    assert press(member).location == "/learn/12#run"
+    assert control.orders == [{"name": "leader-dies", "replicas": 3, "by": "jun_h"}]
+
+
+@pytest.mark.parametrize(
+    ("way", "proxies"),
+    [
+        ({"HTTP_HOST": "testserver"}, []),
+        ({"HTTP_X_FORWARDED_FOR": "192.0.2.7"}, []),
+        ({"REMOTE_ADDR": "192.0.2.7"}, []),
+        ({}, ["127.0.0.1"]),
+    ],
+)
+def test_from_elsewhere_a_guest_reads_before_signing_up_that_drills_are_for_staff(
+    guest: Any, join: Any, control: ControlPort, settings: Any, way: dict[str, str], proxies: list[str]
+) -> None:
+    member, staff = join("jun_h", language="en"), join("minji", is_staff=True)
+    settings.PROXIES = proxies
+    for visitor in (guest, member, staff):
+        at_the_machine(visitor).client.defaults.update(way)
+    page = guest.get("/learn/12")
+    assert "훈련은 운영진만 시작할 수 있습니다" in page.text and "먼저 가입하기" not in page.text
+    assert '<a href="/login?next=%2Flearn%2F12">운영진으로 로그인' in page.html
+    assert "Only staff can start drills." in member.get("/learn/12").text
+    assert press(guest).location == press(member).location == "/learn/12#run" and control.orders == []
+    press(staff)
+    assert [order["by"] for order in control.orders] == ["minji"]
+    # They may watch, and are not promised a turn.
+    page = member.get("/learn/12")
+    assert "Started by minji" in page.text and "data-follow" in page.html and "You can press" not in page.text
+
+
+def test_members_from_elsewhere_read_how_they_become_staff(join: Any, control: ControlPort) -> None:
     member = join("jun_h")
     assert "./board staff jun_h" in member.get("/learn/12").text
     assert press(member).location == "/learn/12#run" and control.orders == []
@@ -227,6 +272,7 @@ def test_in_compose_a_member_finds_the_way_to_the_map(join: Any, looked: Any, se
 
 def test_a_lesson_that_these_brokers_cannot_show_leads_to_a_second_board(guest: Any, control: ControlPort) -> None:
     control.offered = ["one-post"]
+    at_the_machine(guest)
     assert "먼저 가입하기" in guest.get("/learn/1").text and "먼저 가입하기" not in guest.get("/learn/12").text
     assert press(guest).location == "/learn/12#run" and control.orders == []
     page = guest.get("/learn/12")

@@ -1,7 +1,8 @@
-"""Access to the console: reading it, and changing something there.
+"""Access to the console: reading it, changing something there, and starting drills.
 
 Everybody may read it where BOARD_CONSOLE=everybody, as on the embedded demo, and under Docker Compose while the port is on the
-loopback interface; elsewhere only staff may. Only staff change anything, by POST.
+loopback interface; elsewhere only staff may. Only staff change anything, by POST. Drills are for staff, and for
+every member who sits at the machine that runs the board.
 """
 
 from collections.abc import Callable
@@ -32,6 +33,16 @@ def is_staff(request: HttpRequest) -> bool:
 
 def may_read(request: HttpRequest) -> bool:
     return _is_public(request) or is_staff(request)
+
+
+def may_start_drills(request: HttpRequest) -> bool:
+    """Of a guest: whether signing up is enough for it (ADR 0033)."""
+    return _is_at_this_machine(request) or is_staff(request)
+
+
+def _is_at_this_machine(request: HttpRequest) -> bool:
+    """The sender chooses the Host header, so the address of the connection counts too."""
+    return not settings.PROXIES and is_loopback(request.META.get("REMOTE_ADDR", "")) and not _is_from_elsewhere(request)
 
 
 def _is_public(request: HttpRequest) -> bool:

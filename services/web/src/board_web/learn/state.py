@@ -10,7 +10,7 @@ from django.utils.translation import ngettext
 from servicekit.problems import Unavailable
 from tinykraft_cluster.values import Cluster
 
-from board_web.console import looks
+from board_web.console import access, looks
 from board_web.learn import control
 from board_web.learn.control import Run
 from board_web.pages.views.signed_in import user_of
@@ -23,10 +23,10 @@ class Gate(StrEnum):
 
     SHELL = "shell"
     SILENT = "silent"
+    FOR_STAFF = "for-staff"
     BUSY = "busy"
     BROKEN = "broken"
     GUEST = "guest"
-    MEMBER = "member"
     OPEN = "open"
 
 
@@ -53,13 +53,13 @@ def find(request: HttpRequest, name: str) -> State:
         return State(Gate.SILENT, None, look)
     if name not in offered:
         return State(Gate.SHELL, None, look)
+    if not access.may_start_drills(request):
+        return State(Gate.FOR_STAFF, run, look)
     if run is not None and run.is_running:
         return State(Gate.BUSY, run, look)
     if missing := _missing(look.cluster if look is not None and look.is_current else Cluster()):
         return State(Gate.BROKEN, run, look, missing)
-    user = user_of(request)
-    gate = Gate.GUEST if user is None else Gate.OPEN if user.is_staff else Gate.MEMBER
-    return State(gate, run, look)
+    return State(Gate.GUEST if user_of(request) is None else Gate.OPEN, run, look)
 
 
 def _missing(cluster: Cluster) -> tuple[str, ...]:

@@ -20,6 +20,7 @@ from lessons.drills import DRILLS
 from lessons.steps import LESSONS
 from servicekit.problems import Unavailable
 
+from board_web.console import access
 from board_web.learn import control, state
 from board_web.learn.control import Run
 from board_web.learn.predictions import Predictions
@@ -85,16 +86,14 @@ def _page(request: HttpRequest, shown: Drill, context: dict[str, Any]) -> HttpRe
     # The next run replaces the report of the last one, whose page may have been closed before its end.
     predictions.learn_from(found.run)
     predictions.choose(shown.name, int(answer))
-    if found.gate == Gate.SHELL:
+    # To these the page says what they can do.
+    if found.gate == Gate.SHELL or not access.may_start_drills(request):
         return see_other(request.path + RUN)
     user = user_of(request)
     if user is None:
         return see_other(f"/signup?{urlencode({'next': request.path})}")
-    # To others the page says what they can do.
-    if user.is_staff:
-        problem = _start(request, shown, int(answer), user.name)
-        if problem:
-            return _show(request, shown, context, problem)
+    if problem := _start(request, shown, int(answer), user.name):
+        return _show(request, shown, context, problem)
     return see_other(request.path + RUN)
 
 
@@ -169,7 +168,7 @@ def _show(request: HttpRequest, shown: Drill, context: dict[str, Any], problem: 
         "why_second_board": tools.WITHOUT_TOOLS if settings.CONTROL is None else tools.NOT_OFFERED,
         "second_board": tools.on_second_board(shown, get_language()),
         "problem": problem,
-        "follows": found.gate in (Gate.BUSY, Gate.BROKEN, Gate.SILENT),
+        "follows": found.gate in (Gate.BROKEN, Gate.SILENT) or (run is not None and run.is_running),
     }
     status = HTTPStatus.UNPROCESSABLE_ENTITY if problem else HTTPStatus.OK
     return render(request, "learn/drill.html", context, status=status)
