@@ -70,6 +70,14 @@ def test_the_measured_answer_decides_what_is_explained(
     assert latest.outcome == {"answer": None, "holds": False, "facts": {}}
 
 
+def test_cleaning_up_is_said_apart_from_the_results(
+    layout: Layout, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert run(monkeypatch, lambda name, drill: Outcome(1, True, {"lost": 0, "deleted_posts": 7}), "--language", "en") == 0
+    said = capsys.readouterr().out
+    assert "\n  0 lost\n" in said and said.splitlines()[-1].startswith("practice posts deleted to clean up: 7")
+
+
 def test_a_run_with_one_replica_is_explained_by_itself(
     layout: Layout, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

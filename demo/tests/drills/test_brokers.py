@@ -23,6 +23,7 @@ def test_leader_dies(posting: FakePosting, answer: int) -> None:
     drill = FakeDrill(look(1), look(None, WITHOUT_1), *TAKES_OVER, posting=posting)
     outcome = brokers.leader_dies(drill)
     assert (outcome.answer, outcome.holds) == (answer, answer != brokers.LOSES)
+    assert list(outcome.facts.items())[:2] == [("old_leader", 1), ("new_leader", 2)]
     assert drill.done == ["kill 1", "start"]
 
 
@@ -31,6 +32,7 @@ def test_posting_that_hardly_stops_is_not_enough_without_another_leader() -> Non
     outcome = brokers.leader_dies(drill)
     assert (outcome.answer, outcome.holds) == (brokers.HARDLY_STOPS, False)
     assert drill.told[-1] == "article-topic-0: no other broker leads it after 15 s"
+    assert outcome.facts["old_leader"] == 1 and "new_leader" not in outcome.facts
 
 
 def test_a_new_leader_that_takes_no_record_is_not_enough() -> None:
@@ -75,7 +77,8 @@ def test_no_majority(posting: FakePosting, answer: int | None, monkeypatch: pyte
     drill = with_playgrounds(monkeypatch, posting, {"usual"})
     outcome = brokers.no_majority(drill)
     assert (outcome.answer, outcome.holds) == (answer, answer == brokers.EVENTS_WAIT)
-    assert outcome.facts["waited"] == 5
+    assert list(outcome.facts.items())[:3] == [("minimum_3", "NOT_ENOUGH_REPLICAS"), ("minimum_2", "OK"), ("waited", 5)]
+    assert "a write with one broker down and min.insync.replicas=3: refused (NOT_ENOUGH_REPLICAS)" in drill.told
     assert drill.done == ["kill 2", "start", "suspend 1, 2", "resume"]
 
 

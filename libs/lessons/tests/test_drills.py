@@ -93,3 +93,9 @@ def test_every_fact_is_said_with_its_value() -> None:
     for name in FACTS.keys() - {"acks_0_seconds"}:
         for language in LANGUAGES:
             assert "17" in say(name, 17, language)
+
+
+def test_each_offset_is_said_with_its_partition() -> None:
+    assert say("end", "12/9/14", "ko") == "끝 오프셋 (파티션 0: 12, 파티션 1: 9, 파티션 2: 14)"
+    for name in ("committed", "end", "continued_at", "newcomer_at"):
+        assert say(name, "12/–", "en").endswith("(partition 0: 12, partition 1: –)")

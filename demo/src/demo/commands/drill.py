@@ -10,7 +10,7 @@ from dataclasses import asdict
 
 from lessons.drill import Drill as Frame
 from lessons.drills import DRILLS
-from lessons.facts import say
+from lessons.facts import cleaning_up, results
 from lessons.steps import LESSONS
 from lessons.text import Text
 
@@ -79,7 +79,7 @@ def _explain(terminal: Terminal, frame: Frame, outcome: Outcome, language: str, 
 
     `single` explains a run with one replica, which the question is not about.
     """
-    facts = ", ".join(say(name, value, language) for name, value in outcome.facts.items())
+    facts = ", ".join(results(outcome.facts, language))
     if single is not None:
         terminal.say(f"\n{MEASURED_SINGLE.of(language)}: {facts}")
     else:
@@ -91,6 +91,8 @@ def _explain(terminal: Terminal, frame: Frame, outcome: Outcome, language: str, 
             verdict = HOLDS if outcome.holds else DOES_NOT_HOLD
             terminal.say(f"{verdict.of(language)}: {lesson.sentence.of(language)}")
     terminal.say((single or (frame.why if outcome.holds else frame.otherwise)).of(language))
+    for line in cleaning_up(outcome.facts, language):
+        terminal.say(f"\n{line}")
 
 
 def _end(number: int, frame: object) -> None:

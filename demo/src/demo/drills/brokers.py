@@ -2,7 +2,8 @@
 
 import time
 
-from lessons.facts import FACTS
+from lessons.facts import say
+from lessons.text import Text
 from tinykraft_cluster.values import Cluster
 
 from demo.drills import playground, texts
@@ -43,14 +44,14 @@ def leader_dies(drill: Drill) -> Outcome:
 
 
 def _kill_leader(drill: Drill, topic: str, writing: Posting | DirectWriting) -> Outcome:
-    has_successor = _is_taken_over(drill, topic, writing)
+    has_successor, leaders = _is_taken_over(drill, topic, writing)
     facts = drill.settle(writing)
     answer = after_death(lost=facts["lost"] != 0, silence_seconds=writing.silence_seconds)
-    return Outcome(answer, has_successor and answer != LOSES, facts)
+    return Outcome(answer, has_successor and answer != LOSES, {**leaders, **facts})
 
 
-def _is_taken_over(drill: Drill, topic: str, writing: Posting | DirectWriting) -> bool:
-    """Kill the leader of a partition; whether another broker leads it and takes records while the first is away."""
+def _is_taken_over(drill: Drill, topic: str, writing: Posting | DirectWriting) -> tuple[bool, dict[str, int]]:
+    """Kill the leader of a partition; whether another broker leads it and takes records while the first is away, and who led."""
     # Without something acknowledged before the death, nothing could be lost by it.
     if not writing.wait_for_next(SESSION_SECONDS):
         raise DemoError(f"nothing arrived within {SESSION_SECONDS:.0f} s, before anything was broken; see {PROGRAM} status")
@@ -66,7 +67,9 @@ def _is_taken_over(drill: Drill, topic: str, writing: Posting | DirectWriting) -
         if look is None or not _is_led_by_others(look, victim, topic):
             seconds = AWAY_SECONDS if look is None else LEADERLESS_SECONDS
             drill.tell(texts.NO_SUCCESSOR, partition=f"{topic}-{PARTITION}", seconds=seconds)
-            return False
+            return False, {"old_leader": victim}
+        successor = look.partitions[place].leader
+        assert successor is not None
         end = drill.view.ends(topic)[place]
 
         def has_grown(look: Cluster) -> bool:
@@ -75,7 +78,7 @@ def _is_taken_over(drill: Drill, topic: str, writing: Posting | DirectWriting) -
         grows = drill.view.becomes(has_grown, SESSION_SECONDS) is not None
         if grows:
             drill.tell(texts.SUCCESSOR_WRITES, partition=f"{topic}-{PARTITION}")
-        return grows
+        return grows, {"old_leader": victim, "new_leader": successor}
 
 
 def after_death(*, lost: bool, silence_seconds: float) -> int:
@@ -129,11 +132,11 @@ def no_majority(drill: Drill) -> Outcome:
             drill.tell(texts.EVENTS_WAIT, count=waited)
         facts = drill.settle(posting)
     answer = without_majority(refused=posting.refused, lost=facts["lost"] != 0, shown=shown, waited=waited)
-    return Outcome(answer, answer == EVENTS_WAIT and minimum_decides, facts | {"waited": waited} | by_minimum)
+    return Outcome(answer, answer == EVENTS_WAIT and minimum_decides, {**by_minimum, "waited": waited, **facts})
 
 
 def _try_minimum(drill: Drill) -> tuple[bool, dict[str, str]]:
-    """Whether an ISR of two is enough for min.insync.replicas=2, and not for 3; and the answers to both writes.
+    """Whether an ISR of two is enough for min.insync.replicas=2, and not for 3; and the answers to both writes, that for 3 first.
 
     Two brokers that hang cannot show this. Without a majority of the controllers no ISR shrinks, and acks=all waits whatever
     the minimum is.
@@ -146,9 +149,9 @@ def _try_minimum(drill: Drill) -> tuple[bool, dict[str, str]]:
         look = drill.view.watch(lambda look: has_left(look, away), SESSION_SECONDS, f"broker {away} has left the ISR")
         others = ",".join(f"{one.host}:{one.port}" for one in look.brokers.values() if one.node_id != away)
         taken = {minimum: has_enough_replicas(others, topic) for minimum, topic in topics.items()}
-        facts = {f"minimum_{minimum}": "OK" if is_taken else "NOT_ENOUGH_REPLICAS" for minimum, is_taken in taken.items()}
+        facts = {f"minimum_{minimum}": "OK" if taken[minimum] else "NOT_ENOUGH_REPLICAS" for minimum in (3, 2)}
         for name, value in facts.items():
-            drill.tell(FACTS[name], value=value)
+            drill.tell(Text(say(name, value, "ko"), say(name, value, "en")))
     return taken[2] and not taken[3], facts
 
 
@@ -249,7 +252,7 @@ BELOW_10, FROM_10_TO_50, ABOVE_50 = range(3)
 def busy_and_broken(drill: Drill) -> Outcome:
     with drill.posting(BUSY_WRITERS, interval_seconds=0.0) as posting:
         began = time.monotonic()
-        has_successor = _is_taken_over(drill, TOPIC, posting)
+        has_successor, _leaders = _is_taken_over(drill, TOPIC, posting)
         drill.view.becomes(lambda look: time.monotonic() - began > BUSY_SECONDS, BUSY_SECONDS)
         posting.stop()
         rate = posting.taken / (time.monotonic() - began)

@@ -1,5 +1,7 @@
 """What the drills have measured, in words: the name of a fact, and a sentence around its value."""
 
+from collections.abc import Mapping
+
 from lessons.text import Text
 
 FACTS = {
@@ -13,15 +15,21 @@ FACTS = {
     "lost": Text("유실 {value}개", "{value} lost"),
     "silence_seconds": Text("최대 전달 지연 {value}초", "longest time to arrive {value} s"),
     "posts_per_second": Text("1초에 글 {value}개", "{value} posts a second"),
-    "waited": Text("기다린 이벤트 {value}개", "{value} events waited"),
+    "waited": Text("두 대가 멈춘 동안 기다린 이벤트 {value}개", "{value} events waited while two brokers hung"),
     "lag": Text("popular가 멈춘 동안 밀린 이벤트(랙) {value}개", "popular was {value} events behind"),
     "read_later": Text("나중에 읽은 글 {value}개", "{value} posts read later"),
-    "committed": Text("파티션별 커밋한 오프셋 {value}", "committed offsets by partition {value}"),
-    "end": Text("끝 오프셋 {value}", "end offsets {value}"),
-    "continued_at": Text("popular가 이어 읽은 오프셋 {value}", "popular continued at {value}"),
-    "newcomer_at": Text("새 컨슈머가 시작한 오프셋 {value}", "a new consumer began at {value}"),
-    "minimum_2": Text("한 대가 꺼지고 min.insync.replicas=2일 때 {value}", "one broker down and min.insync.replicas=2: {value}"),
-    "minimum_3": Text("한 대가 꺼지고 min.insync.replicas=3일 때 {value}", "one broker down and min.insync.replicas=3: {value}"),
+    "committed": Text("커밋한 오프셋 ({value})", "committed offsets ({value})"),
+    "end": Text("끝 오프셋 ({value})", "end offsets ({value})"),
+    "continued_at": Text("popular가 이어 읽은 오프셋 ({value})", "offsets at which popular continued ({value})"),
+    "newcomer_at": Text("새 컨슈머가 시작한 오프셋 ({value})", "offsets at which a new consumer began ({value})"),
+    "minimum_2": Text(
+        "한 대가 꺼지고 min.insync.replicas=2일 때의 쓰기: {value}",
+        "a write with one broker down and min.insync.replicas=2: {value}",
+    ),
+    "minimum_3": Text(
+        "한 대가 꺼지고 min.insync.replicas=3일 때의 쓰기: {value}",
+        "a write with one broker down and min.insync.replicas=3: {value}",
+    ),
     "posts": Text("쓴 글 {value}개", "{value} posts written"),
     "shown": Text("그동안 보인 글 {value}개", "{value} shown meanwhile"),
     "consumers": Text("컨슈머 {value}개", "{value} consumers"),
@@ -35,6 +43,8 @@ FACTS = {
     "copies": Text("저장한 브로커 {value}대", "copies: {value}"),
     "brokers": Text("브로커 {value}", "brokers {value}"),
     "leader": Text("리더는 브로커 {value}", "leader: broker {value}"),
+    "old_leader": Text("이전 리더는 브로커 {value}", "old leader: broker {value}"),
+    "new_leader": Text("새 리더는 브로커 {value}", "new leader: broker {value}"),
     "addresses_learned": Text("알게 된 주소 {value}개", "{value} addresses learned"),
     "created_at": Text("작성 이벤트 @{value}", "created @{value}"),
     "changed_at": Text("수정 이벤트 @{value}", "edited @{value}"),
@@ -47,11 +57,35 @@ FACTS = {
     "epoch_before": Text("이전 에포크 {value}", "epoch before {value}"),
     "epoch_after": Text("현재 에포크 {value}", "epoch now {value}"),
     "deleted_posts": Text(
-        "끝나고 지운 실습용 글 {value}개 (쓸 때와 지울 때마다 article-topic의 끝 오프셋이 늘어납니다)",
-        "posts deleted afterwards: {value} (both writing and deleting one add a record to article-topic)",
+        "뒷정리로 지운 실습용 글 {value}개 (쓸 때와 지울 때마다 article-topic의 끝 오프셋이 늘어납니다)",
+        "practice posts deleted to clean up: {value} (both writing and deleting one add a record to article-topic)",
     ),
 }
+# Their values have an offset for each partition, such as "12/9/14".
+BY_PARTITION = {"committed", "end", "continued_at", "newcomer_at"}
+OFFSET = Text("파티션 {partition}: {offset}", "partition {partition}: {offset}")
+# What a broker has answered to a write.
+ANSWERS = {
+    "OK": Text("성공", "accepted"),
+    "NOT_ENOUGH_REPLICAS": Text("거절(NOT_ENOUGH_REPLICAS)", "refused (NOT_ENOUGH_REPLICAS)"),
+}
+# What a drill has removed when it was over. Among the results it would read like a loss.
+CLEANING_UP = {"deleted_posts"}
 
 
 def say(name: str, value: float | str, language: str) -> str:
+    if name in BY_PARTITION:
+        offsets = enumerate(str(value).split("/"))
+        value = ", ".join(OFFSET.of(language, partition=partition, offset=offset) for partition, offset in offsets)
+    elif answer := ANSWERS.get(str(value)):
+        value = answer.of(language)
     return FACTS[name].of(language, value=value)
+
+
+def results(facts: Mapping[str, float | str], language: str) -> list[str]:
+    """What was measured, in the drill's order. A visitor's session may remember a fact that only an earlier release had."""
+    return [say(name, value, language) for name, value in facts.items() if name in FACTS and name not in CLEANING_UP]
+
+
+def cleaning_up(facts: Mapping[str, float | str], language: str) -> list[str]:
+    return [say(name, value, language) for name, value in facts.items() if name in CLEANING_UP]

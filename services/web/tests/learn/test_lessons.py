@@ -1,5 +1,6 @@
 """Predict, press, see, why: what the pages say comes from the run, and the result belongs to the prediction before it."""
 
+import re
 from typing import Any
 
 import pytest
@@ -58,6 +59,23 @@ def test_the_first_person_predicts_signs_up_presses_and_understands(guest: Any, 
     assert "예상과 같았습니다" in seen.text and "저장 128개" in seen.text and "최대 전달 지연 0.3초" in seen.text
     assert LEADER_DIES.why.ko in seen.text and "changes_without" in seen.text and "data-follow" not in seen.html
     assert "예상과 같음" in guest.get("/learn").text and "1/16" in guest.get("/learn").text
+
+
+@pytest.mark.parametrize(
+    ("language", "listed", "cleaned"),
+    [
+        ("ko", ["이전 리더는 브로커 2", "새 리더는 브로커 3", "유실 0개"], "뒷정리로 지운 실습용 글 7개"),
+        ("en", ["old leader: broker 2", "new leader: broker 3", "0 lost"], "practice posts deleted to clean up: 7"),
+    ],
+)
+def test_results_are_in_the_order_of_the_drill_and_cleaning_up_is_not_among_them(
+    join: Any, control: ControlPort, language: str, listed: list[str], cleaned: str
+) -> None:
+    staff = join("minji", is_staff=True, language=language)
+    press(staff)
+    control.end(1, holds=True, old_leader=2, new_leader=3, lost=0, deleted_posts=7)
+    measured, _, below = staff.get("/learn/12").html.partition('<ul class="measured">')[2].partition("</ul>")
+    assert re.findall("<li>(.*)</li>", measured) == listed and cleaned in below
 
 
 def test_the_function_can_be_read_with_the_result(join: Any, control: ControlPort) -> None:

@@ -6,7 +6,7 @@ from django import template
 from django.utils.html import escape
 from django.utils.safestring import SafeString, mark_safe
 from django.utils.translation import get_language
-from lessons.facts import FACTS, say
+from lessons.facts import cleaning_up, results
 from lessons.text import Text
 
 register = template.Library()
@@ -25,9 +25,14 @@ def step(found: dict[str, Any]) -> str:
 
 @register.filter
 def facts(outcome: dict[str, Any]) -> list[str]:
-    """Everything that was measured. A session may remember a fact that only an earlier release had."""
-    known = {name: value for name, value in outcome["facts"].items() if name in FACTS}
-    return [say(name, value, get_language() or "ko") for name, value in known.items()]
+    """Everything that was measured."""
+    return results(outcome["facts"], get_language() or "ko")
+
+
+@register.filter
+def cleaned_up(outcome: dict[str, Any]) -> list[str]:
+    """What the drill has removed afterwards."""
+    return cleaning_up(outcome["facts"], get_language() or "ko")
 
 
 @register.filter
