@@ -5,7 +5,9 @@ from itertools import product
 
 import pytest
 from tinykraft.clock.slices import STEPS_PER_TURN
+from tinykraft.log import validation
 from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from tinykraft_wire.record.batch import HEADER_SIZE, TimestampType, crc_is_right, iter_batches, read_header, stamp
 from tinykraft_wire.record.builder import build_batch
 from tinykraft_wire.record.compression import CODEC_NAMES, GZIP, NONE, ZSTD
@@ -88,3 +90,18 @@ def test_others_are_served_meanwhile(node: Node) -> None:
     other = producer(node, batch(b"v"), topic="u")
     assert (slow.correlation_ids, other.correlation_ids) == ([], [1])
     assert answers(slow)[0].error_code == ErrorCode.NONE
+
+
+def test_one_converted_batch_is_in_memory_at_a_time(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    node.topic("t", compression_type="uncompressed")
+    ends, convert = [], validation.convert
+
+    def watched(*arguments):
+        ends.append(node.partition("t").log.log_end_offset)
+        return convert(*arguments)
+
+    monkeypatch.setattr(validation, "convert", watched)
+    parts = [PartitionProduceData(index=0, records=batch(TEXT[:100], codec=ZSTD)) for _ in range(3)]
+    asked = node.send(ProduceRequest(acks=1, timeout_ms=1000, topic_data=[TopicProduceData(name="t", partition_data=parts)]), 9)
+    node.until(lambda: bool(asked.answers))
+    assert ends == [0, 1, 2]

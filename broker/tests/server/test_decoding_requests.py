@@ -7,6 +7,7 @@ from tinykraft.clock.slices import STEPS_PER_TURN
 from tinykraft.log.decoding import DECODING_REQUESTS_MAX, RECORDS_PER_STEP
 from tinykraft.log.validation import RECORD_ERRORS_MAX
 from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from tinykraft_wire.protocol.messages.produce import ProduceResponse
 from tinykraft_wire.record.batch import TimestampType, read_header, stamp
 from tinykraft_wire.record.builder import build_batch
@@ -160,3 +161,10 @@ def test_a_search_waits_for_a_cold_disk(node: Node) -> None:
     assert asked.answers == []
     node.until(lambda: bool(asked.answers))
     assert asked.answers[0].topics[0].partitions[0].offset == 1
+
+
+def test_a_request_for_many_partitions_does_not_wait_for_the_decoders(node: Node) -> None:
+    slow = [producer(node, LARGE) for _ in range(DECODING_REQUESTS_MAX)]
+    asked = node.send(MetadataRequest(topics=[MetadataRequestTopic(name="t")] * 1000), 9)
+    node.until(lambda: bool(asked.answers))
+    assert [client.correlation_ids for client in slow] == [[]] * DECODING_REQUESTS_MAX

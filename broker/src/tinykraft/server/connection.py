@@ -248,7 +248,8 @@ class Connection(asyncio.BufferedProtocol):
             raise CloseConnection(closing_reason(error, request, context)) from error
         if isinstance(reply, GeneratorType):
             self._in_steps = True
-            self._acceptor.services.decoders.add(self._run_steps(reply, request, context, slot))
+            services = self._acceptor.services
+            (services.decoders if context.decodes else services.slices).add(self._run_steps(reply, request, context, slot))
             self._throttle()
         else:
             self._reply(reply, context, slot)

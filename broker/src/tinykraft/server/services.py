@@ -113,6 +113,8 @@ class RequestContext:
     respond: Callable[[Response], None]
     abandon: Callable[[], None] | None = None
     is_peer: Callable[[int], None] = lambda node_id: None
+    # Set by a handler whose steps hold decompressed records: they wait for one of the `decoders`.
+    decodes: bool = False
 
 
 class Deferred:

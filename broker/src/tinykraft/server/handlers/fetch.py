@@ -171,7 +171,8 @@ class PendingFetch:
                 if filled == FILLED_PER_TURN:
                     if not self._reader.is_follower:
                         break
-                    left = 0
+                    if self._asked.session is not None:  # only a session puts the others first next time
+                        left = 0
         return found
 
     def _read_partition(self, key: PartitionKey, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Found:

@@ -46,7 +46,7 @@ def handle(request: MetadataRequest, context: RequestContext, broker: BrokerServ
         steps = _answer(request, context, broker)
         if next(steps, steps) is None:
             context.abandon = steps.close
-            broker.decoders.add(steps)
+            broker.slices.add(steps)
 
     if len(broker.metadata.image.brokers) <= 1:
         answer()

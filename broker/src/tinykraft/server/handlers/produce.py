@@ -3,7 +3,7 @@
 acks=0: no response is sent, and after an error the connection is closed, so that the client refreshes its metadata. acks=1 is
 answered after the append, and after the fsync if flush.messages asks for one; acks=all when every partition's high watermark has
 passed its batch, or the timeout has expired.
-Batches whose records must be checked or converted (`log.validation`) come first, in steps; then all are appended, many in steps too.
+A request with many batches, or with records to check or convert (`log.validation`), is handled in steps, batch by batch.
 Not done: transactions, quotas; a batch that belongs to a transaction is refused.
 """
 
@@ -44,43 +44,34 @@ from tinykraft.server.services import (
 VALID_ACKS = (-1, 0, 1)
 # Where a batch was appended.
 Appended = tuple[Partition, AppendInfo]
-# A batch whose records must be checked, and the rules of its topic.
-Unchecked = tuple[PartitionProduceData, ValidationRules]
+# The batches whose records must be checked, by the `id` of their part of the request, with the rules of their topics.
+Unchecked = dict[int, ValidationRules]
 ZSTD_SINCE, LEADERS_SINCE, TOPIC_IDS_SINCE = 7, 10, 13
 
 
 def handle(request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
     unchecked = _unchecked(request, context, broker)
     if not unchecked and sum(len(topic.partition_data) for topic in request.topic_data) <= PARTITIONS_AT_ONCE:
-        return finish(_append_all(request, context, broker))
+        return finish(_append_all(unchecked, request, context, broker))
     # The batches are views of a buffer that the next read of any connection overwrites.
     for topic in request.topic_data:
         for data in topic.partition_data:
             if isinstance(data.records, memoryview):
                 data.records = bytes(data.records)
-    return _check_and_append(unchecked, request, context, broker)
+    context.decodes = bool(unchecked)
+    return _append_all(unchecked, request, context, broker)
 
 
-def _unchecked(request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> list[Unchecked]:
+def _unchecked(request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Unchecked:
     now_ms = broker.clock.wall_ms()
-    found = []
+    found = {}
     for topic in request.topic_data:
         name = _name_of(topic, context, broker)
         for data in topic.partition_data:
             partition = broker.replicas.partitions.get((name, data.index)) if name is not None else None
             if partition and data.records and needs_check_ahead(cast("Buffer", data.records), partition.log.rules, now_ms):
-                found.append((data, partition.log.rules))
+                found[id(data)] = partition.log.rules
     return found
-
-
-def _check_and_append(
-    unchecked: list[Unchecked], request: ProduceRequest, context: RequestContext, broker: BrokerServices
-) -> Steps[Reply]:
-    for number, (data, rules) in enumerate(unchecked):
-        if number:
-            yield
-        data.records = yield from check_ahead(cast("Buffer", data.records), rules, broker.clock.wall_ms())
-    return (yield from _append_all(request, context, broker))
 
 
 def _name_of(topic: TopicProduceData, context: RequestContext, broker: BrokerServices) -> str | None:
@@ -88,7 +79,7 @@ def _name_of(topic: TopicProduceData, context: RequestContext, broker: BrokerSer
     return broker.replicas.name_of(topic.topic_id) if context.api_version >= TOPIC_IDS_SINCE else topic.name
 
 
-def _append_all(request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
+def _append_all(unchecked: Unchecked, request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
     """Answer when every partition has committed its batch (with acks=1: fsynced it) or failed."""
     answers: list[TopicProduceResponse] = []
     wait = broker.replicas.when_committed if request.acks == ALL_REPLICAS else broker.replicas.when_flushed
@@ -110,12 +101,16 @@ def _append_all(request: ProduceRequest, context: RequestContext, broker: Broker
     for topic in request.topic_data:
         answers.append(TopicProduceResponse(name=topic.name, topic_id=topic.topic_id))
         for data in topic.partition_data:
-            if count and count % PARTITIONS_PER_STEP == 0:
+            rules = unchecked.get(id(data))
+            if count and (rules is not None or count % PARTITIONS_PER_STEP == 0):
                 yield
             count += 1
+            if rules is not None:
+                data.records = yield from check_ahead(cast("Buffer", data.records), rules, broker.clock.wall_ms())
             answer = PartitionProduceResponse(index=data.index, base_offset=-1)
             answers[-1].partition_responses.append(answer)
             appended = _append(topic, data, request, context, broker, answer=answer)
+            data.records = None  # a converted batch may be a thousand times what was sent
             if appended is not None and request.acks != 0:
                 # Not in a later step: by then the partition may have another leader, and other records at these offsets.
                 left += 1

@@ -74,8 +74,8 @@ def _read_record(data: bytes, position: int, header: BatchHeader, log_append_tim
     timestamp_delta, position = read_varint(data, position)
     offset_delta, position = read_varint(data, position)
     key, position = _read_bytes(data, position, end, "key")
-    if type(key) is memoryview:
-        key = bytes(key)
+    if key:
+        key = bytes(key)  # never a view, which would keep a large batch in memory
     value, position = _read_bytes(data, position, end, "value")
     count, position = read_varint(data, position)
     headers: Sequence[Header] = ()
