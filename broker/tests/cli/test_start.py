@@ -177,3 +177,17 @@ def start_command(directory: Path, address: str) -> list[str]:
     listeners = f"listeners=PLAINTEXT://{address},CONTROLLER://127.0.0.1:0"
     overrides = [listeners, f"advertised.listeners=PLAINTEXT://{address}", f"log.dirs={directory / 'data'}"]
     return [sys.executable, "-m", "tinykraft.cli.main", "start", *(part for one in overrides for part in ("--override", one))]
+
+
+def test_an_empty_number_is_the_default() -> None:
+    assert load_config(None, ["log.flush.interval.messages="])["log.flush.interval.messages"] == 2**63 - 1
+
+
+def test_bitnamis_cluster_id_names_only_a_new_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    given = []
+    monkeypatch.setattr("tinykraft.cli.start.run", lambda config, cluster_id, *_, **__: given.append(cluster_id))
+    monkeypatch.setenv("KAFKA_KRAFT_CLUSTER_ID", "new")
+    for _ in range(2):
+        assert main(["--override", f"log.dirs={tmp_path}"]) == 0
+        (tmp_path / "meta.properties").touch()
+    assert given == ["new", None]

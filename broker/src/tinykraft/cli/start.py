@@ -17,6 +17,7 @@ from tinykraft.cli.failures import UsageError
 from tinykraft.cli.files import read_text
 from tinykraft.config import BrokerConfig, ConfigError
 from tinykraft.config.sources import cluster_id, combine, foreign
+from tinykraft.log.properties import MetaProperties
 from tinykraft.node.broker import Broker
 from tinykraft.node.runtime import Address, MakeWorld, StartError, real_world, run
 
@@ -59,7 +60,7 @@ def main(argv: list[str], world: MakeWorld = real_world) -> int:
             raise ConfigError(
                 f"the port {metrics[1]} is that of a listener; metrics need one of their own (--metrics, {METRICS})"
             )
-        run(config, cluster_id(os.environ), _say_ready, world, metrics=metrics)
+        run(config, _cluster_id(config), _say_ready, world, metrics=metrics)
     except (ConfigError, StartError) as error:
         print(f"tinykraft start: {_explain(error)}", file=sys.stderr)
         return 1
@@ -96,6 +97,13 @@ def _metrics_address(option: str | None) -> Address | None:
             f"{name}={text} is not allowed: it takes HOST:PORT, such as 127.0.0.1:9404; an empty HOST is every IPv4 address"
         )
     return found[1].strip("[]"), int(found[2])
+
+
+def _cluster_id(config: BrokerConfig) -> str | None:
+    """Bitnami's variables only name the cluster of a new directory, as in its image."""
+    if os.path.exists(os.path.join(config.log_directory, MetaProperties.FILE)):
+        return os.environ.get("CLUSTER_ID", "").strip() or None
+    return cluster_id(os.environ)
 
 
 def _say_ready(broker: Broker) -> None:

@@ -127,7 +127,13 @@ def combine(file_text: str | None, environment: Mapping[str, str], overrides: It
     # -1 is Kafka's default: no id.
     if (old_id := given.pop(OLD_NODE_ID, "-1")) != "-1":
         given["node.id"] = _same_id(old_id, given.get("node.id"))
-    return {name: value for name, value in (defaults | given).items() if name in BY_NAME or value != ""}
+    # A template leaves the value of an unset variable empty.
+    return {name: value for name, value in (defaults | given).items() if value != "" or _counts_when_empty(name)}
+
+
+def _counts_when_empty(name: str) -> bool:
+    """Whether an empty value is looked at; else the setting has its default, or is unknown."""
+    return name in BY_NAME and (BY_NAME[name].type in ("string", "list") or name in SHIPPED)
 
 
 def _own_voter(given: Mapping[str, str]) -> str:

@@ -198,8 +198,12 @@ class ControllerManager:
         except KafkaError as error:
             log.error("failed to append the records of %s: %s", type(request).__name__, error)
             on_done(DECISIONS[type(request)][1](request, error))
-        if self._waits and self.active and isinstance(request, BrokerHeartbeatRequest):
-            # Heartbeats bring the reports, and come often enough to notice the time-out.
+        if isinstance(request, BrokerHeartbeatRequest):
+            self._elect_awaited()
+
+    def _elect_awaited(self) -> None:
+        """Heartbeats bring the reports of logs, and come often enough to notice the time-out."""
+        if self._waits and self.active:
             self._append_own(leaders.elect_awaited(self._context()))
 
     def decides(self, request: type[Request]) -> bool:

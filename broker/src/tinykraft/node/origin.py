@@ -12,6 +12,7 @@ import posixpath
 from dataclasses import asdict, dataclass
 
 from tinykraft.config import BrokerConfig
+from tinykraft.config.sources import ANY_HOST
 from tinykraft.log.properties import DirectoryError, MetaProperties
 from tinykraft.storage.port import Storage
 
@@ -57,8 +58,12 @@ def check_origin(config: BrokerConfig, storage: Storage) -> None:
 
 
 def _present(config: BrokerConfig, storage: Storage) -> Origin:
-    own = {_address(one.host, one.port) for one in config.listeners if one.name in config.controller_listener_names}
-    own |= {_address(one.host, one.port) for one in config.voters if one.node_id == config.node_id}
+    voters = [one for one in config.voters if one.node_id == config.node_id]
+    own = {_address(one.host, one.port) for one in voters}
+    for one in config.listeners:
+        if one.name in config.controller_listener_names:
+            # Who listens on every interface is where the voters say.
+            own.add(_address(voters[0].host if voters and one.host in ANY_HOST else one.host, one.port))
     others = [f"{one.node_id}@{_address(one.host, one.port)}" for one in config.voters if one.node_id != config.node_id]
     formatted_ms = storage.modified_ms(posixpath.join(config.log_directory, MetaProperties.FILE))
     return Origin(posixpath.normpath(config.log_directory), formatted_ms, sorted(own), sorted(others))

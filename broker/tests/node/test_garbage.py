@@ -1,0 +1,38 @@
+"""What is frozen in a large heap, and that frozen cycles are collected in the end."""
+
+from types import SimpleNamespace
+
+import pytest
+from tinykraft.node import garbage
+from tinykraft.node.garbage import FREEZE_BLOCKS_MIN, THAW_BLOCKS_MIN, Freezer
+
+
+@pytest.fixture
+def collect(monkeypatch):
+    """A collection that begins and ends with these numbers of blocks; what the freezer did around it."""
+    freezer = Freezer()
+
+    def collect(before, after, generation=2):
+        done = []
+        monkeypatch.setattr(
+            garbage, "gc", SimpleNamespace(freeze=lambda: done.append("freeze"), unfreeze=lambda: done.append("thaw"))
+        )
+        for phase, blocks in (("start", before), ("stop", after)):
+            monkeypatch.setattr(garbage, "sys", SimpleNamespace(getallocatedblocks=lambda blocks=blocks: blocks))
+            freezer(phase, {"generation": generation})
+        return done
+
+    return collect
+
+
+def test_only_a_full_collection_of_a_large_heap_freezes_it(collect):
+    assert collect(FREEZE_BLOCKS_MIN, FREEZE_BLOCKS_MIN - 1) == []
+    assert collect(THAW_BLOCKS_MIN, THAW_BLOCKS_MIN, generation=1) == []
+    assert collect(FREEZE_BLOCKS_MIN, FREEZE_BLOCKS_MIN) == ["freeze"]
+
+
+def test_everything_is_collected_whenever_the_heap_has_doubled(collect):
+    assert collect(THAW_BLOCKS_MIN, THAW_BLOCKS_MIN) == ["thaw", "freeze"]
+    assert collect(2 * THAW_BLOCKS_MIN - 1, THAW_BLOCKS_MIN) == ["freeze"]
+    assert collect(2 * THAW_BLOCKS_MIN, FREEZE_BLOCKS_MIN) == ["thaw", "freeze"]
+    assert collect(THAW_BLOCKS_MIN, THAW_BLOCKS_MIN) == ["thaw", "freeze"]
