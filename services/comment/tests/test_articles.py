@@ -88,6 +88,16 @@ def test_read_view_tells_while_the_article_service_is_down(others: BoardServices
         assert {one["article_id"] for one in Client().get("/v1/writers/8/comments").json()["items"]} == {shown["id"]}
 
 
+def test_a_read_view_that_is_behind_opens_nothing(others: BoardServices) -> None:
+    post = others.article()
+    post["hidden_reason"] = "spam"
+    assert write(post["id"]).status_code == 403
+    others.down, post["hidden_reason"] = {"article"}, None  # as read-view still has it
+    assert write(post["id"]).status_code == 403
+    others.down = set()
+    assert write(post["id"]).status_code == 201
+
+
 def test_an_article_that_was_never_written_takes_comments(others: BoardServices) -> None:
     assert reading(Client(), write("123").json()) == ({200}, [1, 1, 1])
 

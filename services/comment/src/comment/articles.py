@@ -80,7 +80,8 @@ class Articles:
         if view is not None:
             # To read-view a hidden article is deleted. One that it still shows, and its owner lacks, was deleted just now.
             gone = view["deleted"] + ([item["id"] for item in view["items"]] if answer is not None else [])
-            found |= {one: Access.GONE if str(one) in gone else Access.OPEN for one in missing}
+            # read-view may be behind or empty, so only the article service opens what was found closed.
+            found |= {one: Access.GONE if str(one) in gone else self._closed.get(one, Access.OPEN) for one in missing}
         else:
             found |= {one: Access.GONE if answer is not None else self._closed.get(one, Access.OPEN) for one in missing}
         self._remember(found)
