@@ -18,7 +18,7 @@ from servicekit import problems
 from servicekit.processes import WEB_BODY_BOUNDS
 
 from board_web.asgi import Message, Receive, Scope, Send, refuse
-from board_web.pages.limits import COMMENT_MAX, CONTENT_MAX
+from board_web.text_limits import COMMENT_MAX, CONTENT_MAX
 
 REQUESTS_MAX = 32
 BODY_SECONDS = 30.0

@@ -148,6 +148,9 @@ AS_TYPED = [
     *(
         "홍*동, 김*수",
         "김**님과 이**님",
+        "김**과 박**는",
+        "_(:3 」∠)_ _(._.)_ (*≧▽≦*)",
+        r"내 문서\_백업\*.txt",
         "010-****-1234, 010-****-5678",
         "ab**@x, cd**@y",
         "f(*args, **kwargs)",
@@ -207,8 +210,12 @@ def compact(text: str) -> str:
         ("\ufeff# 가\v나\u2028다", "<h2>가</h2><p>나<br>다</p>"),
         ('    print("안녕")', '<pre><code>print("안녕")</code></pre>'),
         ("\tx = a[0]", "<pre><code>x = a[0]</code></pre>"),
+        ("__bold__ __굵게__ x.__a__ __about__.py", "<p><strong>bold</strong> <strong>굵게</strong> x.__a__ __about__.py</p>"),
         ("```python\n>_< __a__ \\\\\n```", "<pre><code>&gt;_&lt; __a__ \\\\</code></pre>"),
         ("```첫 줄\n둘\n```", "<pre><code>첫 줄둘</code></pre>"),
+        ("```Dockerfile\na\n```", "<pre><code>a</code></pre>"),
+        ("꼭**필독**하세요", "<p>꼭<strong>필독</strong>하세요</p>"),
+        (">2026년 계획", "<blockquote><p>2026년 계획</p></blockquote>"),
         ("~~~\na\n~~~", "<pre><code>a</code></pre>"),
         ("`C:\\a\\` `__a__`", "<p><code>C:\\a\\</code> <code>__a__</code></p>"),
         (r"\*별\* a\_b \# 1\.", "<p>*별* a_b # 1.</p>"),
@@ -287,12 +294,17 @@ def test_blocks_and_deliberate_marks(text: str, html: str) -> None:
             "{http://localhost:8000/a}에",
         ),
         *("{https://a.kr/__init__/_a_?b=1&copy=2#c}", "{https://한글.kr}", "{http://도메인.한국}에", "{HTTPS://A.KR/%EA%B0%80}"),
+        *("{https://ko.wikipedia.org/wiki/3·1_운동}", "{https://a.kr/?f=a|b&x=1}", "{https://a.kr/abc/1234}참고하세요"),
         *("{www.example.com}", "{www.example.com}에서", "{naver.com}에서", "{example.co.kr/map}.", "{youtu.be/a-b_c}"),
     ],
 )
 def test_where_an_address_ends(marked: str) -> None:
     html = compact(re.sub("[{}]", "", marked))
     assert unescape(re.sub(r'(?i)<a href="https?://[^"]+">(.*?)</a>', r"{\1}", html)) == f"<p>{marked}</p>"
+
+
+def test_a_second_list_begins_at_one_again() -> None:
+    assert re.findall(r'<li(?: value="(\d+)")?>', render("1. 가\n2. 나\n\n1. 다\n2. 라")) == ["", "", "1", ""]
 
 
 @pytest.mark.parametrize("depth", [10, 40])

@@ -13,8 +13,8 @@ from board_web.accounts import services
 from board_web.accounts.limits import TooMany
 from board_web.accounts.models import User
 from board_web.accounts.names import TYPED_MAX
-from board_web.pages.limits import COMMENT_MAX, CONTENT_MAX, TITLE_MAX
 from board_web.pages.upstream import Refused
+from board_web.text_limits import COMMENT_MAX, CONTENT_MAX, TITLE_MAX
 
 REQUIRED = {
     "name": _("Enter a name."),

@@ -26,7 +26,7 @@ _ITEM = re.compile(r"(?:[-*+]|(?:0|[1-9][0-9]{0,2})[.)])[ \t]+\S")
 _NO_ITEM = re.compile(r"[0-9]+\.[ \t]+[0-9]{1,2}\.(?![0-9])|([-*+])[ \t].*[ \t]\1$")
 # 12. 25 모임, and 3. 1절
 _NO_FIRST_ITEM = re.compile(r"(?!1[.)])[0-9]+[.)][ \t]+[0-9]")
-_QUOTATION = re.compile(r""">+(?:[ \t]|[^\W\d_]|["'“‘*`\[])""")
+_QUOTATION = re.compile(r""">+(?:[ \t]|[^\W_]|-[ ]|["'“‘*`\[])""")
 _SENTENCE_END = re.compile(r"[.!?~,…^;다요죠까ㄱ-ㅣ]$")
 _STRING_OR_COMMENT = re.compile(r""""[^"]*"|'[^']*'|(?:#|//).*""")
 _HANGUL = re.compile("[가-힣ㄱ-ㅣ]")

@@ -13,6 +13,7 @@ from board_web.pages.markup.budget import spend
 RUN_MAX = 3
 _BEFORE_WORDS = "([{\"'“‘「『《〈<:,*_~"
 _WORD_BEGINS = "([\"'`<#$@*"
+_FAMILY_NAMES = "김이박최정강조윤장임오서신권황송류홍"
 _WORD_ENDS = ")]\"'`>.,!?:%+#*~"
 
 
@@ -55,7 +56,8 @@ def _opens(run: str, before: str, after: str) -> bool:
     if not before[-1].isalnum():
         return after.isalpha() or (begins_word and before[-1] not in ")]")
     # Within a word: 이것은**중요**, but not the hidden name 김**, nor the power x**2.
-    return before.isalpha() and (after.isalpha() or (begins_word and _is_cjk(before[-1])))
+    follows_word = before.isalpha() or (_is_cjk(before[-1]) and before[-1] not in _FAMILY_NAMES and after not in "님씨")
+    return follows_word and (after.isalpha() or (begins_word and _is_cjk(before[-1])))
 
 
 def _closes(run: str, before: str, after: str) -> bool:

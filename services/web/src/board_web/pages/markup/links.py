@@ -12,7 +12,7 @@ _MAIL = rf"(?i:[a-z0-9][a-z0-9._%+-]{{0,63}}@{_LABELS}[a-z]{{2,24}}){_END_OF_HOS
 _HOST = rf"(?:[A-Za-z0-9._~%:-]{{1,200}}@)?(?:{_ANY_LABELS}(?:[A-Za-z0-9_-]{{1,63}}|(?<=\.)한국)|\[[0-9A-Fa-f:.]{{2,45}}\])"
 # `settings.py` is a file here, and no site in Paraguay; `java.io` is a package, unless a path follows.
 _SITE = rf"(?:(?i:www\.{_LABELS}[a-z]{{2,24}})|{_LABELS}(?:com|net|org|edu|gov|kr|(?:io|dev|me|co|ai|app|be|ly|gl|tv|wiki)(?=/)))"
-_PATH = r"(?P<path>[/?#](?:[^\Wㄱ-ㅣ]|[-.~:/?#\[\]@!$&'()*+,;=%])*)?"
+_PATH = r"(?P<path>[/?#](?:[^\Wㄱ-ㅣ]|[-.~:/?#\[\]@!$&'()*+,;=%]|[·–|^](?=[^\Wㄱ-ㅣ]))*)?"
 _BARE = re.compile(
     rf"(?:(?<![A-Za-z0-9])(?i:https?)://{_HOST}|(?<![A-Za-z0-9._%+@/\\-])(?:{_MAIL}(?P<mail>)|{_SITE}{_END_OF_HOST}))"
     rf"(?(mail)|{_PORT}{_PATH})"
@@ -35,7 +35,7 @@ _SURE_PARTICLE = re.compile("(?<=[가-힣]{2})(?:에서[는도]?|를|입니다)$
 _GOES_ON = re.compile(r"[-_/=&%+#0-9]|\.[A-Za-z]")
 # Where Hangul follows Latin letters or digits within a name: /wiki/C언어, ?q=kafka설치, /2026년
 _WIKI = re.compile("/w(?:iki)?/")
-_MIXED_NAME = re.compile(r"(?:[?&](?:q|query|search|keyword)=[^&#]*|/[A-Z]|[/_=-][0-9]{1,4})$")
+_MIXED_NAME = re.compile(r"(?:[?&](?:q|query|search|keyword)=[^&#]*|/[A-Z]|[_=-][0-9]{1,4}|/[0-9]{1,2}|/(?:19|20)[0-9]{2})$")
 _SECOND_ADDRESS = re.compile("[,;]https?://")
 _OPENERS = {")": "(", "]": "["}
 

@@ -14,7 +14,12 @@ _LITERAL = re.compile(
     r"""
       >(?= >? [^\s<>]{0,3} <(?![a-z]{3,6}:) | [ ](?:\S[ ]?)? <(?!\S) )  # >_< >ㅁ< > _ <
     | \*[ㄱ-ㅣoO0_.]\*(?!\*) | (?<=´.)` | (?<=´...)` | `(?=.´|...´)       # *ㅅ* (´∀`)
-    | (?<![A-Za-z0-9_]) __[A-Za-z][A-Za-z0-9_]{0,60}__                  # __init__
+    | _\([^\s()가-힣A-Za-z][^()\n가-힣A-Za-z]{0,10}\)_                    # _(:3 」∠)_
+    | \(\*[^\s()*가-힣A-Za-z0-9]{1,8}\*\)                                # (*≧▽≦*)
+    | (?<=\w\.)__\w{1,60}__ | (?<!\w)__\w{1,60}__(?=\.[a-z]|\(\)|/)     # x.__len__ __about__.py __tests__/
+    | (?<![A-Za-z0-9_]) __(?: init | main | name | file | all | doc | dict | class | str | repr | eq | hash | len | call | new
+        | iter | next | enter | exit | [gs]et(?:item|attr) | slots | future | pycache | version | import | builtins | proto
+        | del | tests | FILE | LINE | func | attribute )__              # other words are __bold__
     | (?<=\])\((?=[ ]{0,9}\))                                           # handlers[0]()
     | (?<=[\w!?~])!(?=\[)                                               # 축하![사진](…) is no image
     | \\{2,} | (?<=¯)\\ | \\(?=\*\.\w)                                  # \\server ¯\_(ツ)_/¯ logs\*.txt
@@ -22,7 +27,7 @@ _LITERAL = re.compile(
     """,
     re.VERBOSE,
 )
-_PATH = re.compile(r"\\[^\W_]|(?<![A-Za-z])[A-Za-z]:\\|[%.]\\[_.]")
+_PATH = re.compile(r"\\[^\W_]|(?<![A-Za-z])[A-Za-z]:\\|[%.]\\[_.]|[가-힣]\\_|\\\*\.\w")
 _WORD = re.compile(r"\S+")
 
 

@@ -16,7 +16,11 @@ from board_web.pages.markup.masks import unmask
 HEADING_MAX = 6
 # Finding the end of an address takes a step for so many characters.
 CHARACTERS_PER_STEP = 4
-_LANGUAGE = re.compile("[a-z][A-Za-z0-9+#._-]{0,19}|(?i:python|java|javascript|json|yaml|sql|html|bash|c|c[+][+])")
+_LANGUAGE = re.compile(
+    "[a-z][A-Za-z0-9+#._-]{0,19}"
+    "|(?i:python|java|javascript|typescript|js|ts|kotlin|go|rust|ruby|php|swift|r|c|c[+][+]|c#|json|yaml|toml|xml|sql|html|css"
+    "|bash|shell|powershell|dockerfile|makefile)"
+)
 
 
 def install(parser: MarkdownIt) -> None:
@@ -94,7 +98,7 @@ def _text(content: str) -> Token:
 
 
 def _link(text: str, address: str, title: Any = None) -> list[Token]:
-    attributes = {"href": address, "title": title} if title else {"href": address}
+    attributes: dict[str, Any] = {"href": address, "title": title} if title else {"href": address}
     return [Token("link_open", "a", 1, attrs=attributes), _text(text), Token("link_close", "a", -1)]
 
 
@@ -122,7 +126,7 @@ def _numbers(state: StateCore) -> None:
                 number = counted
             if number != counted:
                 token.attrs["value"] = number
-            lists[-1] = first, number + 1
+            lists[-1] = (first if int(token.info) == first else -1), number + 1
 
 
 def _headings(state: StateCore) -> None:
