@@ -111,7 +111,7 @@ def _create(admin: AdminClient, topics: list[NewTopic], check: Check) -> None:
             _wait(futures[topic.topic], check)
         except KafkaException as error:
             if error.args[0].code() in _FORBIDDEN:
-                settings = " ".join(f"--config {name}={value}" for name, value in topic.config.items())
+                settings = " ".join(f"--config {name}={value}" for name, value in (topic.config or {}).items())
                 forbidden.append(f"--topic {topic.topic} --partitions {topic.num_partitions} {settings}")
             elif error.args[0].code() != KafkaError.TOPIC_ALREADY_EXISTS:
                 raise
