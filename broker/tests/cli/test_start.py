@@ -180,7 +180,7 @@ def start_command(directory: Path, address: str) -> list[str]:
 
 
 def test_an_empty_number_is_the_default() -> None:
-    assert load_config(None, ["log.flush.interval.messages="])["log.flush.interval.messages"] == 2**63 - 1
+    assert load_config(None, ["log.flush.interval.messages="]).value("log.flush.interval.messages") == 2**63 - 1
 
 
 def test_bitnamis_cluster_id_names_only_a_new_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

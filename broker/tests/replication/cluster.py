@@ -25,6 +25,7 @@ from tinykraft.metadata.image import MetadataImage
 from tinykraft.metadata.publisher import MetadataPublisher
 from tinykraft.metadata.records import encode_record
 from tinykraft.replication.fetcher import FetchLimits, ReplicaFetcher
+from tinykraft.replication.log_ends import log_ends
 from tinykraft.replication.manager import ReplicaManager
 from tinykraft.replication.partition import Partition
 from tinykraft.server.fetch_sessions import FetchSessions
@@ -244,6 +245,13 @@ class Cluster:
         known = self.image.brokers[node_id]
         change = BrokerRegistrationChangeRecord(broker_id=node_id, broker_epoch=known.epoch, fenced=brokers.UNFENCE)
         self.agree(change, *changes_with(self.context, node_id))
+
+    def report(self) -> None:
+        """Everybody tells the controller where its logs end, and it elects whom it has waited for."""
+        for node_id, replica in self.replicas.items():
+            session = self.sessions.touch(node_id, self.image.brokers[node_id].epoch, self.image.offset, self.clock.now_ms)
+            session.report(log_ends(replica.replicas.partitions.values()))
+        self.agree(*changes_with(self.context, None))
 
     def decide(self, node_id: int, *, drop: str = "") -> AlterPartitionResponse | None:
         """Let the controller decide on a broker's oldest wish, if any. `drop`: what is lost, `wish` or `answer`."""
