@@ -58,7 +58,7 @@ def test_pause_and_go_back(visitor: NewVisitor) -> None:
     moment = page.locator("#moment")
     expect(moment).to_have_text("지금")
     page.keyboard.press("p")
-    expect(moment).to_have_text(re.compile(r"\d\d:\d\d:\d\d에 멈춤"))
+    expect(moment).to_have_text(re.compile(r"\d\d:\d\d:\d\d KST에 멈춤"))
     page.keyboard.press("p")
     expect(moment).to_have_text("지금")
     page.keyboard.press(",")
@@ -92,8 +92,10 @@ def test_a_digit_marks_a_broker(visitor: NewVisitor) -> None:
 
 
 @pytest.mark.parametrize("width", [1280, 360])
-def test_numbers_only(visitor: NewVisitor, width: int) -> None:
+def test_both_groups_and_numbers_only(visitor: NewVisitor, width: int) -> None:
     page = visitor(width=width).open("/console")
+    for group in ("popular", "read-view"):
+        expect(page.get_by_role("columnheader", name=group)).to_be_in_viewport(ratio=0.99)
     leading = page.locator(".tile.leader").first
     page.keyboard.press("t")
     expect(leading.locator("span")).to_be_visible()
@@ -107,7 +109,7 @@ def test_a_stream_that_ends_is_said(visitor: NewVisitor) -> None:
     page = one.open("/console")
     page.route("**/live/page?*", lambda route: route.abort())
     page.evaluate("leave(); followCluster()")
-    expect(page.locator("#moment")).to_have_text(re.compile(r"연결 끊김, \d\d:\d\d:\d\d 기준"))
+    expect(page.locator("#moment")).to_have_text(re.compile(r"연결 끊김, \d\d:\d\d:\d\d KST 기준"))
     page.unroute("**/live/page?*")
     expect(page.locator("#moment")).to_have_text("지금")
     one.complaints.clear()

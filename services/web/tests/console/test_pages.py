@@ -290,7 +290,8 @@ def test_a_group_may_have_any_name(seen: See, guest: Visitor) -> None:
 def test_an_old_picture_says_its_time(path: str, seen: See, guest: Visitor) -> None:
     assert " 기준" not in guest.get(f"/console{path}").text
     seen(brokers={})
-    assert " 기준" in guest.get(f"/console{path}").text
+    assert re.search(r"\d\d:\d\d:\d\d KST 기준", guest.get(f"/console{path}").text)
+    assert re.search(r'<time datetime="[^"]+">\d\d:\d\d:\d\d KST</time>', guest.get("/console?at=-1000").html)
 
 
 def test_a_voter_that_the_new_leader_has_not_heard_of(seen: See, guest: Visitor) -> None:

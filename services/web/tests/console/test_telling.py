@@ -6,6 +6,7 @@ import pytest
 from board_web.console.chronicle import next_look
 from board_web.console.looks import Happening, Look
 from board_web.console.telling import LINES_MAX, elections, lines, sentence, trouble
+from board_web.console.templatetags.log import moment
 from django.utils.translation import override
 from tinykraft_cluster.changes import (
     BrokerStopped,
@@ -42,11 +43,12 @@ def test_the_first_has_its_time_and_others_their_distance(settings: Any) -> None
     happenings = tuple(Happening(at_ms, stopped) for at_ms in (14_200, 14_500, 40_000))
     with override("en"):
         found = lines(Look(50_000, Cluster(), happenings=happenings))
-        assert [one.time for one in found] == ["09:00:14.2", "+0.3 s", "09:00:40.0"]
+        assert [one.time for one in found] == ["09:00:14.2 KST", "+0.3 s", "09:00:40.0 KST"]
+        assert found[1].at == "1970-01-01T09:00:14.500+09:00"
         # Also when others before it have gone.
         many = tuple(Happening(14_200 + 400 * number, stopped) for number in range(LINES_MAX + 1))
         found = lines(Look(50_000, Cluster(), happenings=many))
-        assert [one.time for one in found[:3]] == ["09:00:14.6", "+0.4 s", "+0.8 s"] and len(found) == LINES_MAX
+        assert [one.time for one in found[:3]] == ["09:00:14.6 KST", "+0.4 s", "+0.8 s"] and len(found) == LINES_MAX
 
 
 def test_elections_are_told_from_the_newest(settings: Any) -> None:
@@ -54,8 +56,8 @@ def test_elections_are_told_from_the_newest(settings: Any) -> None:
     happenings = tuple(Happening(14_200 + 1000 * place, one) for place, one in enumerate(changes))
     with override("en"):
         assert [(one.time, one.text) for one in elections(Look(50_000, Cluster(), happenings=happenings))] == [
-            ("09:00:16.2", "Controller 3 → 2, epoch 5 → 7"),
-            ("09:00:15.2", "Controller 1 → 3, epoch 4 → 5"),
+            ("09:00:16.2 KST", "Controller 3 → 2, epoch 5 → 7"),
+            ("09:00:15.2 KST", "Controller 1 → 3, epoch 4 → 5"),
         ]
 
 
@@ -75,4 +77,13 @@ def test_the_trouble_is_said_with_how_soon_others_led() -> None:
         assert trouble(look) == "Broker 1 is down. 4 partitions have no leader."
         look = next_look(look, 1400, cluster(2, (2,)))
         assert trouble(look) == "Broker 1 is down. 4 partitions had a new leader within 0.3 s."
-        assert trouble(next_look(look, 1500, None)) == "No broker answers. This is how the cluster looked at 09:00:01."
+        assert trouble(next_look(look, 1500, None)) == "No broker answers. This is how the cluster looked at 09:00:01 KST."
+
+
+@pytest.mark.parametrize(
+    ("zone", "at", "shown"),
+    [("Asia/Seoul", "09:00:14.250+09:00", "09:00:14.250 KST"), ("Europe/Berlin", "01:00:14.250+01:00", "01:00:14.250 CET")],
+)
+def test_the_time_of_a_record_names_its_zone(settings: Any, zone: str, at: str, shown: str) -> None:
+    settings.TIME_ZONE = zone
+    assert moment(14_250) == f'<time datetime="1970-01-01T{at}">1970-01-01 {shown}</time>'

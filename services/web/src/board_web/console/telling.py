@@ -21,11 +21,12 @@ TOGETHER_MS = 10_000
 
 @dataclass(frozen=True)
 class Line:
-    """A happening. `key` is the same while the line is."""
+    """A happening. `key` is the same while the line is; `time` is for people, `at` the same for programs."""
 
     key: str
     time: str
     text: str
+    at: str
 
 
 @dataclass(frozen=True)
@@ -41,9 +42,18 @@ class Summary:
 
 
 def clock(at_ms: int, *, tenths: bool = False) -> str:
-    """Such as 12:03:04, or 12:03:04.2."""
-    time = timezone.localtime(datetime.fromtimestamp(at_ms / 1000, UTC))
-    return f"{time:%H:%M:%S}" + (f".{time.microsecond // 100_000}" if tenths else "")
+    """Such as 12:03:04 KST, or 12:03:04.2 KST: the reader may be in another zone than the board."""
+    time = _local(at_ms)
+    return f"{time:%H:%M:%S}" + (f".{time.microsecond // 100_000}" if tenths else "") + f" {time:%Z}"
+
+
+def iso(at_ms: int) -> str:
+    """For the attribute `datetime`, which takes no more than milliseconds."""
+    return _local(at_ms).isoformat(timespec="milliseconds")
+
+
+def _local(at_ms: int) -> datetime:
+    return timezone.localtime(datetime.fromtimestamp(at_ms / 1000, UTC))
 
 
 def lines(look: Look) -> list[Line]:
@@ -56,14 +66,14 @@ def lines(look: Look) -> list[Line]:
         after = (one.at_ms - first_ms) / 1000
         time = f"+{after:.1f} s" if after else clock(one.at_ms, tenths=True)
         places[one.at_ms] += 1
-        told.append(Line(f"{one.at_ms}-{places[one.at_ms]}", time, sentence(one)))
+        told.append(Line(f"{one.at_ms}-{places[one.at_ms]}", time, sentence(one), iso(one.at_ms)))
     return told[-LINES_MAX:]
 
 
 def elections(look: Look) -> list[Line]:
     """Of controllers, the newest first."""
     found = [one for one in reversed(look.happenings) if isinstance(one.change, changes.ControllerChanged)]
-    return [Line(str(one.at_ms), clock(one.at_ms, tenths=True), sentence(one)) for one in found]
+    return [Line(str(one.at_ms), clock(one.at_ms, tenths=True), sentence(one), iso(one.at_ms)) for one in found]
 
 
 def sentence(one: Happening) -> str:

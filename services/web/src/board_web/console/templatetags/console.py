@@ -9,13 +9,13 @@ from typing import Any
 
 from django import template
 from django.template.loader import get_template
-from django.utils.html import escape
+from django.utils.html import escape, format_html
 from django.utils.safestring import SafeString, mark_safe
 from django.utils.translation import get_language, gettext_lazy
 
 from board_web.console import maps
 from board_web.console.looks import LAG_SECONDS, Look
-from board_web.console.telling import clock, trouble
+from board_web.console.telling import clock, iso, trouble
 from board_web.live.parts import noted
 from board_web.pages.templatetags.board import number
 
@@ -70,8 +70,8 @@ def time_steps(context: template.Context, look: Look) -> dict[str, Any]:
         "request": context["request"],
         "look": look,
         "is_past": is_past,
-        "time": clock(look.at_ms),
-        "seen": clock(look.seen_ms),
+        "time": _time(look.at_ms),
+        "seen": _time(look.seen_ms),
         "earlier": at(look.at_ms - STEP_MS if is_past else -STEP_MS),
         "later": at(look.at_ms + STEP_MS),
         "now": f"?{query.urlencode()}",
@@ -81,13 +81,17 @@ def time_steps(context: template.Context, look: Look) -> dict[str, Any]:
 @register.inclusion_tag("console/_moment.html", takes_context=True)
 def time_shown(context: template.Context, look: Look) -> dict[str, Any]:
     """Whether the page shows the present, for one without a past."""
-    return {"request": context["request"], "look": look, "seen": clock(look.seen_ms)}
+    return {"request": context["request"], "look": look, "seen": _time(look.seen_ms)}
 
 
 @register.inclusion_tag("console/_old.html")
 def time_if_old(look: Look) -> dict[str, Any]:
     """A warning when this is not the present, for a page that does not follow the cluster."""
-    return {"look": look, "seen": clock(look.seen_ms), "trouble": "" if look.cluster.alive else trouble(look)}
+    return {"look": look, "seen": _time(look.seen_ms), "trouble": "" if look.cluster.alive else trouble(look)}
+
+
+def _time(at_ms: int) -> SafeString:
+    return format_html('<time datetime="{}">{}</time>', iso(at_ms), clock(at_ms))
 
 
 @register.simple_tag

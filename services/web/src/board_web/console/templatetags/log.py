@@ -14,13 +14,14 @@ MINUTE, HOUR = 60, 3600
 
 @register.filter
 def moment(at_ms: int | None) -> SafeString | str:
-    """To the millisecond, with the day unless it is today. A record may have any number as its time."""
+    """To the millisecond, with the zone, and with the day unless it is today. A record may have any number as its time."""
     try:
         time = timezone.localtime(datetime.fromtimestamp((at_ms or 0) / 1000, UTC))
     except (ValueError, OverflowError, OSError):
         return str(at_ms)
     day = "" if time.date() == timezone.localdate() else f"{time:%Y-%m-%d} "
-    return format_html('<time datetime="{}">{}{}</time>', time.isoformat(), day, f"{time:%H:%M:%S}.{time.microsecond // 1000:03}")
+    shown = f"{day}{time:%H:%M:%S}.{time.microsecond // 1000:03} {time:%Z}"
+    return format_html('<time datetime="{}">{}</time>', time.isoformat(timespec="milliseconds"), shown)
 
 
 @register.filter

@@ -3,7 +3,7 @@
 What looks the same for everybody is rendered once and remembered: a list of 40 rows costs little more than an empty one.
 """
 
-from datetime import date, datetime
+from datetime import datetime
 from functools import lru_cache
 from typing import Any
 
@@ -44,12 +44,12 @@ def as_called(text: str) -> str:
 @register.simple_tag
 def article_rows(items: list[dict[str, Any]], with_boards: bool) -> SafeString:
     """The articles of a list, with their boards where there are several."""
-    today, language = timezone.localdate(), _language()
+    now, language = _this_minute(), _language()
     rows = [
         _render(
             "pages/_row.html",
             _shown(item, ROW),
-            short_time(item["created_at"], today, language),
+            short_time(item["created_at"], now, language),
             name(item["board"]) if with_boards else None,
             language,
         )
@@ -83,21 +83,31 @@ def _language() -> str:
     return get_language() or "ko"
 
 
+def _this_minute() -> datetime:
+    """Without seconds, so that what was written for it can be used again."""
+    return timezone.localtime().replace(second=0, microsecond=0)
+
+
 @lru_cache(REMEMBERED)
-def short_time(text: str, today: date, language: str) -> SafeString:
-    """The time of today's, the day of others."""
+def short_time(text: str, now: datetime, language: str) -> SafeString:
+    """For a day the age, which is the same in every zone; then the day. A list has no room for a time with its zone."""
     time = _local(text)
-    if time.date() == today:
-        return _time(time, f"{time:%H:%M}")
+    seconds = int(now.timestamp() - time.timestamp())
+    if seconds < MINUTE:
+        return _time(time, _("just now"))
+    if seconds < HOUR:
+        return _time(time, _("%(count)dm ago") % {"count": seconds // MINUTE})
+    if seconds < 24 * HOUR:
+        return _time(time, _("%(count)dh ago") % {"count": seconds // HOUR})
     if language == "ko":
-        return _time(time, f"{time:%m.%d}" if time.year == today.year else f"{time:%y.%m.%d}")
-    return _time(time, f"{time:%b} {time.day}" if time.year == today.year else f"{time:%b %Y}")
+        return _time(time, f"{time:%m.%d}" if time.year == now.year else f"{time:%y.%m.%d}")
+    return _time(time, f"{time:%b} {time.day}" if time.year == now.year else f"{time:%b %Y}")
 
 
 @register.simple_tag
 def short(text: str) -> SafeString:
     """As the lists write a time."""
-    return short_time(text, timezone.localdate(), _language())
+    return short_time(text, _this_minute(), _language())
 
 
 @register.simple_tag
@@ -121,11 +131,11 @@ def _local(text: str) -> datetime:
 
 
 def _day_and_time(time: datetime) -> str:
-    """The year only of other years."""
+    """Of this year with the time and its zone, of others with the year."""
     is_this_year = time.year == timezone.localdate().year
     if _language() == "ko":
-        return f"{time:%m.%d %H:%M}" if is_this_year else f"{time:%Y.%m.%d}"
-    return f"{time:%b} {time.day}, {time:%H:%M}" if is_this_year else f"{time:%b} {time.day}, {time:%Y}"
+        return f"{time:%m.%d %H:%M %Z}" if is_this_year else f"{time:%Y.%m.%d}"
+    return f"{time:%b} {time.day}, {time:%H:%M %Z}" if is_this_year else f"{time:%b} {time.day}, {time:%Y}"
 
 
 def _full(time: datetime) -> str:

@@ -41,7 +41,7 @@ function leave() {
 // Until the stream sends the page's own text again.
 function sayMoment(state, at) {
   if (!moment) return;
-  const time = at.toLocaleTimeString("en-GB", { timeZone: moment.dataset.zone });
+  const time = `${at.toLocaleTimeString("en-GB", { timeZone: moment.dataset.zone })} ${moment.dataset.zoneName}`;
   moment.firstElementChild.textContent = moment.dataset[state].replace("…", time);
 }
 
