@@ -11,6 +11,7 @@ Two are planted deeper than where one would look first, because the broker has a
 
 import socket
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -196,10 +197,12 @@ def a_topic_is_hidden_from_one_client(patch: pytest.MonkeyPatch) -> None:
     answer = metadata._answer
 
     def short(request: Any, context: Any, broker: Any) -> Any:
-        response = answer(request, context, broker)
-        if context.client_id == "observer":
-            response.topics = [topic for topic in response.topics if topic.name != "comment-topic"]
-        return response
+        def respond(response: Any) -> None:
+            if context.client_id == "observer":
+                response.topics = [topic for topic in response.topics if topic.name != "comment-topic"]
+            context.respond(response)
+
+        return answer(request, replace(context, respond=respond), broker)
 
     patch.setattr(metadata, "_answer", short)
 

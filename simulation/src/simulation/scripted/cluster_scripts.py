@@ -280,8 +280,10 @@ def two_lose_power_and_the_third_stops(run: ScriptedCluster) -> None:
     intact.restart_after_ms = None
     intact.stop()
     run.let_pass(1)
-    for host in torn:
-        host.start()
+    # Together they could elect a controller that has not heard of the stop.
+    torn[0].start()
+    run.wait_until("the intact one has left the ISR", lambda: intact not in run.isr(key))
+    torn[1].start()
     partition = run.audit.view.partitions[key]
     run.wait_until("no replica is eligible", lambda: not partition.isr and not partition.elr)
     run.wait_until("only the torn ones run", lambda: intact.broker is None and all(host.ready for host in torn))
