@@ -12,14 +12,15 @@ from typing import Any
 from simulation.ledger import InvariantBroken
 from simulation.planted import BUGS, Planted
 from simulation.scenario import KINDS, Scenario
+from simulation.scripted import SCRIPTS
 
 from playground.values import Cluster, Values, Watch
 
-# Runs that show what a planted bug does, soon and plainly: kind and seed.
+# Runs that show what a planted bug does, soon and plainly: kind or script, and seed. The first needs no fault.
 SHOWN_IN = {
     "acknowledged-at-the-log-end-offset": ("cluster", 2),
-    "followers-cut-to-their-high-watermark": ("cluster", 33),
-    "elections-take-whoever-is-alive": ("cluster", 11),
+    "followers-cut-to-their-high-watermark": ("leader-dies-before-followers-know-the-high-watermark", 0),
+    "elections-take-whoever-is-alive": ("leader-dies-while-a-follower-lags", 0),
 }
 TOLD_EVERY_MS = 1000
 # The map of a moment is at most so old.
@@ -36,14 +37,14 @@ class UnknownRun(Exception):
 
 def replay(kind: str, seed: int, bug: str | None, tell: Callable[[int], Any]) -> Values:
     """The whole run. `tell` hears how far it is, in simulated milliseconds. UnknownRun."""
-    if kind not in KINDS:
+    if kind not in KINDS and kind not in SCRIPTS:
         raise UnknownRun(f"there is no kind {kind!r}; there are {', '.join(KINDS)}")
     if bug is not None and bug not in BUGS:
         raise UnknownRun(f"there is no bug {bug!r} to plant; there are {', '.join(BUGS)}")
     if bug is not None:
         BUGS[bug](Planted())
     logging.getLogger("tinykraft").setLevel(logging.CRITICAL)
-    scenario = Scenario(seed, kind)
+    scenario = SCRIPTS[kind](seed) if kind in SCRIPTS else Scenario(seed, kind)
     simulation = scenario.simulation
     simulation.trace.keep_all()
     cluster = Cluster(simulation, scenario.hosts, scenario.ledger, list(scenario.groups))
