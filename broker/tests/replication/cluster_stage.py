@@ -2,8 +2,8 @@
 
 Commands: `create replicas=1,2,3 isr=1,2`, `set min.insync.replicas=2`, `append 3 acks=1 sequence=0 at=2`, `fetch 2 times=2
 drop=answer`, `decide 1 drop=wish`, `catch-up 2 3`, `fence 1`, `unfence 1`, `restart 2 unclean torn`, `crash 2`, `elect 2 isr=2`,
-`deaf 1`, `hear 1`, `full 2`, `room 2`, `retain 1`, `tick 10s`, `read 1 0`, `log 2`, `report`, `state`. A story has one topic, `t`,
-with one partition. What producers are told stands in the trace as soon as it is.
+`deaf 1`, `hear 1`, `full 2`, `room 2`, `retain 1`, `tick 10s`, `read 1 0`, `log 2`, `report`, `state`. A story has one topic,
+`t`, with one partition. What producers are told stands in the trace as soon as it is.
 """
 
 from collections.abc import Iterator, Mapping
