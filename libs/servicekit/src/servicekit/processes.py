@@ -21,7 +21,6 @@ from django.core.wsgi import get_wsgi_application
 from django.db import connections
 from django.utils.module_loading import import_string
 
-from servicekit import headers
 from servicekit.environment import PORT_MAX
 from servicekit.health import HealthServer, Problems, check_database
 from servicekit.project import service_name
@@ -77,8 +76,10 @@ def bound(host: str, port: int) -> Iterator[None]:
 
 def serve_web(host: str, port: int) -> None:
     """Serve the Django application until SIGTERM or SIGINT; requests that have begun are finished."""
-    # A project that has another web server need not install this one.
+    # A project that has another web server need not install this one, nor the REST framework.
     from waitress.server import create_server  # noqa: PLC0415
+
+    from servicekit import headers  # noqa: PLC0415
 
     application = headers.bounded(get_wsgi_application())
     with bound(host, port):
