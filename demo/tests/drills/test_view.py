@@ -184,3 +184,18 @@ def test_what_is_asked_for_is_waited_for(cluster: ClusterView, monkeypatch: pyte
     monkeypatch.setattr(view, "KNOWN_SECONDS", 0.0)
     with pytest.raises(DemoError, match=r"the offset of popular in article-topic-2 cannot be read; see ./board status"):
         cluster.committed("popular", ("article-topic", 2))
+
+
+def test_one_broker_with_old_metadata_does_not_speak_for_all(monkeypatch: pytest.MonkeyPatch) -> None:
+    views = {"a:1": seen(ALL, {PARTITION: WHOLE}), "b:1": seen(ALL, {PARTITION: MOVED}), "c:1": None}
+
+    async def look(servers: str, **options: object) -> Cluster:
+        if views[servers] is None:
+            raise NoAnswer("down")
+        return views[servers]
+
+    monkeypatch.setattr(view, "look", look)
+    cluster = ClusterView(",".join(views), print, "article-topic")
+    assert not cluster.all_say(lambda one: one.in_sync)
+    views["b:1"] = views["a:1"]
+    assert cluster.all_say(lambda one: one.in_sync)

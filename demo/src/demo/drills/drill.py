@@ -180,7 +180,8 @@ class Drill:
 
     def in_sync(self) -> None:
         """Wait until every broker is alive, and every replica in the ISR."""
-        self.view.watch(self._is_whole, BACK_SECONDS, "every replica is in the ISR")
+        whole = self._is_whole
+        self.view.watch(lambda look: whole(look) and self.view.all_say(whole), BACK_SECONDS, "every replica is in the ISR")
 
     def leader(self, topic: str = TOPIC, partition: int = 0) -> int:
         """DemoError when it has none."""

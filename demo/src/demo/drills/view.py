@@ -47,8 +47,15 @@ class ClusterView:
 
     def look(self) -> Cluster:
         """With the partitions of the board, the playgrounds and the groups' offsets; without any broker when none answers."""
+        return self._look_at(self._bootstrap_servers)
+
+    def all_say(self, so: Callable[[Cluster], bool]) -> bool:
+        """Whether each broker that answers sees it so. One that has just been resumed still has the metadata from before."""
+        return all(so(one) for one in map(self._look_at, self._bootstrap_servers.split(",")) if one.brokers)
+
+    def _look_at(self, servers: str) -> Cluster:
         try:
-            found = asyncio.run(look(self._bootstrap_servers, with_seconds=False))
+            found = asyncio.run(look(servers, with_seconds=False))
         except NoAnswer:
             return Cluster()
         return replace(found, partitions={key: one for key, one in found.partitions.items() if one.topic in SHOWN})
