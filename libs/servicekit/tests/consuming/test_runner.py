@@ -3,7 +3,7 @@
 import json
 import threading
 import time
-from collections.abc import Container, Iterator
+from collections.abc import Iterator
 
 import pytest
 from board_events import History, posts
@@ -11,7 +11,7 @@ from confluent_kafka import Consumer, TopicPartition
 from servicekit.consuming import dead_letters, records, runner
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.correlation import current_id
-from servicekit.envelope import Envelope, decode, encode
+from servicekit.envelope import Envelope, encode, parse_object
 from waiting import wait_until
 
 
@@ -252,15 +252,15 @@ def test_a_newer_version_stops_the_consumer_until_a_newer_release_takes_over(
         wait_until(lambda: kafka.members(name) == {}, "it has left the group")
         assert diary.events("100") == [first.id]
         assert sum(kafka.committed(name).values()) == 1
-        monkeypatch.setattr(records, "decode", _of_a_newer_release)
+        monkeypatch.setattr(records, "parse_object", _of_a_newer_release)
         with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)):
             wait_until(lambda: diary.events("100") == [first.id, newer.id, last.id], "all effects")
     assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == 0
 
 
-def _of_a_newer_release(value: bytes, types: Container[str]) -> Envelope:
+def _of_a_newer_release(value: bytes) -> dict[str, object]:
     """It reads version 2 as well, which is as version 1."""
-    return decode(value.replace(b'"dataversion": 2', b'"dataversion": 1'), types)
+    return parse_object(value.replace(b'"dataversion": 2', b'"dataversion": 1'))
 
 
 def test_an_effect_that_always_fails_is_a_dead_letter(kafka, topic, name, diary, consumer, running) -> None:
