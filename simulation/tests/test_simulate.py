@@ -186,7 +186,7 @@ def test_a_place_that_cannot_be_used_is_named(tmp_path: Path, capsys: pytest.Cap
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+@pytest.mark.parametrize("number", [signal.SIGINT, pytest.param(signal.SIGTERM, marks=pytest.mark.soak)])
 def test_it_ends_at_once_when_asked_and_goes_on_where_it_was(tmp_path: Path, number: signal.Signals) -> None:
     process = start(tmp_path, "--minutes", "10", "--kind", "process", "everything")
     wait_until(lambda: process.poll() is not None or kept(tmp_path).version.total.runs >= 2, "two runs")

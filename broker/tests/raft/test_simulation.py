@@ -11,7 +11,7 @@ RUN_MS = 20_000
 SEEDS_MAX = 1500
 
 
-@pytest.mark.parametrize(("size", "seeds"), [(3, 120), (5, 40)])
+@pytest.mark.parametrize(("size", "seeds"), [(3, 40), (5, 40), pytest.param(3, 120, marks=pytest.mark.soak)])
 @pytest.mark.full
 def test_the_quorum_keeps_its_promises(size: int, seeds: int) -> None:
     seen: dict[str, int] = {}
