@@ -59,6 +59,7 @@ class Checkout:
     def __init__(self, directory: Path) -> None:
         self.root = directory / "check out"
         self.calls_path = directory / "calls"
+        self._seen = 0
         for member in MEMBERS:
             (self.root / member).mkdir(parents=True)
             (self.root / member / "pyproject.toml").write_text(f"# {member}")
@@ -93,8 +94,9 @@ class Checkout:
 
     def calls(self) -> list[str]:
         """`venv` and `pip`, in their order, since the last look."""
-        lines = self.calls_path.read_text().splitlines() if self.calls_path.exists() else []
-        self.calls_path.unlink(missing_ok=True)
+        # The file stays: a launcher that is still running may be writing to it.
+        lines = self.calls_path.read_text().splitlines()[self._seen :] if self.calls_path.exists() else []
+        self._seen += len(lines)
         return [" ".join(line.split()[:1] + [word for word in line.split() if word == "--clear"]) for line in lines]
 
 
