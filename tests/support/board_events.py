@@ -4,7 +4,7 @@ Versions and counts grow as the services let them: content, likes and comments e
 """
 
 import uuid
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -159,6 +159,11 @@ def joined(user_id: str, name: str) -> Envelope:
         correlationid="a-test",
         data=data,
     )
+
+
+def left(user_id: str) -> Envelope:
+    """Somebody has deleted their account."""
+    return replace(joined(user_id, ""), type=user_types.DELETED, aggregateversion=2, data={"user_id": user_id, "version": 2})
 
 
 def posts(count: int = 1) -> list[Envelope]:

@@ -4,7 +4,7 @@ import random
 from datetime import timedelta
 from typing import Any
 
-from board_events import BEGIN, History, deliveries, histories
+from board_events import BEGIN, History, deliveries, histories, joined, left
 from hypothesis import given
 from hypothesis import strategies as st
 from origins import article_state, comment_count
@@ -160,9 +160,17 @@ def test_pages_that_show_an_article_hear_its_counts() -> None:
     assert projection.news(document([*history.events, history.delete()]))["is_deleted"]
 
 
+def test_the_name_of_a_deleted_account_is_forgotten_for_good() -> None:
+    article, came = document([History("100").create()]), joined("5", "민지")
+    assert projection.summary("100", article, document([came]))["writer_name"] == "민지"
+    gone = document([came, left("5"), came])
+    assert "민지" not in str(gone)
+    assert projection.summary("100", article, gone)["writer_name"] is None
+
+
 def test_another_handler_is_another_shape() -> None:
     """Its events were skipped until now, so the projection has to be built anew: raise SHAPE with every change here."""
-    assert projection.SHAPE == 4
+    assert projection.SHAPE == 5
     assert sorted(projection.HANDLERS) == [
         "article.created",
         "article.deleted",
@@ -174,4 +182,5 @@ def test_another_handler_is_another_shape() -> None:
         "comment.deleted",
         "comment.updated",
         "user.created",
+        "user.deleted",
     ]

@@ -18,7 +18,7 @@ from servicekit.envelope import Envelope
 from servicekit.excerpts import excerpt
 
 # What is in a document has changed when this has: see `DocumentProjection`.
-SHAPE = 4
+SHAPE = 5
 ARTICLE, USER = "article", "user"
 # The whole text of an article has a part of its own, which short lists do without.
 TEXT = "text"
@@ -56,6 +56,11 @@ def named(document: Document, envelope: Envelope) -> Document:
     return take(document, "account", {"version": envelope.data["version"], "name": envelope.data["name"]})
 
 
+def left(document: Document, envelope: Envelope) -> Document:
+    """The version stays, so that a repeated `user.created` does not bring the name back."""
+    return take(document, "account", {"version": envelope.data["version"], "name": None})
+
+
 HANDLERS: dict[str, Handler] = {
     article_types.CREATED: written,
     article_types.UPDATED: written,
@@ -68,6 +73,7 @@ HANDLERS: dict[str, Handler] = {
     comment_types.UPDATED: commented,
     comment_types.DELETED: commented,
     user_types.CREATED: named,
+    user_types.DELETED: left,
 }
 
 

@@ -15,3 +15,9 @@ def created(user: User) -> NewEvent:
         "version": user.version,
     }
     return NewEvent(types.CREATED, user.id, data, source=types.SOURCE, aggregate=(types.USER, user.version))
+
+
+def deleted(user_id: int, version: int) -> NewEvent:
+    """`version`: above that of every other event of this account."""
+    data = {"user_id": str(user_id), "version": version}
+    return NewEvent(types.DELETED, user_id, data, source=types.SOURCE, aggregate=(types.USER, version))
