@@ -4,7 +4,7 @@ Owns URLs and the parsing of responses. An error status raises `Refused` with th
 `NoAnswer`: whether the request took effect is then unknown, and callers must not assume either.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import requests
@@ -73,14 +73,27 @@ class Board:
 
     def pages(self, service: str, path: str, **query: str) -> Iterator[Json]:
         """All items of a list, page by page."""
+        for _, items in self.responses(service, path, **query):
+            yield from items
+
+    def responses(self, service: str, path: str, **query: str) -> Iterator[tuple[requests.Response, list[Json]]]:
+        """Each page of a list, with its items."""
         cursor = ""
         while True:
             position = {"cursor": cursor} if cursor else {}
-            page = self.call(service, "GET", path, None, **query, **position, page_size=str(PAGE_SIZE)).json()
-            yield from page["items"]
+            answer = self.call(service, "GET", path, None, **query, **position, page_size=str(PAGE_SIZE))
+            page = answer.json()
+            yield answer, page["items"]
             cursor = page["next_cursor"] or ""
             if not cursor:
                 return
+
+    def by_ids(self, service: str, path: str, ids: Sequence[str], **query: str) -> Iterator[Json]:
+        """The items of a list that takes `ids`, with one request for as many as a page holds."""
+        for first in range(0, len(ids), PAGE_SIZE):
+            yield from self.call(service, "GET", path, None, **query, ids=",".join(ids[first : first + PAGE_SIZE])).json()[
+                "items"
+            ]
 
     def boards(self) -> dict[str, str]:
         """Slug -> id of all boards."""

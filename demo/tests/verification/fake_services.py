@@ -2,7 +2,6 @@
 
 import copy
 import json
-from collections.abc import Iterator
 from datetime import datetime
 from typing import Any
 
@@ -15,7 +14,8 @@ NOW = datetime.now(ZONE).isoformat()
 
 
 def article(article_id: str, board_id: str = "1", version: int = 1) -> Json:
-    return {"id": article_id, "board_id": board_id, "title": f"title {article_id}", "version": version, "created_at": NOW}
+    texts = {"title": f"title {article_id}", "content": f"text {article_id}"}
+    return {"id": article_id, "board_id": board_id, **texts, "version": version, "created_at": NOW}
 
 
 class FakeBoard(Board):
@@ -29,6 +29,10 @@ class FakeBoard(Board):
             number: {**copy.deepcopy(one), "like_count": 2 * (number == "3"), "comment_count": int(number == "3")}
             for number, one in self.articles.items()
         }
+        for view in self.views.values():
+            view["excerpt"] = view["content"]
+        self.requests = 0
+        self.list_source = "projection"
         self.source = dict.fromkeys(self.views, "projection")
         self.view_lists = {"1": ["3", "2", "1"]}
         shown = {"rank": 1, "article_id": "3", "board_id": "1", "title": "title 3"}
@@ -61,44 +65,47 @@ class FakeBoard(Board):
     ) -> requests.Response:
         if self.silent:
             raise NoAnswer(f"{method} {path}")
-        if service == "article" and path.rsplit("/", maxsplit=1)[-1] in self.hidden:
-            raise Refused(403, path)
+        self.requests += 1
         found = self._answer(service, path.split("/"), by, query)
         if found is None:
             raise Refused(404, path)
         answer = requests.Response()
         answer.status_code = 200
         answer._content = json.dumps(found).encode()
-        if service == "read-view" and len(path.split("/")) == 2:
-            answer.headers["X-Source"] = self.source[path.split("/")[1]]
+        if service == "read-view":
+            answer.headers["X-Source"] = self.source[path.split("/")[1]] if "/" in path else self.list_source
         return answer
 
     def _answer(self, service: str, path: list[str], by: str | None, query: dict[str, str]) -> Any:
+        ids = query.get("ids", "").split(",")
+        assert len(ids) <= 100
         match service, path:
-            case "article", ["articles", number]:
-                return self.articles.get(number)
-            case "article", ["articles"]:
-                listed = [number for number, one in self._shown() if one["board_id"] == query["board_id"]]
-                return {"items": [{"id": number} for number in sorted(listed, reverse=True)], "next_cursor": None}
-            case "article", ["articles", number, "likes"]:
-                return {"like_count": len(self.likes.get(number, ()))}
+            case "article", ["articles", "states"]:
+                shown = sorted(self.articles.keys() - self.hidden, key=int, reverse=True)
+                return page([{**self.articles[one], "like_count": len(self.likes.get(one, ()))} for one in shown], query)
+            case "article", ["articles", "access"]:
+                return {"items": [{"id": one, "hidden": one in self.hidden} for one in ids if one in self.articles]}
             case "article", ["articles", number, "likes", "me"]:
                 return {"liked": by in self.likes.get(number, ())}
-            case "comment", ["articles", number, "comment-count"]:
-                return {"comment_count": sum(comment["article_id"] == number for comment in self.comments.values())}
+            case "comment", ["comment-counts"]:
+                commented = [comment["article_id"] for comment in self.comments.values()]
+                return {"items": [{"article_id": one, "comment_count": commented.count(one)} for one in ids]}
             case "comment", ["comments", number]:
                 return self.comments.get(number)
             case "read-view", ["articles", number]:
                 return self.views.get(number)
+            case "read-view", ["articles"] if "ids" in query:
+                return {"items": [self.views[one] for one in ids if one in self.views]}
             case "read-view", ["articles"]:
-                return {"items": [{"id": number} for number in self.view_lists[query["board_id"]]], "next_cursor": None}
+                listed = self.view_lists.get(query["board_id"], [])
+                return page([self.views[one] for one in listed if self.source[one] == "projection" and one in self.views], query)
             case "popular", ["popular"]:
                 today = query["date"] == datetime.now(ZONE).date().isoformat()
                 return {"items": self.popular if today else []}
         raise AssertionError(f"{service} has no {path}")
 
-    def _shown(self) -> list[tuple[str, Json]]:
-        return [(number, one) for number, one in self.articles.items() if number not in self.hidden]
 
-    def pages(self, service: str, path: str, **query: str) -> Iterator[Json]:
-        yield from self.call(service, "GET", path, None, **query).json()["items"]
+def page(items: list[Json], query: dict[str, str]) -> Json:
+    first = int(query.get("cursor", "0"))
+    end = first + int(query["page_size"])
+    return {"items": items[first:end], "next_cursor": str(end) if end < len(items) else None}

@@ -56,6 +56,12 @@ PLANTED: list[tuple[str, Callable[[FakeBoard], object], str]] = [
     ("like count", lambda b: b.views["3"].update(like_count=5), "read-view, article 3, like_count: expected 2, found 5"),
     ("comment count", lambda b: b.views["3"].update(comment_count=0), "read-view, article 3, comment_count: expected 1, found 0"),
     ("title", lambda b: b.views["2"].update(title="x"), "read-view, article 2, title: expected 'title 2', found 'x'"),
+    ("text", lambda b: b.views["2"].update(content="x"), "read-view, article 2, content: expected 'text 2', found 'x'"),
+    ("excerpt", lambda b: b.views["2"].update(excerpt="x"), "read-view, article 2, excerpt: expected 'text 2', found 'x'"),
+    ("no excerpt", lambda b: b.views["2"].update(excerpt=""), "read-view, article 2, excerpt: expected 'text 2', found ''"),
+    ("list of the origin", lambda b: setattr(b, "list_source", "origin"), "list of board 1, X-Source: expected 'projection'"),
+    ("list too short", lambda b: b.view_lists["1"].pop(), "list of board 1, from place 3 on: expected ['1'], found []"),
+    ("list too long", lambda b: b.view_lists["1"].append("1"), "list of board 1, from place 4 on: expected [], found ['1']"),
     ("old version", lambda b: b.views["2"].update(version=0), "read-view, article 2, version: expected 1, found 0"),
     (
         "fallback",
@@ -97,6 +103,18 @@ def test_a_planted_difference_is_named(change: Callable[[FakeBoard], object], sa
     board = FakeBoard()
     texts = differences_of(board, PROMISES, lambda: change(board))
     assert any(said in text for text in texts), texts
+
+
+def test_articles_are_asked_for_by_the_hundred() -> None:
+    board = FakeBoard()
+    for number in map(str, range(4, 1001)):
+        board.articles[number] = article(number)
+        board.views[number] = {**article(number), "excerpt": f"text {number}", "like_count": 0, "comment_count": 0}
+        board.source[number] = "projection"
+        board.view_lists["1"].insert(0, number)
+    board.views["500"]["title"] = "x"
+    assert differences_of(board, []) == ["read-view, article 500, title: expected 'title 500', found 'x'"]
+    assert board.requests < 50
 
 
 def test_an_update_that_was_promised_is_at_its_origin() -> None:

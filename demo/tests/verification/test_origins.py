@@ -15,7 +15,7 @@ def test_everything_the_log_the_lists_and_the_ledger_name_is_read() -> None:
     board.articles["6"] = article("6")  # its event is not there yet; the list names it
     with Terminal().progress() as progress:
         origins = Origins.read(board, log, [Entry("create", "5")], progress)
-    assert origins.articles == board.articles
+    assert origins.articles == {one: {**board.articles[one], "like_count": 2 * (one == "3")} for one in "1236"}
     assert origins.deleted == {"5"}
     assert origins.boards == {"1": ["6", "3", "2", "1"]}
     assert origins.like_counts == {"1": 0, "2": 0, "3": 2, "6": 0}

@@ -3,16 +3,24 @@
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from itertools import takewhile
 
 from rich.progress import Progress
 
-from demo.api import Board
+from demo.api import Board, Json
 from demo.ledger import Entry
 from demo.verification.log_view import ZONE, LogView
 from demo.verification.origins import Origins
 
 POPULAR_SIZE = 10
 POPULAR_DAYS = 7
+# read-view keeps the whole texts of this many articles, the newest. Asking for an older one would make it keep that too.
+TEXTS_KEPT = 10_000
+# Of the articles that are in no list, this many are asked for one by one, to say whether the projection has them at all.
+UNLISTED_ASKED_MAX = 100
+IDS_NAMED_MAX = 5
+# An excerpt covers at least this many characters of its text.
+EXCERPT_MIN = 150
 
 
 @dataclass
@@ -77,28 +85,59 @@ def _check_promise(
 
 def compare_views(board: Board, origins: Origins, log: LogView, differences: Differences, progress: Progress) -> None:
     """read-view's projection and the newest counts of the log equal the origins."""
-    for article_id, article in progress.track(list(origins.articles.items()), description="comparing the views"):
-        expected = {**article, "like_count": origins.like_counts[article_id], "comment_count": origins.comment_counts[article_id]}
-        answer = board.find("read-view", f"articles/{article_id}")
-        source = answer.headers.get("X-Source") if answer is not None else None
-        view = answer.json() if answer is not None else {}
-        differences.expect(f"read-view, article {article_id}, X-Source", "projection", source)
-        # read-view does not show hidden articles, nor the reasons for hiding them.
-        expected.pop("hidden_reason", None)
-        for name, value in expected.items():
-            differences.expect(f"read-view, article {article_id}, {name}", value, view.get(name))
-        logged = log.articles.get(article_id)
-        differences.expect(f"log, article {article_id}, version", article["version"], logged.version if logged else None)
-        differences.expect(f"log, article {article_id}, like_count", expected["like_count"], logged.likes.count if logged else 0)
-        differences.expect(
-            f"log, article {article_id}, comment_count", expected["comment_count"], logged.comments.count if logged else 0
-        )
-    for article_id in sorted(origins.deleted):
-        answer = board.find("read-view", f"articles/{article_id}")
-        differences.expect(f"read-view shows article {article_id}, which its origin has not", None, answer and answer.json())
+    task = progress.add_task("comparing the views", total=len(origins.articles))
+    # The lists come first: they pass over what the projection lacks, while a request by id would repair it.
+    unseen = dict.fromkeys(origins.articles)
     for board_id, article_ids in origins.boards.items():
-        shown = [item["id"] for item in board.pages("read-view", "articles", board_id=board_id, view="short")]
-        differences.expect(f"read-view, list of board {board_id}", article_ids, shown)
+        shown = []
+        for answer, views in board.responses("read-view", "articles", board_id=board_id, view="short"):
+            differences.expect(f"read-view, list of board {board_id}, X-Source", "projection", answer.headers.get("X-Source"))
+            for view in views:
+                shown.append(view["id"])
+                if view["id"] in unseen:
+                    del unseen[view["id"]]
+                    _compare_view(origins, view, differences)
+            progress.advance(task, len(views))
+        _compare_list(f"read-view, list of board {board_id}", article_ids, shown, differences)
+    for article_id in list(unseen)[:UNLISTED_ASKED_MAX]:
+        found = board.find("read-view", f"articles/{article_id}")
+        source = found.headers.get("X-Source") if found is not None else None
+        differences.expect(f"read-view, article {article_id}, X-Source", "projection", source)
+    for view in board.by_ids("read-view", "articles", list(origins.articles)[:TEXTS_KEPT]):
+        differences.expect(f"read-view, article {view['id']}, content", origins.articles[view["id"]]["content"], view["content"])
+    still_shown = {view["id"]: view for view in board.by_ids("read-view", "articles", sorted(origins.deleted), view="short")}
+    for article_id in sorted(origins.deleted):
+        differences.expect(f"read-view shows article {article_id}, which its origin has not", None, still_shown.get(article_id))
+    _compare_log(origins, log, differences)
+
+
+def _compare_view(origins: Origins, view: Json, differences: Differences) -> None:
+    """An item of a short list, which has an excerpt in place of the content."""
+    article_id = view["id"]
+    expected = {**origins.articles[article_id], "comment_count": origins.comment_counts[article_id]}
+    # Where an excerpt ends is read-view's choice.
+    content = expected.pop("content")
+    length = max(len(view["excerpt"]), len(" ".join(content[:EXCERPT_MIN].split())))
+    expected["excerpt"] = " ".join(content.split())[:length]
+    # read-view does not show hidden articles, nor the reasons for hiding them.
+    expected.pop("hidden_reason", None)
+    for name, value in expected.items():
+        differences.expect(f"read-view, article {article_id}, {name}", value, view.get(name))
+
+
+def _compare_list(what: str, expected: list[str], shown: list[str], differences: Differences) -> None:
+    """A list may have thousands of ids, so only those from the first difference on are named."""
+    same = sum(1 for _ in takewhile(lambda pair: pair[0] == pair[1], zip(expected, shown, strict=False)))
+    named = slice(same, same + IDS_NAMED_MAX)
+    differences.expect(f"{what}, from place {same + 1} on", expected[named], shown[named])
+
+
+def _compare_log(origins: Origins, log: LogView, differences: Differences) -> None:
+    for article_id, article in origins.articles.items():
+        logged, name = log.articles.get(article_id), f"log, article {article_id}"
+        differences.expect(f"{name}, version", article["version"], logged.version if logged else None)
+        differences.expect(f"{name}, like_count", origins.like_counts[article_id], logged.likes.count if logged else 0)
+        differences.expect(f"{name}, comment_count", origins.comment_counts[article_id], logged.comments.count if logged else 0)
 
 
 def compare_popular(board: Board, log: LogView, differences: Differences) -> None:

@@ -3,10 +3,9 @@
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-import requests
 from rich.progress import Progress
 
-from demo.api import Board, Json, Refused
+from demo.api import Board, Json
 from demo.ledger import Entry
 from demo.verification.log_view import LogView
 
@@ -27,32 +26,19 @@ class Origins:
 
     @classmethod
     def read(cls, board: Board, log: LogView, ledger: Iterable[Entry], progress: Progress) -> "Origins":
-        """Read all articles in the log, the ledger and the lists of the boards."""
+        """Read all articles, and find out what became of the others that the log or the ledger names."""
         origins = cls()
-        known = {article_id: None for article_id, article in log.articles.items() if article.version > 0}
-        known |= {entry.article_id: None for entry in ledger}
-        for board_id in sorted({article.board_id for article in log.articles.values() if article.board_id}):
-            origins.boards[board_id] = [
-                item["id"] for item in board.pages("article", "articles", board_id=board_id, view="short")
-            ]
-            known |= dict.fromkeys(origins.boards[board_id])
-        for article_id in progress.track(list(known), description="reading the origins"):
-            origins._read_article(board, article_id)
+        named = {article_id for article_id, article in log.articles.items() if article.version > 0}
+        named |= {entry.article_id for entry in ledger}
+        origins.boards = {article.board_id: [] for article in log.articles.values() if article.board_id}
+        for article in progress.track(board.pages("article", "articles/states"), len(named), description="reading the origins"):
+            origins.articles[article["id"]] = article
+            origins.like_counts[article["id"]] = int(article["like_count"])
+            origins.boards.setdefault(article["board_id"], []).append(article["id"])
+        for thread in board.by_ids("comment", "comment-counts", list(origins.articles)):
+            origins.comment_counts[thread["article_id"]] = int(thread["comment_count"])
+        origins.deleted = named - origins.articles.keys()
+        origins.hidden = {
+            one["id"] for one in board.by_ids("article", "articles/access", sorted(origins.deleted)) if one["hidden"]
+        }
         return origins
-
-    def _read_article(self, board: Board, article_id: str) -> None:
-        try:
-            answer = board.find("article", f"articles/{article_id}")
-        except Refused as refusal:
-            if refusal.status != requests.codes.forbidden:
-                raise
-            self.hidden.add(article_id)
-            answer = None
-        if answer is None:
-            self.deleted.add(article_id)
-            return
-        self.articles[article_id] = answer.json()
-        likes = board.call("article", "GET", f"articles/{article_id}/likes").json()
-        self.like_counts[article_id] = int(likes["like_count"])
-        comments = board.call("comment", "GET", f"articles/{article_id}/comment-count").json()
-        self.comment_counts[article_id] = int(comments["comment_count"])
