@@ -1,0 +1,1 @@
+"""The public log of what staff have decided. Each service keeps the decisions about its own data. Needs `servicekit.ids`."""

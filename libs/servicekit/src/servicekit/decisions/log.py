@@ -1,0 +1,54 @@
+"""Writing and reading the log of decisions."""
+
+from datetime import datetime
+from typing import Any
+
+from servicekit.decisions.models import Decision
+from servicekit.envelope import format_time
+from servicekit.ids import made_at
+from servicekit.ids.generator import next_id
+
+ARTICLE, COMMENT, USER = "article", "comment", "user"
+
+
+def draft(
+    action: str, kind: str, subject_id: int, *, staff_id: int | None, reason: str = "", article_id: int | None = None
+) -> Decision:
+    """A decision that is not stored yet. Make it before the transaction, like every id, and `save()` it with what it changes."""
+    decision_id = next_id()
+    return Decision(
+        id=decision_id,
+        action=action,
+        kind=kind,
+        subject_id=subject_id,
+        article_id=article_id,
+        staff_id=staff_id,
+        reason=reason,
+        created_at=made_at(decision_id),
+    )
+
+
+def was_made(decision: Decision, *, since: datetime) -> bool:
+    """Whether the log has the same decision from that time or later: one that takes several transactions is logged once."""
+    same = {name: getattr(decision, name) for name in ("action", "kind", "subject_id", "staff_id", "reason")}
+    return Decision.objects.filter(**same, created_at__gte=since).exists()
+
+
+def newest(*, before_id: int | None, limit: int) -> list[Decision]:
+    """Newest first, those with an id below `before_id`."""
+    found = Decision.objects.all() if before_id is None else Decision.objects.filter(id__lt=before_id)
+    return list(found.order_by("-id")[:limit])
+
+
+def as_data(decision: Decision) -> dict[str, Any]:
+    """The data of its event."""
+    return {
+        "decision_id": str(decision.id),
+        "action": decision.action,
+        "kind": decision.kind,
+        "subject_id": str(decision.subject_id),
+        "article_id": None if decision.article_id is None else str(decision.article_id),
+        "staff_id": None if decision.staff_id is None else str(decision.staff_id),
+        "reason": decision.reason,
+        "created_at": format_time(decision.created_at),
+    }
