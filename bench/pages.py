@@ -16,6 +16,7 @@ from pathlib import Path
 
 import document
 import requests
+import upkeep
 from brokers import cpu_seconds
 from demo.services import SERVICES
 from live import likes_seen
@@ -210,11 +211,26 @@ def report(title: str, explanation: str, made: list[tuple[str, ...]], *, write: 
 
 
 def main(argv: list[str]) -> int:
-    parser = argparse.ArgumentParser(prog="./board bench pages", description="Measure what reading the board costs.")
+    parser = argparse.ArgumentParser(prog="./board bench pages", description="Measure what the board's pages and upkeep cost.")
     parser.add_argument("--rounds", type=int, default=ROUNDS, help=f"of {REQUESTS} requests for each page (default {ROUNDS})")
     parser.add_argument("--starts", type=int, default=STARTS, help=f"with and without web (default {STARTS})")
+    parser.add_argument("--only", choices=("reading", "upkeep"), help="upkeep: backup, restore, republish, purge and verify")
+    parser.add_argument(
+        "--posts", type=int, nargs=2, default=upkeep.SIZES, metavar="N", help="the two sizes for upkeep (default %(default)s)"
+    )
     parser.add_argument("--no-write", action="store_true", help="do not write docs/benchmarks.md")
     options = parser.parse_args(argv)
+    if not 0 < options.posts[0] < options.posts[1]:
+        parser.error("argument --posts: a smaller and a larger number above 0 are needed")
+    if options.only != "upkeep":
+        report(TITLE, EXPLANATION, rows(reading(options), BOUNDS), write=not options.no_write)
+    if options.only != "reading":
+        explanation = f"{upkeep.EXPLANATION} The sizes are {options.posts[0]:,} and {options.posts[1]:,} posts."
+        report(upkeep.TITLE, explanation, rows([upkeep.measure(options.posts)], upkeep.BOUNDS), write=not options.no_write)
+    return 0
+
+
+def reading(options: argparse.Namespace) -> list[Figures]:
     console = Console(highlight=False)
     with tempfile.TemporaryDirectory(prefix="board-bench-") as directory:
         console.print("starting a board, and seeding it")
@@ -224,5 +240,4 @@ def main(argv: list[str]) -> int:
             found = [*costs(board, options.rounds), round_trips(board), sent_again(board), likes_seen(board), memory(board)]
         console.print("starting it again, with and without web")
         found += starts(board, options.starts)
-    report(TITLE, EXPLANATION, rows(found, BOUNDS), write=not options.no_write)
-    return 0
+    return found

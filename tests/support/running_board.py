@@ -143,15 +143,15 @@ class EmbeddedBoard(RunningBoard):
         self.layout = _free_layout(data, external_broker, brokers)
         super().__init__(self.layout.urls(), self.layout.bootstrap_servers)
         # The processes of this interpreter's environment, whichever it is.
-        self._environment = {**os.environ, "BOARD_VENV": sys.prefix, **(environment or {})}
+        self.environment = {**os.environ, "BOARD_VENV": sys.prefix, **(environment or {})}
         if external_broker:
-            self._environment["BOARD_BOOTSTRAP_SERVERS"] = external_broker
+            self.environment["BOARD_BOOTSTRAP_SERVERS"] = external_broker
 
     def run(self, command: str, *arguments: str) -> "subprocess.CompletedProcess[str]":
         """`./board COMMAND --data … ARGUMENTS` to its end, whatever that is."""
         return subprocess.run(
             self.command(command, *arguments),
-            env=self._environment,
+            env=self.environment,
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,

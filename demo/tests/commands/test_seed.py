@@ -51,7 +51,7 @@ def run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Callable[[Shown, lis
 
     def seeded(board: Shown, behind: list[str]) -> int:
         monkeypatch.setattr(seed.Board, "of", lambda layout: board)
-        monkeypatch.setattr(seed, "_import", lambda layout, records: board.imported.update(records))
+        monkeypatch.setattr(seed, "import_records", lambda layout, records: board.imported.update(records))
         monkeypatch.setattr(seed, "wait_for_groups", lambda servers, groups, seconds: behind)
         return seed.run(argparse.Namespace(data=tmp_path, small=True))
 
@@ -83,7 +83,7 @@ def test_a_service_that_is_away_is_said(run: Callable[[Shown, list[str]], int]) 
 def test_what_a_service_refuses_is_told_in_its_words(tmp_path: Path) -> None:
     """The real commands, without tables to write into."""
     with pytest.raises(DemoError, match=r"articles: .*(no such table|unable to open)"):
-        seed._import(
+        seed.import_records(
             Layout(tmp_path),
             {
                 "articles": [

@@ -48,7 +48,7 @@ def run(arguments: argparse.Namespace) -> int:
             people = list(log_in(layout, *names()))
             (staff,) = log_in(layout, STAFF, staff=True)
             life = live(people, staff, board.boards(), datetime.now(ZONE), **sizes)
-            _import(layout, {"articles": life.articles, "comments": life.comments, "views": life.views})
+            import_records(layout, {"articles": life.articles, "comments": life.comments, "views": life.views})
             progress.add_task("waiting until the projections show it", total=None)
             shown = _wait_shown(board, life) and wait_for_groups(layout.bootstrap_servers, GROUPS, SHOWN_TIMEOUT_SECONDS) == []
     except (Refused, NoAnswer) as error:
@@ -62,7 +62,7 @@ def run(arguments: argparse.Namespace) -> int:
     return 0
 
 
-def _import(layout: Layout, records: dict[str, list[dict[str, Any]]]) -> None:
+def import_records(layout: Layout, records: dict[str, list[dict[str, Any]]]) -> None:
     """Run `manage.py import_articles` and the others at the same time; DemoError with the message of one that fails."""
     running = []
     for noun, found in records.items():
