@@ -1,10 +1,12 @@
 """What Django is told of a request, and what it answers, on the way between the event loop and its thread."""
 
 import asyncio
+import io
 from typing import Any
 
 import pytest
 from board_web.request_threads import RequestThreads
+from django.http import FileResponse
 
 SCOPE = {
     "type": "http",
@@ -28,10 +30,12 @@ class Answer(list[bytes]):
         self.is_closed = True
 
 
-def request(headers: list[tuple[bytes, bytes]], body: bytes = b"") -> tuple[dict[str, Any], list[Any], Answer]:
+def request(
+    headers: list[tuple[bytes, bytes]], body: bytes = b"", answer: Any = None
+) -> tuple[dict[str, Any], list[Any], Answer]:
     """The environment that the application was given, the messages that were sent, and the closed answer."""
     seen: dict[str, Any] = {}
-    answer, sent = Answer([b"do", b"ne"]), list[Any]()
+    answer, sent = answer or Answer([b"do", b"ne"]), list[Any]()
 
     def application(environ: dict[str, Any], start_response: Any) -> Answer:
         seen.update(environ)
@@ -68,6 +72,15 @@ def test_the_answer_is_sent_whole_and_closed() -> None:
     _, sent, answer = request([])
     assert (sent[0]["status"], sent[0]["headers"]) == (201, [(b"Set-Cookie", b"a=1"), (b"Set-Cookie", b"b=2")])
     assert sent[1] == {"type": "http.response.body", "body": b"done"} and answer.is_closed
+
+
+def test_a_file_is_sent_in_pieces_and_closed() -> None:
+    content = bytes(range(256)) * 100
+    file = io.BytesIO(content)
+    _, (_, *pieces), _ = request([], answer=FileResponse(file))
+    assert b"".join(one["body"] for one in pieces) == content and file.closed
+    assert max(len(one["body"]) for one in pieces) == FileResponse.block_size
+    assert [one.get("more_body", False) for one in pieces] == [True] * 7 + [False]
 
 
 @pytest.mark.parametrize(("path", "words"), [("/b/free/new", "65,536 characters"), ("/v1/tokens", '"code": "too_large"')])

@@ -1,4 +1,4 @@
-"""Django behind ASGI: a complete request goes to a thread, and a complete answer comes back.
+"""Django behind ASGI: a complete request goes to a thread, and a complete answer comes back, or a file in pieces.
 
 Django's own handler for ASGI starts threads for each request, and changes between them and the event loop several times. For
 views that are plain functions that is most of the work of a small page.
@@ -9,17 +9,19 @@ import io
 import json
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any
+from typing import Any, TypeVar
 from urllib.parse import unquote_to_bytes
 
 from django.conf import settings
 from django.core.exceptions import RequestDataTooBig
+from django.http import StreamingHttpResponse
 from servicekit import problems
 from servicekit.processes import WEB_BODY_BOUNDS
 
 from board_web.asgi import Message, Receive, Scope, Send, refuse
 from board_web.text_limits import COMMENT_MAX, CONTENT_MAX
 
+T = TypeVar("T")
 REQUESTS_MAX = 32
 BODY_SECONDS = 30.0
 Headers = list[tuple[str, str]]
@@ -48,24 +50,46 @@ class RequestThreads:
         if len(body) > settings.DATA_UPLOAD_MAX_MEMORY_SIZE:
             await _refuse_large(scope, send)
             return
-        status, headers, content = await self.answer(environ_of(scope, body))
+        status, headers, content = await self._in_thread(self._begin, environ_of(scope, body))
         encoded = [(name.encode("latin-1"), value.encode("latin-1")) for name, value in headers]
         await send({"type": "http.response.start", "status": status, "headers": encoded})
-        await send({"type": "http.response.body", "body": content})
+        if isinstance(content, bytes):
+            await send({"type": "http.response.body", "body": content})
+        else:
+            await self._send_pieces(content, send)
 
     async def answer(self, environ: Environ) -> Answer:
-        return await asyncio.get_running_loop().run_in_executor(self._threads, self._answer, environ)
+        """The whole answer, for pages that are rendered without a visitor."""
+        status, headers, content = await self._in_thread(self._begin, environ)
+        return status, headers, content if isinstance(content, bytes) else await self._in_thread(_whole, content)
 
-    def _answer(self, environ: Environ) -> Answer:
+    async def _in_thread(self, function: Callable[..., T], *arguments: Any) -> T:
+        return await asyncio.get_running_loop().run_in_executor(self._threads, function, *arguments)
+
+    def _begin(self, environ: Environ) -> tuple[int, Headers, bytes | StreamingHttpResponse]:
         started: list[tuple[str, Headers]] = []
         response = self._application(environ, lambda status, headers, *_: started.append((status, headers)))
-        try:
-            content = b"".join(response)
-        finally:
-            # Django gives back what the request has used.
-            response.close()
+        content = response if isinstance(response, StreamingHttpResponse) else _whole(response)
         status, headers = started[0]
         return int(status.partition(" ")[0]), headers, content
+
+    async def _send_pieces(self, response: StreamingHttpResponse, send: Send) -> None:
+        """One piece is in memory at a time, and no thread waits for a slow client."""
+        try:
+            pieces = iter(response)
+            while (piece := await self._in_thread(next, pieces, None)) is not None:
+                await send({"type": "http.response.body", "body": piece, "more_body": True})
+            await send({"type": "http.response.body", "body": b""})
+        finally:
+            await self._in_thread(response.close)
+
+
+def _whole(response: Any) -> bytes:
+    try:
+        return b"".join(response)
+    finally:
+        # Django gives back what the request has used.
+        response.close()
 
 
 async def _refuse_large(scope: Scope, send: Send) -> None:
