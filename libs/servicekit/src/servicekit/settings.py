@@ -7,7 +7,7 @@ Everything that varies comes from the environment. Not here: anything about one 
 import secrets
 from typing import Any
 
-from servicekit import environment
+from servicekit import environment, public_url
 
 # The name of the service's package. Its paths are in `<SERVICE>.urls`, its periodic jobs in `<SERVICE>.tasks`.
 SERVICE = ""
@@ -15,6 +15,9 @@ SERVICE = ""
 SECRET_KEY = environment.text("DJANGO_SECRET_KEY", secrets.token_urlsafe(50))
 DEBUG = False
 ALLOWED_HOSTS = [host.strip() for host in environment.text("ALLOWED_HOSTS", "127.0.0.1,localhost,[::1],testserver").split(",")]
+# The address under which people reach the board; empty on somebody's own machine.
+PUBLIC_URL = public_url.read()
+ALLOWED_HOSTS += public_url.hosts(PUBLIC_URL)
 ROOT_URLCONF = "servicekit.urls"
 
 COMMON_APPS = ["rest_framework", "drf_spectacular", "servicekit"]

@@ -9,7 +9,7 @@ from pathlib import Path
 from servicekit import environment
 from servicekit.settings import *
 
-from board_web.deployment import control, is_published_on_loopback, proxies, read_secret_key
+from board_web.deployment import control, is_published_on_loopback, proxies, proxies_on_this_machine, read_secret_key
 
 SERVICE = "board_web"
 ROOT_URLCONF = "board_web.root_urls"
@@ -20,6 +20,7 @@ INSTALLED_APPS = [
     "board_web.console",
     "board_web.accounts",
     "board_web.counting",
+    "board_web.site",
     "django.contrib.auth",
     "django.contrib.contenttypes",
     "django.contrib.sessions",
@@ -30,6 +31,7 @@ INSTALLED_APPS = [
 ]
 MIDDLEWARE = [
     "servicekit.correlation.CorrelationMiddleware",
+    "board_web.pages.middleware.UnknownProxyMiddleware",
     "django.middleware.security.SecurityMiddleware",
     "django.middleware.gzip.GZipMiddleware",
     "django.middleware.http.ConditionalGetMiddleware",
@@ -83,25 +85,37 @@ SESSION_COOKIE_NAME, CSRF_COOKIE_NAME = f"session_{_place}", f"csrf_{_place}"
 CSRF_FAILURE_VIEW = "board_web.pages.views.accounts.csrf_failure"
 SESSION_COOKIE_AGE = 30 * 24 * 3600
 
+# Links begin with PUBLIC_URL, and without one with this: where the board's own machine reaches the pages.
+LOCAL_URL = environment.url("BOARD_LOCAL_URL", ("http", "https"), os.environ.get("WEB_URL") or "http://127.0.0.1:8000")
+# Also when a proxy does not pass the Host header on.
+CSRF_TRUSTED_ORIGINS = [PUBLIC_URL] if PUBLIC_URL else []
+# Those whose word about the visitor's address and about HTTPS is taken. With any, other people reach the board.
+PROXIES = [*proxies(), *(proxies_on_this_machine() if PUBLIC_URL else [])]
+
 # Whether the console is open because only this machine reaches the container, and not because an operator said so.
-CONSOLE_IS_LOCAL = is_published_on_loopback() and not proxies() and not os.environ.get("BOARD_CONSOLE")
+CONSOLE_IS_LOCAL = is_published_on_loopback() and not PROXIES and not os.environ.get("BOARD_CONSOLE")
 # Whether everybody may read the console, not staff alone.
 CONSOLE_IS_PUBLIC = CONSOLE_IS_LOCAL or environment.choice("BOARD_CONSOLE", ("EVERYBODY", "STAFF"), "STAFF") == "EVERYBODY"
+# Whether only staff see lessons, drills and the places of events as well: the members of a public board came for something else.
+KAFKA_IS_FOR_STAFF = bool(PUBLIC_URL) and not CONSOLE_IS_PUBLIC
 # Under Docker Compose, the brokers' addresses outside their containers; pages show other commands there. Elsewhere empty.
 COMPOSE_BROKERS = os.environ.get("BOARD_COMPOSE_BROKERS", "")
 
-# With a proxy people reach the board over HTTPS alone.
-PROXIES = proxies()
 # Where drills can be started. That is somebody's own machine, where the first person who signs up is staff (ADR 0033).
 CONTROL = control()
 FIRST_IS_STAFF = CONTROL is not None and not PROXIES
 # HSTS for other names of the same domain is not for this service to decide.
 SILENCED_SYSTEM_CHECKS = ["security.W005", "security.W021"]
-if PROXIES:
+# With a proxy people reach the board over HTTPS alone, unless its address says otherwise.
+if PROXIES and not PUBLIC_URL.startswith("http://"):
     SECURE_SSL_REDIRECT = True
     SECURE_REDIRECT_EXEMPT = ["^livez$", "^readyz$"]
+    if PUBLIC_URL:
+        SECURE_SSL_HOST = PUBLIC_URL.removeprefix("https://")
+        # Programs on the board's machine get their tokens at this service's own port, as they use the other services.
+        SECURE_REDIRECT_EXEMPT += ["^v1/"]
     SECURE_HSTS_SECONDS = 30 * 24 * 3600
     SESSION_COOKIE_SECURE = CSRF_COOKIE_SECURE = True
 else:
-    # Plain HTTP on the own machine: a browser would send no cookie that is for HTTPS alone.
+    # Plain HTTP, on the own machine or in a private network: a browser would send no cookie that is for HTTPS alone.
     SILENCED_SYSTEM_CHECKS += ["security.W004", "security.W008", "security.W012", "security.W016"]

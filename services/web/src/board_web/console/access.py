@@ -2,7 +2,8 @@
 
 Everybody may read it where BOARD_CONSOLE=everybody, as on the embedded demo, and under Docker Compose while the port is on the
 loopback interface; elsewhere only staff may. Only staff change anything, by POST. Drills are for staff, and for
-every member who sits at the machine that runs the board.
+every member who sits at the machine that runs the board. On a public board, pages that only staff may see do not exist for
+others, and lessons and drills are among them.
 """
 
 from collections.abc import Callable
@@ -11,7 +12,7 @@ from http import HTTPStatus
 from typing import Any, Concatenate, ParamSpec
 
 from django.conf import settings
-from django.http import HttpRequest, HttpResponse
+from django.http import Http404, HttpRequest, HttpResponse
 from django.http.request import split_domain_port
 from django.shortcuts import render
 from django.views.decorators.http import require_POST, require_safe
@@ -35,6 +36,11 @@ def may_read(request: HttpRequest) -> bool:
     return _is_public(request) or is_staff(request)
 
 
+def shows_kafka(request: HttpRequest) -> bool:
+    """Whether this visitor is told about the log behind the board at all."""
+    return not settings.KAFKA_IS_FOR_STAFF or is_staff(request)
+
+
 def may_start_drills(request: HttpRequest) -> bool:
     """Of a guest: whether signing up is enough for it (ADR 0033)."""
     return _is_at_this_machine(request) or is_staff(request)
@@ -54,6 +60,18 @@ def _is_from_elsewhere(request: HttpRequest) -> bool:
     return not is_loopback(split_domain_port(request.get_host())[0]) or any(name in request.headers for name in PROXY_HEADERS)
 
 
+def about_kafka(view: View[P]) -> View[P]:
+    """For every page of the console, the lessons and the drills."""
+
+    @wraps(view)
+    def guarded(request: HttpRequest, /, *args: P.args, **kwargs: P.kwargs) -> HttpResponse:
+        if not shows_kafka(request):
+            raise Http404
+        return view(request, *args, **kwargs)
+
+    return guarded
+
+
 def readable(view: View[P]) -> View[P]:
     """For every page of the console, which only reads. Guests who may not see it can log in."""
 
@@ -62,6 +80,7 @@ def readable(view: View[P]) -> View[P]:
 
     for_staff = _for_staff(without_user)
 
+    @about_kafka
     @require_safe
     @wraps(view)
     def guarded(request: HttpRequest, /, *args: P.args, **kwargs: P.kwargs) -> HttpResponse:
@@ -72,7 +91,7 @@ def readable(view: View[P]) -> View[P]:
 
 def changed_by_staff(view: StaffView[P]) -> View[P]:
     """For every change: the view also gets the member of staff."""
-    return require_POST(_for_staff(view))
+    return about_kafka(require_POST(_for_staff(view)))
 
 
 def _for_staff(view: StaffView[P]) -> View[P]:
@@ -86,5 +105,5 @@ def _for_staff(view: StaffView[P]) -> View[P]:
 
 
 def console(request: HttpRequest) -> dict[str, Any]:
-    """A context processor: `may_read_console`, for the links that lead here."""
-    return {"may_read_console": lambda: may_read(request)}
+    """A context processor: `may_read_console` and `shows_kafka`, for the links that lead here."""
+    return {"may_read_console": lambda: may_read(request), "shows_kafka": lambda: shows_kafka(request)}

@@ -34,6 +34,7 @@ REPLICAS = 3
 RUN = "#run"
 
 
+@access.about_kafka
 @require_safe
 def show_lessons(request: HttpRequest) -> HttpResponse:
     found = _predictions(request)
@@ -42,6 +43,7 @@ def show_lessons(request: HttpRequest) -> HttpResponse:
     return render(request, "learn/lessons.html", {"rows": rows, "done": done})
 
 
+@access.about_kafka
 @require_safe
 def show_drills(request: HttpRequest) -> HttpResponse:
     found = _predictions(request)
@@ -58,6 +60,7 @@ def _predictions(request: HttpRequest) -> Predictions:
     return found
 
 
+@access.about_kafka
 @require_http_methods(["GET", "HEAD", "POST"])
 def lesson(request: HttpRequest, number: int) -> HttpResponse:
     found = next((one for one in LESSONS if one.number == number), None)
@@ -69,6 +72,7 @@ def lesson(request: HttpRequest, number: int) -> HttpResponse:
     return _page(request, DRILLS[found.drill], context)
 
 
+@access.about_kafka
 @require_http_methods(["GET", "HEAD", "POST"])
 def drill(request: HttpRequest, name: str) -> HttpResponse:
     if name not in DRILLS:

@@ -123,7 +123,8 @@ class Feed:
             self._tell_soon()
 
     def _take_brokers(self, brokers: Json) -> None:
-        if brokers != self._brokers:
+        # The stream is the same for everybody. Staff have the console.
+        if brokers != self._brokers and not settings.KAFKA_IS_FOR_STAFF:
             self._brokers = brokers
             self._tell_soon()
 

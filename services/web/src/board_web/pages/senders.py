@@ -6,6 +6,7 @@ A page that offers a form again, with a new CSRF token, vouches for it. So that 
 from enum import Enum, auto
 from urllib.parse import urlsplit
 
+from django.conf import settings
 from django.http import HttpRequest
 
 SAFE_METHODS = ("GET", "HEAD")
@@ -29,7 +30,8 @@ def sender_of(request: HttpRequest) -> Sender:
     site, origin = request.headers.get("Sec-Fetch-Site"), _origin(request)
     if site in OTHER_SITES:
         return Sender.ANOTHER_SITE
-    if origin == f"{request.scheme}://{request.get_host()}" or (origin is None and site == "same-origin"):
+    ours = (f"{request.scheme}://{request.get_host()}", *settings.CSRF_TRUSTED_ORIGINS)
+    if origin in ours or (origin is None and site == "same-origin"):
         return Sender.THIS_BOARD
     if site == "same-origin" or origin in (None, f"https://{request.get_host()}"):
         return Sender.UNKNOWN

@@ -23,6 +23,7 @@ from board_web.live.pages import Pages
 from board_web.live.stream import Streams
 from board_web.pages.protocol import BoundedHeadProtocol
 from board_web.request_threads import RequestThreads
+from board_web.site.current import current
 
 log = logging.getLogger(__name__)
 CONNECTIONS_MAX = 800
@@ -75,6 +76,7 @@ def serve(host: str, port: int) -> None:
         # DRF's are for its browsable API, which is off.
         call_command("collectstatic", interactive=False, verbosity=0, ignore_patterns=["rest_framework"])
         application = headers.bounded(get_wsgi_application())
+        current.follow()
         pages = Pages(RequestThreads(application, PAGE_THREADS).answer, PAGE_VIEWERS_MAX)
         feed = Feed(VIEWERS_MAX, pages.hear)
         config = uvicorn.Config(

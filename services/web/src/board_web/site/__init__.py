@@ -1,0 +1,1 @@
+"""What a board says about itself: its name, its tagline and its rules."""

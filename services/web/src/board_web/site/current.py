@@ -1,0 +1,55 @@
+"""The site as this process knows it. Every page shows it, and none asks the database for it.
+
+The web process loads it before it serves, after each change, and once a minute for the changes of other processes.
+"""
+
+import logging
+import threading
+
+from django.db import Error, connection
+
+from board_web.site.models import ONLY_ID, Site
+
+log = logging.getLogger(__name__)
+RELOAD_SECONDS = 60.0
+RETRY_SECONDS = 5.0
+
+
+class Current:
+    """`site` is replaced, never changed; `revision` is another one after each change."""
+
+    def __init__(self) -> None:
+        # Or a slow load could replace what a later one has found.
+        self._lock = threading.Lock()
+        self.site = Site()
+        self.revision = 0
+
+    def load(self) -> Site:
+        """What is stored now. For commands, which have no server that loads it."""
+        with self._lock:
+            found, known = Site.objects.filter(id=ONLY_ID).first() or Site(), self.site
+            if (found.name, found.tagline, found.rules) != (known.name, known.tagline, known.rules):
+                self.site = found
+                self.revision += 1
+            return self.site
+
+    def save(self, *, name: str, tagline: str, rules: str) -> None:
+        Site.objects.update_or_create(id=ONLY_ID, defaults={"name": name, "tagline": tagline, "rules": rules})
+        self.load()
+
+    def follow(self) -> None:
+        """Load it now and from time to time. While the database is away the last known one stays."""
+        try:
+            self.load()
+            pause = RELOAD_SECONDS
+        except Error as error:
+            log.warning("the board's name and rules are not known: %s", error)
+            pause = RETRY_SECONDS
+        finally:
+            connection.close()
+        timer = threading.Timer(pause, self.follow)
+        timer.daemon = True
+        timer.start()
+
+
+current = Current()
