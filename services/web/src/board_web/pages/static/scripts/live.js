@@ -116,10 +116,11 @@ function showNumber(number, facts) {
 const strip = document.querySelector(".news");
 const newest = [...document.querySelectorAll(".posts [data-article]")].map((row) => BigInt(row.dataset.article));
 const unseen = new Set();
+const blockedWriters = new Set(strip?.dataset.blocked?.split(" "));
 
 function announce(id, facts) {
   if (!strip || !facts.board_id || !["", facts.board_id].includes(strip.dataset.board)) return;
-  if (newest.some((one) => one >= BigInt(id))) return;
+  if (newest.some((one) => one >= BigInt(id)) || blockedWriters.has(facts.writer_id)) return;
   if (facts.is_deleted) unseen.delete(id);
   else unseen.add(id);
   strip.hidden = !unseen.size;
@@ -232,11 +233,12 @@ function insert(item) {
   }
 }
 
-// A comment whose text was edited, or deleted.
+// A comment that was edited, deleted, hidden or shown again. Its replies stay, and so does one that is being written.
 function change(known, item) {
-  const [here, there] = [known, item].map((one) => one.querySelector(":scope > details > .prose"));
-  if (here?.innerHTML === there?.innerHTML) return;
+  const says = (one) => [...one.querySelectorAll(":scope > .by > i, :scope > details > .prose")].map((part) => part.innerHTML).join();
+  const body = (one) => [...one.querySelectorAll(":scope > details > :is(.prose, .by)")];
+  if (says(known) === says(item)) return;
   known.querySelector(":scope > .by").replaceWith(document.importNode(item.querySelector(":scope > .by"), true));
-  if (there) here.replaceWith(document.importNode(there, true));
-  else known.querySelectorAll(":scope > details > :is(.prose, .by)").forEach((part) => part.remove());
+  body(known).forEach((part) => part.remove());
+  known.querySelector(":scope > details > summary").after(...body(item).map((part) => document.importNode(part, true)));
 }
