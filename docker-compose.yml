@@ -6,6 +6,7 @@
 # Other ports on this machine: BROKER_PORT, BROKER_2_PORT, BROKER_3_PORT, WEB_PORT, ARTICLE_PORT and so on; for the brokers' metrics
 # BROKER_METRICS_PORT, BROKER_2_METRICS_PORT, BROKER_3_METRICS_PORT.
 # The pages for other machines as well: WEB_ADDRESS=0.0.0.0. The console is then for staff alone.
+# Behind a proxy on this machine (docs/Caddyfile): BOARD_PUBLIC_URL=https://board.example.org, best in the file .env.
 # Apache Kafka as the brokers, and nothing else changed: BROKER_IMAGE=apache/kafka:4.3.1 docker compose up --build --wait
 
 name: board
@@ -36,6 +37,10 @@ x-service-environment: &service-environment
   # Unless BOARD_CONSOLE says who reads the console, everybody does while this is a loopback address, and otherwise staff.
   BOARD_COMPOSE_ADDRESS: ${WEB_ADDRESS:-127.0.0.1}
   BOARD_CONSOLE: ${BOARD_CONSOLE:-}
+  BOARD_PUBLIC_URL: ${BOARD_PUBLIC_URL:-}
+  BOARD_PROXY: ${BOARD_PROXY:-}
+  # What links begin with when there is no public address.
+  BOARD_LOCAL_URL: http://127.0.0.1:${WEB_PORT:-8000}
   BOARD_ZONE: ${BOARD_ZONE:-Asia/Seoul}
   LOG_LEVEL: ${LOG_LEVEL:-INFO}
 

@@ -8,6 +8,7 @@ import socket
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
+from demo import address
 from demo.errors import DemoError
 from demo.layout import Layout
 from demo.services import SERVICES, Service
@@ -28,7 +29,9 @@ class ComposeLayout(Layout):
         return os.environ[f"{service.variable}_URL"]
 
     def service_env(self, service: Service) -> dict[str, str]:
-        return {**os.environ, **database_env(service)}
+        # This container has the variables of the command's shell, which may lack those that the board was started with.
+        links = address.variables_of(self.url(service)) if service.keys else {}
+        return {**os.environ, **database_env(service), **links}
 
 
 def is_inside() -> bool:

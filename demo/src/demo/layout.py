@@ -64,6 +64,8 @@ class Layout:
     # How many brokers of its own the board has: 1 or 3.
     brokers: int = BROKERS
     valkey_maxmemory: str = VALKEY_MAXMEMORY
+    # Under which people reach it (BOARD_PUBLIC_URL); empty: it is for this machine.
+    public_url: str = ""
 
     @property
     def broker_ids(self) -> range:
@@ -185,6 +187,8 @@ class Layout:
             "KAFKA_BOOTSTRAP_SERVERS": self.bootstrap_servers,
             "VALKEY_URL": f"redis://{HOST}:{self.valkey_port}/0",
             "TOKEN_PUBLIC_KEY_FILE": str(self.public_key_file),
+            # The running board's, whatever the shell of a later command says.
+            "BOARD_PUBLIC_URL": self.public_url,
             "PYTHONUNBUFFERED": "1",
             # Otherwise glibc keeps a heap for each thread, and the memory once used to hash a password: twice the memory.
             "MALLOC_ARENA_MAX": "2",
@@ -201,7 +205,7 @@ class Layout:
             if origin.copied_from(self.data, self.port_base) is not None:
                 settings["BOARD_COOKIE_SUFFIX"] = str(self.port_base)
         # Others reach a board behind a proxy: its console is for staff, unless BOARD_CONSOLE says more.
-        console = {} if "BOARD_PROXY" in os.environ else {"BOARD_CONSOLE": "everybody"}
+        console = {} if self.public_url or "BOARD_PROXY" in os.environ else {"BOARD_CONSOLE": "everybody"}
         return {**console, **inherited(), **settings}
 
     def manage(self, *arguments: str) -> tuple[str, ...]:

@@ -35,6 +35,7 @@ class State:
     brokers: int = BROKERS
     phase: str = "starting"  # starting | ready | stopping
     processes: list[ProcessState] = field(default_factory=list)
+    public_url: str = ""
 
     def save(self, path: Path) -> None:
         temporary = path.with_suffix(".tmp")
@@ -73,4 +74,4 @@ def require_running(data: Path) -> tuple[Layout, State]:
         raise DemoError(f"the data directory {data} cannot be read: {error.strerror}") from error
     if state is None:
         raise DemoError(f"no board is running on {data}; start it with {PROGRAM} up")
-    return Layout(data, state.port_base, state.external_broker, state.brokers), state
+    return Layout(data, state.port_base, state.external_broker, state.brokers, public_url=state.public_url), state

@@ -48,7 +48,11 @@ class Supervisor:
         self.say = say
         self.children: list[Child] = []
         self.state = State(
-            pid=os.getpid(), port_base=layout.port_base, external_broker=layout.external_broker, brokers=layout.brokers
+            pid=os.getpid(),
+            port_base=layout.port_base,
+            external_broker=layout.external_broker,
+            brokers=layout.brokers,
+            public_url=layout.public_url,
         )
         self._stop_requested = False
         self._state_is_written = True

@@ -12,7 +12,7 @@ import sys
 import time
 from pathlib import Path
 
-from demo import lock
+from demo import address, lock
 from demo.errors import DemoError
 from demo.layout import HOST, VALKEY_MAXMEMORY, Layout
 from demo.preconditions import check_brokers, check_data_directory
@@ -31,7 +31,9 @@ END_TIMEOUT_SECONDS = 15.0
 def run(arguments: argparse.Namespace) -> int:
     if not SERVICES:
         raise DemoError("no service is installed; install the whole board: pip install PATH/OF/THE/CHECKOUT")
-    layout = Layout(arguments.data, arguments.port_base, external_broker(), arguments.brokers, valkey_maxmemory())
+    layout = Layout(
+        arguments.data, arguments.port_base, external_broker(), arguments.brokers, valkey_maxmemory(), address.public_url()
+    )
     terminal = Terminal()
     if arguments.detach:
         return _detach(layout, terminal)
@@ -70,6 +72,8 @@ def _announce(terminal: Terminal, layout: Layout) -> None:
     table.add_row("valkey", f"{HOST}:{layout.valkey_port}", "any Redis client")
     terminal.show(table)
     terminal.say(f"data {layout.data}   logs {layout.log_directory}")
+    for line in address.announcement(layout.public_url) if layout.public_url else []:
+        terminal.say(line)
     terminal.say("ready")
 
 

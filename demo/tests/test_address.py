@@ -1,0 +1,67 @@
+"""The board's address is checked before anything starts, and later commands have that of the running board."""
+
+import os
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from demo.__main__ import main
+from demo.containers import ComposeLayout
+from demo.layout import Layout
+from demo.services import SERVICES
+
+from demo import address, state
+
+URL = "https://board.example.org"
+
+
+def test_it_is_read_as_the_services_read_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(address.VARIABLE, " HTTPS://Board.Example.org:443/ ")
+    assert address.public_url() == URL
+    monkeypatch.setenv(address.VARIABLE, "")
+    assert address.public_url() == ""
+
+
+def test_a_bad_one_starts_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+    monkeypatch.setenv(address.VARIABLE, "https://example.org/board")
+    assert main(["up", "--detach", "--data", str(tmp_path)]) == 1
+    said = " ".join(capsys.readouterr().err.split())
+    assert "BOARD_PUBLIC_URL='https://example.org/board' is not allowed" in said and "without a path" in said and URL in said
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_plain_http_gets_a_warning() -> None:
+    assert "warning" in address.announcement("http://192.168.0.5")[-1]
+    assert "warning" not in " ".join(address.announcement(URL))
+
+
+@pytest.mark.parametrize(("started_with", "in_the_shell"), [(URL, ""), (URL, "nonsense"), ("", URL)])
+def test_commands_go_by_the_running_board(monkeypatch: pytest.MonkeyPatch, started_with: str, in_the_shell: str) -> None:
+    monkeypatch.setenv(address.VARIABLE, in_the_shell)
+    monkeypatch.setattr(state, "running_state", lambda layout: state.State(os.getpid(), 8000, public_url=started_with))
+    layout, _ = state.require_running(Path("/data"))
+    assert {layout.service_env(service)[address.VARIABLE] for service in SERVICES.values()} == {started_with}
+
+
+def test_the_console_of_a_public_board_is_open_only_on_request(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("BOARD_CONSOLE", raising=False)
+    layout = Layout(Path("/data"), public_url=URL)
+    assert "BOARD_CONSOLE" not in layout.service_env(SERVICES["web"])
+    monkeypatch.setenv("BOARD_CONSOLE", "everybody")
+    assert layout.service_env(SERVICES["web"])["BOARD_CONSOLE"] == "everybody"
+
+
+@pytest.mark.parametrize(
+    ("site", "expected"),
+    [
+        ({"url": URL, "is_public": True}, {address.VARIABLE: URL}),
+        ({"url": "http://127.0.0.1:81", "is_public": False}, {address.VARIABLE: "", "BOARD_LOCAL_URL": "http://127.0.0.1:81"}),
+        ({"code": "unavailable"}, {address.VARIABLE: "https://shell.example"}),
+    ],
+)
+def test_in_a_container_they_ask_it(monkeypatch: pytest.MonkeyPatch, site: dict[str, Any], expected: dict[str, str]) -> None:
+    monkeypatch.setenv("WEB_URL", "http://web:8000")
+    monkeypatch.setenv(address.VARIABLE, "https://shell.example")
+    monkeypatch.setattr(address, "probe", lambda url, seconds: SimpleNamespace(json=lambda: site))
+    assert expected.items() <= ComposeLayout(Path("/data")).service_env(SERVICES["web"]).items()

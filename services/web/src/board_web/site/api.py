@@ -1,0 +1,34 @@
+"""The REST API of the site."""
+
+from typing import Any
+
+from django.conf import settings
+from drf_spectacular.utils import extend_schema
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.response import Response
+from rest_framework.views import APIView
+
+from board_web.deployment import absolute
+from board_web.site.current import current
+
+
+class SiteOutput(serializers.Serializer[Any]):
+    name = serializers.CharField()
+    tagline = serializers.CharField()
+    rules = serializers.CharField(help_text="Markdown.")
+    url = serializers.CharField(help_text="What links to the board's pages begin with.")
+    is_public = serializers.BooleanField(help_text="Whether `url` is for other machines as well.")
+
+
+class SiteView(APIView):
+    """The board as a whole."""
+
+    authentication_classes = ()
+
+    @extend_schema(responses=SiteOutput)
+    def get(self, request: Request) -> Response:
+        """Its name, its rules and its address."""
+        site = current.site
+        found = {"name": site.name, "tagline": site.tagline, "rules": site.rules}
+        return Response(SiteOutput(found | {"url": absolute(None, ""), "is_public": bool(settings.PUBLIC_URL)}).data)

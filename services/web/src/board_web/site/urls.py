@@ -1,0 +1,7 @@
+"""Paths of the REST API."""
+
+from django.urls import path
+
+from board_web.site import api
+
+urlpatterns = [path("v1/site", api.SiteView.as_view())]
