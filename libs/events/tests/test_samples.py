@@ -23,6 +23,7 @@ DIGESTS = {
     "comment.updated.v1": "94a4101a3e3f014e",
     "user.created.v1": "7fc6a60b3e119b8c",
     "user.deleted.v1": "6d953831df5ba52b",
+    "user.updated.v1": "09b66bdafe81a638",
 }
 
 

@@ -63,6 +63,6 @@ CATALOG: dict[str, Kind] = {
     **_kinds(ARTICLE_TOPIC, "article", article.CREATED, article.UPDATED, article.DELETED, article.HIDDEN),
     **_kinds(ARTICLE_TOPIC, "article", article.LIKED, article.UNLIKED, article.VIEWED),
     **_kinds(COMMENT_TOPIC, "article", comment.CREATED, comment.UPDATED, comment.DELETED),
-    **_kinds(USER_TOPIC, "user", user.CREATED, user.DELETED),
+    **_kinds(USER_TOPIC, "user", user.CREATED, user.UPDATED, user.DELETED),
 }
 KINDS.update(CATALOG)

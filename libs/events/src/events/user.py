@@ -1,8 +1,10 @@
 """Events of user accounts, on user-topic. Owned by the web service, which stores the accounts.
 
+`user.updated` has the account's whole standing after a decision: staff or not, and its suspension, which ends by itself at
+`suspended_until`.
 `user.deleted` has a newer version than every other event of the account, and only its id: readers forget the name.
 """
 
 SOURCE = "board/web"
 USER = "user"
-CREATED, DELETED = "user.created", "user.deleted"
+CREATED, UPDATED, DELETED = "user.created", "user.updated", "user.deleted"

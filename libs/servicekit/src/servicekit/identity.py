@@ -1,8 +1,7 @@
 """The sender of a request: short-lived tokens (JWT, RFC 7519) that services/web signs and every service verifies offline.
 
-Owns the shape of a token and DRF's authentication by it. A token is valid until it expires; there is no list of revoked ones,
-so its lifetime bounds how long a person keeps rights that were taken away. Not here: accounts, passwords, and what a caller
-may do, which each service decides.
+Owns the shape of a token and DRF's authentication by it. A token is valid until it expires or is revoked (`revocations`).
+Not here: accounts, passwords, and what a caller may do, which each service decides.
 """
 
 from dataclasses import dataclass
@@ -20,7 +19,7 @@ from rest_framework.exceptions import AuthenticationFailed
 from rest_framework.request import Request
 from rest_framework.serializers import Serializer
 
-from servicekit import environment
+from servicekit import environment, revocations
 from servicekit.fields import IdInputField, parse_id
 from servicekit.problems import FieldForbidden
 
@@ -39,6 +38,10 @@ class Caller:
     id: int
     name: str
     is_staff: bool = False
+    # Whether the limits on posting apply: to members, and not to tokens that the operator made.
+    is_limited: bool = False
+    # How often the account's tokens had been revoked when this one was signed.
+    generation: int = 0
     # Read by DRF's permission classes.
     is_authenticated: ClassVar[bool] = True
 
@@ -51,6 +54,8 @@ def sign(caller: Caller, private_key: Ed25519PrivateKey, lifetime: timedelta) ->
         "sub": str(caller.id),
         "name": caller.name,
         "staff": caller.is_staff,
+        "limited": caller.is_limited,
+        "generation": caller.generation,
         "iat": now,
         "exp": now + lifetime,
     }
@@ -76,7 +81,11 @@ def verify(token: str | bytes, key: Ed25519PublicKey) -> Caller:
     user_id, name, is_staff = parse_id(claims["sub"]), claims.get("name"), claims.get("staff")
     if user_id is None or not isinstance(name, str) or not isinstance(is_staff, bool):
         raise AuthenticationFailed("the token is not valid: sub, name or staff has another type", "token_invalid")
-    return Caller(user_id, name, is_staff)
+    # Tokens of earlier releases have neither.
+    is_limited, generation = claims.get("limited", False), claims.get("generation", 0)
+    if not isinstance(is_limited, bool) or not isinstance(generation, int):
+        raise AuthenticationFailed("the token is not valid: limited or generation has another type", "token_invalid")
+    return Caller(user_id, name, is_staff, is_limited, generation)
 
 
 @cache
@@ -96,7 +105,7 @@ def public_key() -> Ed25519PublicKey:
 
 
 class TokenAuthentication(BaseAuthentication):
-    """`Authorization: Bearer TOKEN`. A request without the header is anonymous; one with a bad token is refused."""
+    """`Authorization: Bearer TOKEN`. A request without the header is anonymous; one with a bad or revoked token is refused."""
 
     def authenticate(self, request: Request) -> tuple[Caller, None] | None:
         keyword, _, token = get_authorization_header(request).partition(b" ")
@@ -104,7 +113,10 @@ class TokenAuthentication(BaseAuthentication):
             return None
         if keyword.lower() != KEYWORD.lower().encode() or not token.strip():
             raise AuthenticationFailed(f"the Authorization header must be: {KEYWORD} TOKEN", "token_malformed")
-        return verify(token.strip(), public_key()), None
+        caller = verify(token.strip(), public_key())
+        if revocations.known.is_revoked(caller.id, caller.generation):
+            raise AuthenticationFailed("the token has been revoked; log in again", "token_revoked")
+        return caller, None
 
     def authenticate_header(self, request: Request) -> str:
         """WWW-Authenticate of a 401."""

@@ -26,6 +26,7 @@ INSTALLED_APPS = [
     "django.contrib.sessions",
     "django.contrib.staticfiles",
     *COMMON_APPS,
+    "servicekit.decisions",
     "servicekit.ids",
     "servicekit.outbox",
 ]

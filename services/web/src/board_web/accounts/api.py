@@ -6,7 +6,7 @@ from typing import Any
 from django.core.exceptions import ValidationError
 from drf_spectacular.utils import extend_schema, extend_schema_field
 from rest_framework import serializers, status
-from rest_framework.exceptions import AuthenticationFailed, Throttled
+from rest_framework.exceptions import AuthenticationFailed, PermissionDenied, Throttled
 from rest_framework.permissions import AllowAny
 from rest_framework.request import Request
 from rest_framework.response import Response
@@ -73,11 +73,13 @@ class TokensView(APIView):
 
     @extend_schema(request=LogInInput, responses={201: TokenOutput})
     def post(self, request: Request) -> Response:
-        """Log in. The token is valid for an hour."""
+        """Log in. The token is valid for an hour, unless it is revoked. A suspended account gets 403, with the reason."""
         given = LogInInput(data=request.data)
         given.is_valid(raise_exception=True)
         try:
             user = services.log_in(**given.validated_data, address=request.META["REMOTE_ADDR"])
+        except services.Suspended as error:
+            raise PermissionDenied(str(error), "suspended") from error
         except services.WrongPassword as error:
             raise AuthenticationFailed("wrong name or password", "wrong_password") from error
         except limits.TooMany as error:

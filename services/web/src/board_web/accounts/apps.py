@@ -6,4 +6,4 @@ from django.apps import AppConfig
 class AccountsConfig(AppConfig):
     name = "board_web.accounts"
     label = "accounts"
-    worker_components = ("board_web.accounts.expiry.make_sweeper",)
+    worker_components = ("board_web.accounts.expiry.make_sweeper", "board_web.accounts.revoking.make_announcer")

@@ -21,3 +21,22 @@ def deleted(user_id: int, version: int) -> NewEvent:
     """`version`: above that of every other event of this account."""
     data = {"user_id": str(user_id), "version": version}
     return NewEvent(types.DELETED, user_id, data, source=types.SOURCE, aggregate=(types.USER, version))
+
+
+def state(user: User) -> list[NewEvent]:
+    """The events that say all about the account, at its present version."""
+    return [created(user), updated(user)] if user.is_staff or user.version > 1 else [created(user)]
+
+
+def updated(user: User, *, staff_id: int | None = None) -> NewEvent:
+    """The account's standing. `staff_id`: who decided it; None for the operator."""
+    until = user.suspended_until if user.is_suspended else None
+    data = {
+        "user_id": str(user.id),
+        "is_staff": user.is_staff,
+        "suspended_reason": user.suspended_reason if user.is_suspended else "",
+        "suspended_until": None if until is None else format_time(until),
+        "staff_id": None if staff_id is None else str(staff_id),
+        "version": user.version,
+    }
+    return NewEvent(types.UPDATED, user.id, data, source=types.SOURCE, aggregate=(types.USER, user.version))

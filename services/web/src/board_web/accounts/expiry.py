@@ -1,4 +1,4 @@
-"""Deletes what has expired: sessions, and counts of log-ins. A component of the worker."""
+"""Deletes what has expired: sessions, counts of log-ins, invitations and revocations. A component of the worker."""
 
 import logging
 import threading
@@ -8,7 +8,8 @@ from django.conf import settings
 from django.db import DatabaseError, connection
 from servicekit.outbox.publishing import now
 
-from board_web.accounts.models import Attempts
+from board_web.accounts import revoking
+from board_web.accounts.models import Attempts, Invitation
 
 log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 3600.0
@@ -36,6 +37,8 @@ def sweep() -> None:
     """DatabaseError."""
     import_module(settings.SESSION_ENGINE).SessionStore.clear_expired()
     Attempts.objects.filter(ends_at__lte=now()).delete()
+    Invitation.objects.filter(expires_at__lte=now()).delete()
+    revoking.forget_expired()
 
 
 def make_sweeper() -> Sweeper:

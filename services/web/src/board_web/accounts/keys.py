@@ -42,9 +42,9 @@ def private_key() -> Ed25519PrivateKey:
     return key
 
 
-def token_for(user: User, lifetime: timedelta) -> str:
-    """A token that every service accepts as this person."""
-    return sign(Caller(user.id, user.name, user.is_staff), private_key(), lifetime)
+def token_for(user: User, lifetime: timedelta, *, is_limited: bool = True) -> str:
+    """A token that every service accepts as this person; without the limits on posting unless it `is_limited`."""
+    return sign(Caller(user.id, user.name, user.is_staff, is_limited, user.token_generation), private_key(), lifetime)
 
 
 def require() -> None:

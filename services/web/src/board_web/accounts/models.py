@@ -1,11 +1,16 @@
-"""Rows of people, of the first of them who became staff, and of failed log-ins."""
+"""Rows of people and their revoked tokens, of who may sign up and who became staff first, and of failed log-ins."""
 
 from typing import ClassVar
 
 from django.contrib.auth.base_user import AbstractBaseUser, BaseUserManager
 from django.db import models
+from django.utils import timezone
+from django.utils.crypto import salted_hmac
+from servicekit.decisions.models import REASON_MAX
 
 from board_web.accounts.names import NAME_MAX, fold
+
+NOTE_MAX = 60
 
 
 class UserManager(BaseUserManager["User"]):
@@ -28,6 +33,13 @@ class User(AbstractBaseUser):
     is_staff = models.BooleanField(default=False)
     created_at = models.DateTimeField()
     version = models.PositiveBigIntegerField(default=1)
+    # When the latest suspension began. It stays when that is lifted, because sessions depend on it.
+    suspended_at = models.DateTimeField(null=True)
+    # Empty when there is no suspension, or it was lifted. Without an end it is for good.
+    suspended_reason = models.CharField(max_length=REASON_MAX, default="", db_default="")
+    suspended_until = models.DateTimeField(null=True)
+    # In every token of this person; see `revoking`.
+    token_generation = models.PositiveIntegerField(default=0, db_default=0)
     # Logging in writes no row of this table.
     last_login = None
 
@@ -37,12 +49,66 @@ class User(AbstractBaseUser):
     class Meta:
         db_table = "account"
 
+    @property
+    def is_suspended(self) -> bool:
+        return bool(self.suspended_reason) and (self.suspended_until is None or timezone.now() < self.suspended_until)
+
+    @property
+    def is_active(self) -> bool:  # type: ignore[override]
+        """Django takes the sessions of others for those of guests."""
+        return not self.is_suspended
+
+    def get_session_auth_hash(self) -> str:
+        """Django ends a session when this has changed: with the password, and here with each suspension."""
+        of_password = super().get_session_auth_hash()
+        if self.suspended_at is None:
+            return of_password
+        return salted_hmac(of_password, str(self.suspended_at.timestamp()), algorithm="sha256").hexdigest()
+
+
+class Revocation(models.Model):
+    """This person's tokens below `generation` have ended. No foreign key: tokens outlive a deleted account."""
+
+    user_id = models.BigIntegerField(primary_key=True)
+    generation = models.PositiveIntegerField()
+    revoked_at = models.DateTimeField()
+
+    class Meta:
+        db_table = "account_revocation"
+
+
+class SignUpMode(models.Model):
+    """Who may sign up, once staff or the operator have chosen. There is one row at most."""
+
+    only = models.PositiveSmallIntegerField(primary_key=True, default=1)
+    mode = models.CharField(max_length=20)
+
+    class Meta:
+        db_table = "account_sign_up_mode"
+
+
+class Invitation(models.Model):
+    """A link that has not been used yet. Its code is stored nowhere, only the SHA-256 of it."""
+
+    digest = models.CharField(max_length=64, unique=True)
+    # For staff to tell their invitations apart.
+    note = models.CharField(max_length=NOTE_MAX)
+    # Only the operator makes such invitations.
+    makes_staff = models.BooleanField(default=False)
+    # None for the operator.
+    created_by = models.ForeignKey(User, null=True, on_delete=models.CASCADE)
+    expires_at = models.DateTimeField()
+
+    class Meta:
+        db_table = "account_invitation"
+
 
 class FirstStaff(models.Model):
     """The person who became staff by signing up first. There is one row at most: of two at the same time, one is first."""
 
     only = models.PositiveSmallIntegerField(primary_key=True, default=1)
-    user = models.OneToOneField(User, on_delete=models.CASCADE)
+    # The row outlives the account: otherwise the next visitor would be first.
+    user = models.OneToOneField(User, null=True, on_delete=models.SET_NULL)
 
     class Meta:
         db_table = "account_first_staff"

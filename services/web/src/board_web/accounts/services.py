@@ -3,16 +3,17 @@
 import logging
 from contextlib import suppress
 
-from django.contrib.auth import authenticate
+from django.contrib.auth.backends import AllowAllUsersModelBackend
 from django.contrib.auth.hashers import UNUSABLE_PASSWORD_PREFIX
 from django.contrib.auth.password_validation import validate_password
 from django.core.exceptions import ValidationError
 from django.db import IntegrityError
+from servicekit.envelope import format_time
 from servicekit.ids.generator import next_id
 from servicekit.outbox.publishing import now, publish, unit_of_work
 from servicekit.problems import FieldConflict, FieldForbidden
 
-from board_web.accounts import events, limits
+from board_web.accounts import events, limits, standing
 from board_web.accounts.models import FirstStaff, User
 from board_web.accounts.names import fold, is_reserved, parse_name, skeleton
 
@@ -23,6 +24,15 @@ PASSWORD_MAX = 128
 
 class WrongPassword(Exception):
     """No such person, or not this password: nobody learns which."""
+
+
+class Suspended(WrongPassword):
+    """The right password of a suspended account. A kind of WrongPassword, so that no caller lets the person in."""
+
+    def __init__(self, user: User) -> None:
+        self.reason, self.until = user.suspended_reason, user.suspended_until
+        end = "for good" if self.until is None else f"until {format_time(self.until)}"
+        super().__init__(f"the account is suspended {end}: {self.reason}")
 
 
 def check_new_name(name: str) -> None:
@@ -91,24 +101,30 @@ def check_password_rules(password: str, user: User) -> None:
 
 
 def log_in(*, name: str, password: str, address: str) -> User:
-    """The person with this name and password. WrongPassword, limits.TooMany."""
+    """The person with this name and password. WrongPassword, Suspended, limits.TooMany."""
     attempt = limits.begin_log_in(name, address)
-    user = authenticate(username=name, password=password) if len(password) <= PASSWORD_MAX else None
+    # Django's default would not tell a suspended account from a wrong password.
+    backend = AllowAllUsersModelBackend()
+    user = backend.authenticate(None, username=name, password=password) if len(password) <= PASSWORD_MAX else None
     if not isinstance(user, User):
         raise WrongPassword
     attempt.succeeded()
+    if user.is_suspended:
+        raise Suspended(user)
     return user
 
 
 def password_change(user: User, *, password: str, new_password: str, address: str) -> None:
-    """WrongPassword, limits.TooMany, ValidationError for the new password."""
+    """Ends the person's tokens. WrongPassword, limits.TooMany, ValidationError for the new password."""
     attempt = limits.begin_log_in(user.name, address)
     if not user.check_password(password):
         raise WrongPassword
     attempt.succeeded()
     check_password_rules(new_password, user)
     user.set_password(new_password)
-    user.save(update_fields=["password"])
+    with unit_of_work():
+        user.save(update_fields=["password"])
+        standing.revoke_tokens(user)
 
 
 class NotOurs(Exception):
@@ -126,6 +142,5 @@ def account_ensure(*, name: str, is_staff: bool, is_known: bool = False) -> User
     if is_staff and not user.is_staff:
         if user.has_usable_password() and not is_known:
             raise NotOurs
-        user.is_staff = True
-        user.save(update_fields=["is_staff"])
+        standing.set_staff(user, True, by=None)
     return user

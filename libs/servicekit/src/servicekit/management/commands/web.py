@@ -4,6 +4,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
+from servicekit import revocations
 from servicekit.identity import public_key
 from servicekit.processes import CannotListen, port_number, serve_web
 
@@ -18,6 +19,7 @@ class Command(BaseCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         public_key()  # Without it no request can be authenticated; better to know now.
+        revocations.known.follow()
         try:
             serve_web(options["host"], options["port"])
         except CannotListen as error:

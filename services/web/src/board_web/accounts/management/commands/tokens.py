@@ -1,4 +1,7 @@
-"""`manage.py tokens NAME…`: tokens for the shell, for seeds and for load. JSON on standard output: {name: {id, token}}."""
+"""`manage.py tokens NAME…`: tokens for the shell, for seeds and for load. JSON on standard output: {name: {id, token}}.
+
+The limits on posting do not apply to them.
+"""
 
 import json
 from datetime import timedelta
@@ -9,10 +12,10 @@ from servicekit.fields import parse_id
 from servicekit.identity import Caller, sign
 from servicekit.problems import BadInput
 
-from board_web.accounts import keys, services
+from board_web.accounts import keys, revoking, services
 
 MINUTES_DEFAULT = 60
-MINUTES_MAX = 7 * 24 * 60
+MINUTES_MAX = revoking.LIFETIME_MAX // timedelta(minutes=1)
 
 
 def minutes(text: str) -> int:
@@ -48,7 +51,7 @@ class Command(BaseCommand):
             except services.NotOurs as error:
                 text = f"{name!r} has a password, so a stranger may have signed up with this name; --existing makes them staff"
                 raise CommandError(text) from error
-            found[name] = {"id": str(user.id), "token": keys.token_for(user, lifetime)}
+            found[name] = {"id": str(user.id), "token": keys.token_for(user, lifetime, is_limited=False)}
         self.stdout.write(json.dumps(found, ensure_ascii=False))
 
 
@@ -57,4 +60,4 @@ def _token_of_id(text: str, lifetime: timedelta) -> str:
     user_id = parse_id(text)
     if user_id is None:
         raise CommandError(f"{text!r} is not a user id")
-    return sign(Caller(user_id, f"user {user_id}"), keys.private_key(), lifetime)
+    return sign(Caller(user_id, f"user {user_id}", generation=revoking.generation_of(user_id)), keys.private_key(), lifetime)

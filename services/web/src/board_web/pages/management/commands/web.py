@@ -3,6 +3,7 @@
 from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
+from servicekit import revocations
 from servicekit.processes import CannotListen, port_number
 
 from board_web.accounts import keys
@@ -19,6 +20,7 @@ class Command(BaseCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         keys.require()
+        revocations.known.follow()
         try:
             serve(options["host"], options["port"])
         except CannotListen as error:

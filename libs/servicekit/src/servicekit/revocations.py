@@ -1,0 +1,74 @@
+"""Revoked tokens: a short list that services/web keeps in Valkey, and every service's web process in its memory (ADR 0051).
+
+A token carries its account's generation, a number that grows whenever the account's tokens are revoked. The list has the lowest
+generation that is still valid for each such account. No request waits for Valkey: while it is down or has no list, the last
+one read stays in force.
+"""
+
+import json
+import logging
+import threading
+import time
+from collections.abc import Mapping
+from functools import cache
+
+from redis import Redis, RedisError
+
+from servicekit.project import valkey_url
+
+log = logging.getLogger(__name__)
+KEY = "revoked-tokens"
+# Between two reads by a service, and between two checks of the list by services/web.
+INTERVAL_SECONDS = 2.0
+TIMEOUT_SECONDS = 1.0
+
+
+@cache
+def _client(url: str | None) -> Redis:
+    return Redis.from_url(url or "", socket_timeout=TIMEOUT_SECONDS, socket_connect_timeout=TIMEOUT_SECONDS)
+
+
+def announce(generations: Mapping[int, int]) -> None:
+    """Make this the list: user id -> lowest valid generation. RedisError."""
+    value = json.dumps(generations, sort_keys=True).encode()
+    valkey = _client(valkey_url())
+    # Valkey appends every write to its file, also one that changes nothing.
+    if valkey.get(KEY) != value:
+        valkey.set(KEY, value)
+
+
+class Revocations:
+    """The list as this process last read it."""
+
+    def __init__(self) -> None:
+        self._generations: dict[int, int] = {}
+        self._is_failing = False
+
+    def is_revoked(self, user_id: int, generation: int) -> bool:
+        return generation < self._generations.get(user_id, 0)
+
+    def refresh(self) -> None:
+        """Read the list. A failure is logged once."""
+        try:
+            value = _client(valkey_url()).get(KEY)
+            if isinstance(value, bytes):
+                self._generations = {int(user_id): int(lowest) for user_id, lowest in json.loads(value).items()}
+        except (RedisError, ValueError, TypeError, AttributeError) as error:
+            if not self._is_failing:
+                log.warning("failed to read the revoked tokens, the last list stays in force: %s", error)
+            self._is_failing = True
+        else:
+            self._is_failing = False
+
+    def follow(self) -> None:
+        """Read the list now, before the first request, and again and again until the process ends."""
+        self.refresh()
+        threading.Thread(target=self._keep_reading, name="revocations", daemon=True).start()
+
+    def _keep_reading(self) -> None:
+        while True:
+            time.sleep(INTERVAL_SECONDS)
+            self.refresh()
+
+
+known = Revocations()

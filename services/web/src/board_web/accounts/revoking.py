@@ -1,0 +1,93 @@
+"""Ending a person's tokens: the row that says so, and the list in Valkey that tells every service (ADR 0051).
+
+The rows are the truth. The list is written after each revocation, and a component of the worker writes it again whenever it
+differs: after Valkey was down, emptied or restored.
+"""
+
+import logging
+import threading
+from datetime import timedelta
+
+from django.db import DatabaseError, InterfaceError, connection, transaction
+from django.db.models import F
+from redis import RedisError
+from servicekit import revocations
+from servicekit.identity import CLOCK_SKEW
+from servicekit.outbox.publishing import now, unit_of_work
+
+from board_web.accounts.models import Revocation, User
+
+log = logging.getLogger(__name__)
+# Of any token.
+LIFETIME_MAX = timedelta(days=7)
+
+
+def revoke_tokens(user: User) -> None:
+    """End every token that this person has; those signed for `user` from now on are valid.
+
+    To delete an account, call it in the same transaction: the revocation outlives the row.
+    """
+    with unit_of_work():
+        if not User.objects.filter(id=user.id).update(token_generation=F("token_generation") + 1):
+            return
+        user.refresh_from_db(fields=["token_generation"])
+        Revocation.objects.update_or_create(user_id=user.id, defaults={"generation": user.token_generation, "revoked_at": now()})
+        # Robust: when it fails, the worker does it.
+        transaction.on_commit(_announce_at_once, robust=True)
+
+
+def generation_of(user_id: int) -> int:
+    """The generation for a new token of somebody who may have no account."""
+    return Revocation.objects.filter(user_id=user_id).values_list("generation", flat=True).first() or 0
+
+
+def forget_expired() -> None:
+    """Delete the revocations whose tokens have all expired. DatabaseError."""
+    Revocation.objects.filter(revoked_at__lt=now() - LIFETIME_MAX - 2 * CLOCK_SKEW).delete()
+
+
+def announce() -> None:
+    """DatabaseError, RedisError."""
+    revocations.announce(dict(Revocation.objects.values_list("user_id", "generation")))
+
+
+def _announce_at_once() -> None:
+    try:
+        announce()
+    except RedisError as error:
+        log.warning("revoked tokens stay valid until Valkey is back: %s", error)
+
+
+class Announcer:
+    """Keeps the list in Valkey equal to the rows."""
+
+    name = "revocations"
+
+    def __init__(self) -> None:
+        self._warning: str | None = None
+
+    def run(self, stop: threading.Event) -> None:
+        while not stop.is_set():
+            self.check()
+            stop.wait(revocations.INTERVAL_SECONDS)
+
+    def check(self) -> None:
+        try:
+            announce()
+        except (DatabaseError, InterfaceError, RedisError) as error:
+            connection.close()
+            if self._warning is None:
+                log.warning("failed to announce the revoked tokens, will retry: %s", error)
+            self._warning = f"the services do not learn of revoked tokens: {error}"
+        else:
+            self._warning = None
+
+    def problem(self) -> str | None:
+        return None
+
+    def warning(self) -> str | None:
+        return self._warning
+
+
+def make_announcer() -> Announcer:
+    return Announcer()

@@ -1,0 +1,110 @@
+"""What staff decide about an account: whether it is suspended, and whether it is staff.
+
+Each decision is one transaction: the account's row, its event, and the entry in the log of decisions. `by` is the member of staff
+who decides, or None for the operator in the shell. Who asks for what is already so changes nothing.
+"""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from datetime import datetime
+
+from django.core.exceptions import PermissionDenied
+from django.db.models import Q
+from servicekit.decisions import log
+from servicekit.decisions.models import REASON_MAX, Decision
+from servicekit.outbox.publishing import now, publish, unit_of_work
+from servicekit.problems import BadInput, FieldConflict, NotFound
+
+from board_web.accounts import events
+from board_web.accounts.models import Invitation, User
+from board_web.accounts.revoking import revoke_tokens
+
+__all__ = ["REASON_MAX", "LastStaff", "revoke_tokens", "set_staff", "suspend", "unsuspend"]
+
+
+class LastStaff(FieldConflict):
+    """Nobody who can log in would be staff afterwards. Only the operator may do that."""
+
+    def __init__(self, user: User) -> None:
+        super().__init__("name", f"{user.name} is the last member of staff", "last_staff")
+
+
+def suspend(user: User, *, by: User | None, reason: str, until: datetime | None = None) -> None:
+    """Keep a person out, for good unless `until` is given; ends their sessions and tokens. It replaces an earlier suspension.
+
+    BadInput for `reason` or `until`, LastStaff, PermissionDenied, NotFound.
+    """
+    decision = _draft("suspend", user, by, reason)
+    if not decision.reason:
+        raise BadInput("reason", "a reason is needed", "required")
+    if until is not None and until <= now():
+        raise BadInput("until", "a time in the future is needed", "past")
+    with _deciding(user, by) as is_last_staff:
+        if is_last_staff:
+            raise LastStaff(user)
+        if user.is_suspended and (user.suspended_reason, user.suspended_until) == (decision.reason, until):
+            return
+        user.suspended_at, user.suspended_until, user.suspended_reason = now(), until, decision.reason
+        _withdraw(user)
+        _record(user, decision)
+
+
+def unsuspend(user: User, *, by: User | None, reason: str = "") -> None:
+    """Let a person log in again. BadInput for `reason`, PermissionDenied, NotFound."""
+    decision = _draft("unsuspend", user, by, reason)
+    with _deciding(user, by):
+        if user.is_suspended:
+            user.suspended_until, user.suspended_reason = None, ""
+            _record(user, decision)
+
+
+def set_staff(user: User, is_staff: bool, *, by: User | None, reason: str = "") -> None:
+    """Make a person staff, or a member again, which ends their tokens. BadInput, LastStaff, PermissionDenied, NotFound."""
+    decision = _draft("grant_staff" if is_staff else "revoke_staff", user, by, reason)
+    with _deciding(user, by) as is_last_staff:
+        if user.is_staff == is_staff:
+            return
+        if is_last_staff:
+            raise LastStaff(user)
+        user.is_staff = is_staff
+        if not is_staff:
+            _withdraw(user)
+        _record(user, decision)
+
+
+def _draft(action: str, user: User, by: User | None, reason: str) -> Decision:
+    """With the reason on one line, and without what no database stores. BadInput."""
+    reason = " ".join(reason.replace("\0", " ").encode(errors="replace").decode().split())
+    if len(reason) > REASON_MAX:
+        raise BadInput("reason", f"at most {REASON_MAX} characters are allowed", "max_length")
+    return log.draft(action, log.USER, user.id, staff_id=None if by is None else by.id, reason=reason)
+
+
+@contextmanager
+def _deciding(user: User, by: User | None) -> Iterator[bool]:
+    """A transaction in which `user` is up to date; gives whether they are the last of the staff, whom `by` must leave alone.
+
+    All staff are locked: of two who remove each other at the same time, the second is no longer allowed to.
+    """
+    with unit_of_work():
+        locked = list(User.objects.select_for_update().filter(Q(id=user.id) | Q(is_staff=True)).order_by("id"))
+        if user not in locked:
+            raise NotFound(f"account not found: {user.id}")
+        staff = [one for one in locked if one.is_staff and one.is_active]
+        if by is not None and by not in staff:
+            raise PermissionDenied("only staff may decide about accounts")
+        user.refresh_from_db()
+        yield by is not None and [one for one in staff if one.has_usable_password()] == [user]
+
+
+def _withdraw(user: User) -> None:
+    """End what the person got with the rights that they lose."""
+    revoke_tokens(user)
+    Invitation.objects.filter(created_by=user).delete()
+
+
+def _record(user: User, decision: Decision) -> None:
+    user.version += 1
+    user.save(update_fields=["is_staff", "suspended_at", "suspended_until", "suspended_reason", "version"])
+    decision.save(force_insert=True)
+    publish(events.updated(user, staff_id=decision.staff_id))

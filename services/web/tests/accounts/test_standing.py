@@ -1,0 +1,157 @@
+"""Suspensions and staff status: what they end, what they publish, and who may decide."""
+
+from contextlib import suppress
+from datetime import timedelta
+from functools import partial
+from typing import Any
+
+import pytest
+from at_once import at_once
+from board_web.accounts import expiry, keys, revoking, services, standing
+from board_web.accounts.models import Revocation, User
+from django.core.exceptions import PermissionDenied
+from django.test import Client, RequestFactory
+from outbox_events import outbox_events
+from peers.valkey import ValkeyServer
+from rest_framework.exceptions import AuthenticationFailed
+from rest_framework.request import Request
+from servicekit import revocations
+from servicekit.decisions.models import Decision
+from servicekit.identity import TokenAuthentication
+from servicekit.outbox.publishing import now
+from servicekit.problems import BadInput
+
+PASSWORD = "outbox before broker"
+HOUR = timedelta(hours=1)
+pytestmark = pytest.mark.usefixtures("database")
+
+
+@pytest.fixture
+def valkey(server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch) -> ValkeyServer:
+    """An empty Valkey, and a service that has read nothing yet."""
+    settings.VALKEY_URL = server.url
+    monkeypatch.setattr(revocations, "known", revocations.Revocations())
+    monkeypatch.setattr("servicekit.outbox.publishing.wake_relay", lambda: None)
+    with server.client() as client:
+        client.flushall()
+    return server
+
+
+def person(name: str, *, is_staff: bool = False) -> User:
+    return services.account_create(name=name, password=PASSWORD, is_staff=is_staff)
+
+
+def works(token: str) -> bool:
+    """In a service, after its next read of the list."""
+    revocations.known.refresh()
+    try:
+        TokenAuthentication().authenticate(Request(RequestFactory().get("/", headers={"Authorization": f"Bearer {token}"})))
+    except AuthenticationFailed as error:
+        if error.get_codes() != "token_revoked":
+            raise
+        return False
+    return True
+
+
+def ask_for_token(name: str, password: str = PASSWORD) -> Any:
+    return Client().post("/v1/tokens", {"name": name, "password": password}, content_type="application/json")
+
+
+@pytest.mark.usefixtures("valkey")
+def test_a_suspension_ends_tokens_says_why_and_is_published() -> None:
+    mina, spammer = person("mina", is_staff=True), person("spammer")
+    token, until = ask_for_token("spammer").json()["token"], now() + HOUR
+    read_before = User.objects.get(id=spammer.id)
+    for _ in range(2):
+        standing.suspend(spammer, by=mina, reason=" sells\r\nwatches ", until=until)
+    assert not works(token) and works(keys.token_for(mina, HOUR))
+    assert not works(keys.token_for(read_before, HOUR)), "a log-in that was under way gets no usable token"
+    refusal = ask_for_token("spammer")
+    assert (refusal.status_code, refusal.json()["code"]) == (403, "suspended")
+    assert "sells watches" in refusal.json()["title"] and f"{until:%Y-%m-%dT%H:%M}" in refusal.json()["title"]
+    assert ask_for_token("spammer", "a guess").json() == ask_for_token("mina", "a guess").json()
+
+    standing.unsuspend(spammer, by=None, reason="")
+    assert works(ask_for_token("spammer").json()["token"]) and not works(token)
+    updates = [event.data for event in outbox_events() if event.type == "user.updated"]
+    assert [(one["suspended_reason"], one["staff_id"], one["version"]) for one in updates] == [
+        ("sells watches", str(mina.id), 2),
+        ("", None, 3),
+    ]
+    assert list(Decision.objects.order_by("id").values_list("action", "subject_id", "staff_id")) == [
+        ("suspend", spammer.id, mina.id),
+        ("unsuspend", spammer.id, None),
+    ]
+
+
+def test_a_suspension_ends_by_itself_and_needs_a_reason_and_a_future() -> None:
+    spammer = person("spammer")
+    for reason, until, field in ((" ", None, "reason"), ("x" * 201, None, "reason"), ("spam", now(), "until")):
+        with pytest.raises(BadInput, match=field):
+            standing.suspend(spammer, by=None, reason=reason, until=until)
+    standing.suspend(spammer, by=None, reason="spam", until=now() + HOUR)
+    User.objects.update(suspended_until=now())
+    assert ask_for_token("spammer").status_code == 201
+
+
+@pytest.mark.usefixtures("valkey")
+def test_tokens_end_with_staff_status_password_and_account() -> None:
+    mina = person("mina", is_staff=True)
+    for change in (
+        lambda: standing.set_staff(mina, False, by=None),
+        lambda: services.password_change(mina, password=PASSWORD, new_password="another long one", address="127.0.0.1"),
+        lambda: (standing.revoke_tokens(mina), User.objects.all().delete()),
+    ):
+        token = keys.token_for(mina, HOUR)
+        assert works(token), "also within the second of the last revocation"
+        change()
+        assert not works(token)
+    expiry.sweep()
+    assert Revocation.objects.count() == 1
+    Revocation.objects.update(revoked_at=now() - revoking.LIFETIME_MAX - HOUR)
+    expiry.sweep()
+    assert not Revocation.objects.exists()
+
+
+def test_revocations_survive_a_valkey_that_is_emptied_or_down(valkey: ValkeyServer) -> None:
+    one, other, announcer = person("one"), person("other"), revoking.Announcer()
+    first, second = keys.token_for(one, HOUR), keys.token_for(other, HOUR)
+    standing.revoke_tokens(one)
+    assert not works(first)
+    with valkey.client() as client:
+        client.flushall()
+    assert not works(first)
+    valkey.kill()
+    try:
+        standing.revoke_tokens(other)
+        announcer.check()
+        assert not works(first) and works(second) and announcer.warning() is not None
+    finally:
+        valkey.start()
+    announcer.check()
+    revocations.known = revocations.Revocations()  # a restarted service
+    assert not works(first) and not works(second) and announcer.warning() is None
+
+
+def test_the_last_member_of_staff_stays_unless_the_operator_decides() -> None:
+    mina, member = person("mina", is_staff=True), person("member")
+    services.account_ensure(name="program", is_staff=True)  # nobody can log in as this one
+    with pytest.raises(standing.LastStaff):
+        standing.set_staff(mina, False, by=mina)
+    with pytest.raises(standing.LastStaff):
+        standing.suspend(mina, by=mina, reason="tired")
+    with pytest.raises(PermissionDenied):
+        standing.set_staff(member, True, by=member)
+    standing.set_staff(mina, False, by=None)
+    assert not User.objects.get(id=mina.id).is_staff
+
+
+def test_of_two_who_remove_each_other_one_stays() -> None:
+    one, other = person("one", is_staff=True), person("other", is_staff=True)
+
+    def remove(user_id: int, by: User) -> None:
+        with suppress(PermissionDenied):
+            standing.set_staff(User.objects.get(id=user_id), False, by=by)
+
+    at_once([partial(remove, one.id, other), partial(remove, other.id, one)])
+    assert User.objects.filter(is_staff=True).count() == 1
