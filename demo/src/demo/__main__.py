@@ -53,6 +53,15 @@ def directory(text: str) -> Path:
     return Path(text)
 
 
+def file_or_stream(text: str) -> Path | None:
+    """argparse type: an absolute path; None for `-`."""
+    if not text:
+        raise argparse.ArgumentTypeError("it is empty; the name of a file is needed, or -")
+    if text.endswith("/"):
+        raise argparse.ArgumentTypeError(f"{text} is a directory; the name of a file is needed, such as {text}board.zip")
+    return None if text == "-" else Path(os.path.expanduser(text)).absolute()
+
+
 def positive(text: str) -> float:
     """argparse type: a number above zero."""
     try:
@@ -106,6 +115,10 @@ def build_parser() -> argparse.ArgumentParser:
         default=VERIFY_TIMEOUT_SECONDS_DEFAULT,
         help="seconds to wait for the groups to reach lag 0 (default 60)",
     )
+    backup = add("backup", "Write the databases, keys and uploads into one ZIP file; people may go on writing.")
+    backup.add_argument("file", type=file_or_stream, metavar="FILE", help="a new file, or - for standard output")
+    restore = add("restore", "Make a data directory of a backup; it must be new or empty.")
+    restore.add_argument("file", type=file_or_stream, metavar="FILE", help="what backup has written, or - for standard input")
     _complete_drill(
         add("drill", "Ask the running cluster a question: break it, measure, and restore everything. Without NAME: the list.")
     )

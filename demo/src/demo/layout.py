@@ -133,6 +133,19 @@ class Layout:
         return self.data / "brokers-cluster-id"
 
     @property
+    def restore_marker(self) -> Path:
+        """Exists while a restore fills the directory, and after an interrupted one."""
+        return self.data / "restore-unfinished"
+
+    @property
+    def republish_marker(self) -> Path:
+        """Exists from a restore until the databases have been republished."""
+        return self.data / "republish-pending"
+
+    def database_file(self, service: Service) -> Path:
+        return self.data / service.name / "db.sqlite3"
+
+    @property
     def ledger_directory(self) -> Path:
         return self.data / "ledger"
 
@@ -196,7 +209,7 @@ class Layout:
         }
         settings |= {f"{one.variable}_URL": self.url(one) for one in SERVICES.values()}
         if service.database:
-            settings["DATABASE_URL"] = f"sqlite:///{quote(str(self.data / service.name / 'db.sqlite3'))}"
+            settings["DATABASE_URL"] = f"sqlite:///{quote(str(self.database_file(service)))}"
         if service.keys:
             settings |= {name: str(path) for name, path in self.private_key_files.items()}
             settings["BOARD_COMMAND"] = PROGRAM

@@ -12,9 +12,18 @@ FILE = Path("keys", "origin.json")
 
 def note(data: Path, port_base: int) -> None:
     """Write the file, unless it exists."""
+    _write(data, str(data.resolve()), port_base)
+
+
+def note_unknown(data: Path) -> None:
+    """For a restored board whose original had no such file: wherever that runs, this one is a copy."""
+    _write(data, "the board of the backup", 0)
+
+
+def _write(data: Path, directory: str, port_base: int) -> None:
     if not (data / FILE).exists():
         (data / FILE).parent.mkdir(mode=0o700, exist_ok=True)
-        (data / FILE).write_text(json.dumps({"directory": str(data.resolve()), "port_base": port_base}) + "\n")
+        (data / FILE).write_text(json.dumps({"directory": directory, "port_base": port_base}) + "\n")
 
 
 def copied_from(data: Path, port_base: int) -> str | None:

@@ -20,6 +20,7 @@ def check_data_directory(layout: Layout) -> None:
     """The data directory is new, empty or a board's; it is writable, and its disk has enough space to start."""
     try:
         layout.data.mkdir(parents=True, exist_ok=True)
+        check_restore_finished(layout)
         _check_owner(layout)
         free = shutil.disk_usage(layout.data).free
         layout.log_directory.mkdir(exist_ok=True)
@@ -36,6 +37,12 @@ def check_data_directory(layout: Layout) -> None:
         )
 
 
+def check_restore_finished(layout: Layout) -> None:
+    """The directory is not what a restore has begun."""
+    if layout.restore_marker.exists():
+        raise DemoError(f"the restore into {layout.data} has not finished; if it was interrupted, run it again")
+
+
 def _check_owner(layout: Layout) -> None:
     """An existing directory is a board's: it has the cluster id of a board that was ready, or only the first files of one."""
     if (layout.data / CLUSTER_FILE).is_file():
@@ -43,13 +50,13 @@ def _check_owner(layout: Layout) -> None:
     own = {layout.state_file.parent, layout.drill_directory, layout.log_directory, layout.ledger_directory}
     own |= {layout.public_key_file.parent}
     # ./board simulate, ./board pictures and the second board of the lessons may have run before the first ./board up.
-    known = "valkey", "simulation", "pictures", "lessons", DISK_HAS, *(service.name for service in SERVICES.values())
+    known = "valkey", "simulation", "pictures", "lessons", "uploads", DISK_HAS, *(service.name for service in SERVICES.values())
     own |= {layout.data / name for name in known}
     for brokers in (1, BROKERS):
         made = Layout(layout.data, brokers=brokers)
         own |= {layout.data / made.broker_name(one) for one in made.broker_ids}
     for path in sorted(layout.data.iterdir()):
-        if path != layout.cluster_id_file and not (path in own and path.is_dir()):
+        if path not in (layout.cluster_id_file, layout.republish_marker) and not (path in own and path.is_dir()):
             raise DemoError(
                 f"the directory {layout.data} is not empty and not a board's: it holds {path.name}; nothing was changed there. "
                 "Choose an empty or a new one with --data DIR"

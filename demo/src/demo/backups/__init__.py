@@ -1,0 +1,1 @@
+"""What `./board backup` and `./board restore` are made of (ADR 0047)."""

@@ -1,0 +1,57 @@
+"""`manage.py dump_rows`: one service's part of `./board backup`, which gives the orders on standard input, one a line.
+
+hold       holds the writers and takes a snapshot; answers `held`, or `busy`
+release    answers `released` if they were held until now, or `late`
+dump       writes the rows of the last snapshot (`servicekit.dumps`), and ends
+"""
+
+import select
+import sys
+from typing import Any
+
+from django.core.management.base import BaseCommand, CommandError
+from django.db import DatabaseError, OperationalError, connection
+
+from servicekit import dumps, snapshots
+
+# Writers are held no longer than this, whatever happens to the other services or to the one who gives the orders.
+HOLD_SECONDS_MAX = 1.0
+
+
+class Command(BaseCommand):
+    help = "Write the rows of the database for the board's backup command, which gives orders on standard input."
+    requires_system_checks: list[str] = []  # noqa: RUF012 - Django's own shape
+
+    def handle(self, *args: Any, **options: Any) -> None:
+        try:
+            connection.ensure_connection()
+            _answer("ready")
+            while (order := sys.stdin.readline().strip()) == "hold":
+                in_time = _hold()
+                sys.stdin.readline()
+                _answer("released" if in_time else "late")
+            if order != "dump":
+                raise CommandError(f"the order {order!r} is not allowed; hold, release and dump are")
+            sys.stdout.buffer.writelines(dumps.dump())
+            sys.stdout.buffer.flush()
+        except (dumps.BadDump, DatabaseError) as error:
+            raise CommandError(" ".join(str(error).split())) from error
+
+
+def _hold() -> bool:
+    """Whether the writers were held until the next order came."""
+    try:
+        with snapshots.writers_held():
+            snapshots.begin()
+            _answer("held")
+            return bool(select.select([sys.stdin], [], [], HOLD_SECONDS_MAX)[0])
+    except OperationalError as error:
+        if "locked" not in str(error) and getattr(error.__cause__, "sqlstate", "") != "55P03":  # lock_not_available
+            raise
+        _answer("busy")
+        return False
+
+
+def _answer(word: str) -> None:
+    sys.stdout.write(f"{word}\n")
+    sys.stdout.flush()

@@ -1,0 +1,61 @@
+"""`manage.py load_rows`: one service's part of `./board restore`; standard input has the lines of `servicekit.dumps`.
+
+After the first line it answers `ready`, or ends because it cannot load such rows. It changes nothing before the second line.
+"""
+
+import itertools
+import sys
+from pathlib import Path
+from typing import Any
+
+from django.core.exceptions import ValidationError
+from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.db import DatabaseError, connection
+
+from servicekit import dumps
+
+
+class Command(BaseCommand):
+    help = "Fill an empty database with the rows on standard input, for the board's restore command."
+    requires_system_checks: list[str] = []  # noqa: RUF012 - Django's own shape
+
+    def add_arguments(self, parser: CommandParser) -> None:
+        parser.add_argument("--replace", action="store_true", help="first drop what an interrupted load has left")
+
+    def handle(self, *args: Any, **options: Any) -> None:
+        try:
+            header = dumps.Header.parse(sys.stdin.buffer.readline())
+            dumps.known(header.migrations)
+            if not options["replace"] and not _is_empty():
+                raise dumps.BadDump("the database is not empty")
+            self.stdout.write("ready")
+            self.stdout.flush()
+            second = sys.stdin.buffer.readline()
+            if not second:
+                raise dumps.BadDump("no rows have come")
+            if options["replace"]:
+                _drop()
+            dumps.load(header, itertools.chain([second], sys.stdin.buffer))
+        except (dumps.BadDump, DatabaseError) as error:
+            raise CommandError(" ".join(str(error).split())) from error
+        except (ValueError, LookupError, TypeError, ValidationError) as error:
+            raise CommandError(f"the rows do not fit their tables: {error!r}") from error
+        finally:
+            connection.close()
+
+
+def _is_empty() -> bool:
+    """Without connecting to SQLite, which would make the file."""
+    if connection.vendor == "sqlite":
+        return not Path(connection.settings_dict["NAME"]).exists()
+    return not connection.introspection.table_names()
+
+
+def _drop() -> None:
+    if connection.vendor == "sqlite":
+        for suffix in ("", "-wal", "-shm"):
+            Path(f"{connection.settings_dict['NAME']}{suffix}").unlink(missing_ok=True)
+        return
+    with connection.cursor() as cursor:
+        for table in connection.introspection.table_names():
+            cursor.execute(f"DROP TABLE {connection.ops.quote_name(table)} CASCADE")
