@@ -15,6 +15,7 @@ from django.utils.translation import get_language
 
 from board_web.live.heard import heard
 from board_web.pages.context import choices_of
+from board_web.site.current import current
 
 # For what changes without news: names, views, popular articles, and by how much a list is behind.
 KEPT_SECONDS = 1.0
@@ -51,7 +52,7 @@ def kept_for_guests(view: View) -> View:
         news = heard.mark
         if news is None or settings.SESSION_COOKIE_NAME in request.COOKIES:
             return view(request, *args, **kwargs)
-        key = (request.get_full_path(), get_language(), *choices_of(request).items())
+        key = (request.get_full_path(), get_language(), current.revision, *choices_of(request).items())
         page = _kept.find(key, news)
         if page is None:
             made = view(request, *args, **kwargs)

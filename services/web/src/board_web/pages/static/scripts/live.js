@@ -71,6 +71,8 @@ function rest() {
 
 function showBrokers(brokers) {
   const line = document.querySelector(".brokers");
+  // A public board has none.
+  if (!line) return;
   const all = Object.values(brokers);
   line.replaceChildren(...all.map((isUp) => Object.assign(document.createElement("i"), { className: isUp ? "" : "off" })));
   line.title = all.length ? line.dataset.says.replace("…", `${all.filter(Boolean).length}/${all.length}`) : "";
