@@ -1,4 +1,4 @@
-"""Bounds on guessing passwords and on making accounts: so many attempts in a while.
+"""Bounds on guessing passwords, on making accounts, and on reset mail and downloads: so many attempts in a while.
 
 An attempt to log in is counted before the password is looked at, so many at once are not more than many in a row. Failures for a
 name are counted by network first: from one network nobody can keep a person out who logs in from another.
@@ -10,11 +10,12 @@ from dataclasses import dataclass
 from datetime import timedelta
 
 from django.db import transaction
-from django.db.models import F
+from django.db.models import F, Q
+from django.utils.crypto import salted_hmac
 from servicekit.outbox.publishing import now
 
-from board_web.accounts.models import Attempts
-from board_web.accounts.names import NAME_MAX, fold
+from board_web.accounts.models import Attempts, User
+from board_web.accounts.names import fold
 
 LOG_IN_WINDOW = timedelta(minutes=5)
 PER_NAME_AND_NETWORK = 10
@@ -23,6 +24,10 @@ PER_NAME = 100
 PER_NETWORK = 200
 SIGN_UP_WINDOW = timedelta(hours=1)
 SIGN_UPS_PER_NETWORK = 100
+HOUR = timedelta(hours=1)
+RESET_REQUESTS_PER_NETWORK = 20
+MAILS_PER_ADDRESS = 5
+DOWNLOADS_PER_ACCOUNT = 10
 # A customer of a provider usually has all addresses of such a network.
 IPV6_PREFIX = 64
 
@@ -51,10 +56,31 @@ class LogIn:
 
 def begin_log_in(name: str, address: str) -> LogIn:
     """Count an attempt. TooMany."""
-    network, folded = _network(address), fold(name)[: NAME_MAX + 1]
-    limits = {f"{folded} {network}": PER_NAME_AND_NETWORK, f"name:{folded}": PER_NAME, f"network:{network}": PER_NETWORK}
+    network, who = _network(address), _digest(fold(name))
+    limits = {f"{who} {network}": PER_NAME_AND_NETWORK, f"name:{who}": PER_NAME, f"network:{network}": PER_NETWORK}
     _count(limits, LOG_IN_WINDOW)
     return LogIn(tuple(limits))
+
+
+def forget(name: str) -> None:
+    """No log-in has failed for this name."""
+    who = _digest(fold(name))
+    Attempts.objects.filter(Q(subject=f"name:{who}") | Q(subject__startswith=f"{who} ")).delete()
+
+
+def count_reset_request(address: str) -> None:
+    """TooMany."""
+    _count({f"reset:{_network(address)}": RESET_REQUESTS_PER_NETWORK}, HOUR)
+
+
+def count_mail(user: User) -> None:
+    """By the address, which nobody has confirmed: it may be a stranger's, in many accounts. TooMany."""
+    _count({f"mail:{_digest(user.email.lower())}": MAILS_PER_ADDRESS}, HOUR)
+
+
+def count_download(user: User) -> None:
+    """TooMany."""
+    _count({f"download:{user.id}": DOWNLOADS_PER_ACCOUNT}, HOUR)
 
 
 def count_sign_up(address: str) -> None:
@@ -77,6 +103,11 @@ def _count(limits: dict[str, int], window: timedelta) -> None:
         full = None if is_counted else rows.first()
         if full is not None:
             raise TooMany(max(1, math.ceil((full.ends_at - time).total_seconds())))
+
+
+def _digest(text: str) -> str:
+    """In place of a name or an address, which must be in no file once its account is deleted, whoever types it."""
+    return salted_hmac("attempts", text.encode(errors="replace"), algorithm="sha256").hexdigest()[:32]
 
 
 def _network(address: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network:

@@ -1,4 +1,4 @@
-"""Rows of people and their revoked tokens, of who may sign up and who became staff first, and of failed log-ins."""
+"""Rows of people, their revoked tokens and their departures, of who may sign up and who became staff first, and of attempts."""
 
 from typing import ClassVar
 
@@ -11,6 +11,8 @@ from servicekit.decisions.models import REASON_MAX
 from board_web.accounts.names import NAME_MAX, fold
 
 NOTE_MAX = 60
+# RFC 5321.
+EMAIL_MAX = 254
 
 
 class UserManager(BaseUserManager["User"]):
@@ -30,6 +32,8 @@ class User(AbstractBaseUser):
     folded_name = models.CharField(max_length=NAME_MAX, unique=True)
     # `name` as `names.skeleton` gives it. None where an older account had it before there was this rule.
     skeleton = models.CharField(max_length=NAME_MAX, unique=True, null=True)
+    # Optional, and only for a forgotten password: no page shows it to others, and no event has it.
+    email = models.CharField(max_length=EMAIL_MAX, default="", db_default="")
     is_staff = models.BooleanField(default=False)
     created_at = models.DateTimeField()
     version = models.PositiveBigIntegerField(default=1)
@@ -75,6 +79,20 @@ class Revocation(models.Model):
 
     class Meta:
         db_table = "account_revocation"
+
+
+class Departure(models.Model):
+    """All that stays of a deleted account: pages know whose writer has left, and the worker whose texts to remove."""
+
+    user_id = models.BigIntegerField(primary_key=True)
+    left_at = models.DateTimeField()
+    # Whether the worker has been through all posts, comments and likes once.
+    is_done = models.BooleanField(default=False)
+    # When it looks next; None after the last time.
+    due_at = models.DateTimeField(null=True, db_index=True)
+
+    class Meta:
+        db_table = "account_departure"
 
 
 class SignUpMode(models.Model):

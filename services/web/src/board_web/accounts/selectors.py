@@ -1,14 +1,21 @@
 """Reading."""
 
+import threading
 from collections.abc import Iterable
 
-from board_web.accounts.models import User
+from cachetools import TTLCache
+from django.db.models import Value
+
+from board_web.accounts.models import Departure, User
 from board_web.accounts.names import SHAPE, fold
 
+# What `names_of` gives for somebody who has deleted their account.
+LEFT = ""
 KNOWN_MAX = 10_000
-# Names do not change, and an id without an account never gets one, so each is looked up once. What lets people change their names
-# has to forget them here, in every process.
-_known: dict[int, str | None] = {}
+# For so long a process may show a name that another one has deleted.
+KNOWN_SECONDS = 2.0
+_known = TTLCache[int, str | None](KNOWN_MAX, KNOWN_SECONDS)
+_lock = threading.Lock()
 
 
 def user_by_name(name: str) -> User | None:
@@ -18,16 +25,21 @@ def user_by_name(name: str) -> User | None:
 
 
 def names_of(user_ids: Iterable[int]) -> dict[int, str | None]:
-    """The names of these people, None for those without an account, in one query at most."""
+    """The names of these people, in one query at most: LEFT for those who have left, None for those who never had an account."""
     wanted = set(user_ids)
-    # A copy: another thread may clear it meanwhile.
-    known = _known.copy()
-    names = {user_id: known[user_id] for user_id in wanted & known.keys()}
+    with _lock, _known.timer:
+        names = {user_id: _known[user_id] for user_id in wanted if user_id in _known}
     if missing := wanted - names.keys():
         found: dict[int, str | None] = dict.fromkeys(missing)
-        found.update(User.objects.filter(id__in=missing).values_list("id", "name"))
-        if len(_known) + len(found) > KNOWN_MAX:
-            _known.clear()
-        _known.update(found)
+        left = Departure.objects.filter(user_id__in=missing).values_list("user_id", Value(LEFT))
+        found.update(User.objects.filter(id__in=missing).values_list("id", "name").union(left, all=True))
+        with _lock:
+            _known.update(found)
         names |= found
     return names
+
+
+def forget_names() -> None:
+    """Make this process look them up again."""
+    with _lock:
+        _known.clear()

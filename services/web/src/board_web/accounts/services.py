@@ -70,7 +70,7 @@ def _make_staff_if_first(user: User) -> None:
         FirstStaff.objects.create(user=user)
         User.objects.filter(id=user.id).update(is_staff=True)
         user.is_staff = True
-        log.info("%s signed up first, and is staff", user.name)
+        log.info("user %d signed up first, and is staff", user.id)
 
 
 def account_create(*, name: str, password: str | None, is_staff: bool = False) -> User:
@@ -114,12 +114,17 @@ def log_in(*, name: str, password: str, address: str) -> User:
     return user
 
 
-def password_change(user: User, *, password: str, new_password: str, address: str) -> None:
-    """Ends the person's tokens. WrongPassword, limits.TooMany, ValidationError for the new password."""
+def confirm_password(user: User, *, password: str, address: str) -> None:
+    """For somebody who is logged in; it counts as an attempt to log in. WrongPassword, limits.TooMany."""
     attempt = limits.begin_log_in(user.name, address)
     if not user.check_password(password):
         raise WrongPassword
     attempt.succeeded()
+
+
+def password_change(user: User, *, password: str, new_password: str, address: str) -> None:
+    """Ends the person's tokens. WrongPassword, limits.TooMany, ValidationError for the new password."""
+    confirm_password(user, password=password, address=address)
     check_password_rules(new_password, user)
     user.set_password(new_password)
     with unit_of_work():

@@ -19,7 +19,7 @@ from board_web.accounts import events
 from board_web.accounts.models import Invitation, User
 from board_web.accounts.revoking import revoke_tokens
 
-__all__ = ["REASON_MAX", "LastStaff", "revoke_tokens", "set_staff", "suspend", "unsuspend"]
+__all__ = ["REASON_MAX", "LastStaff", "deciding", "draft", "record", "revoke_tokens", "set_staff", "suspend", "unsuspend"]
 
 
 class LastStaff(FieldConflict):
@@ -34,34 +34,34 @@ def suspend(user: User, *, by: User | None, reason: str, until: datetime | None 
 
     BadInput for `reason` or `until`, LastStaff, PermissionDenied, NotFound.
     """
-    decision = _draft("suspend", user, by, reason)
+    decision = draft("suspend", user, by, reason)
     if not decision.reason:
         raise BadInput("reason", "a reason is needed", "required")
     if until is not None and until <= now():
         raise BadInput("until", "a time in the future is needed", "past")
-    with _deciding(user, by) as is_last_staff:
+    with deciding(user, by) as is_last_staff:
         if is_last_staff:
             raise LastStaff(user)
         if user.is_suspended and (user.suspended_reason, user.suspended_until) == (decision.reason, until):
             return
         user.suspended_at, user.suspended_until, user.suspended_reason = now(), until, decision.reason
         _withdraw(user)
-        _record(user, decision)
+        record(user, decision)
 
 
 def unsuspend(user: User, *, by: User | None, reason: str = "") -> None:
     """Let a person log in again. BadInput for `reason`, PermissionDenied, NotFound."""
-    decision = _draft("unsuspend", user, by, reason)
-    with _deciding(user, by):
+    decision = draft("unsuspend", user, by, reason)
+    with deciding(user, by):
         if user.is_suspended:
             user.suspended_until, user.suspended_reason = None, ""
-            _record(user, decision)
+            record(user, decision)
 
 
 def set_staff(user: User, is_staff: bool, *, by: User | None, reason: str = "") -> None:
     """Make a person staff, or a member again, which ends their tokens. BadInput, LastStaff, PermissionDenied, NotFound."""
-    decision = _draft("grant_staff" if is_staff else "revoke_staff", user, by, reason)
-    with _deciding(user, by) as is_last_staff:
+    decision = draft("grant_staff" if is_staff else "revoke_staff", user, by, reason)
+    with deciding(user, by) as is_last_staff:
         if user.is_staff == is_staff:
             return
         if is_last_staff:
@@ -69,10 +69,10 @@ def set_staff(user: User, is_staff: bool, *, by: User | None, reason: str = "") 
         user.is_staff = is_staff
         if not is_staff:
             _withdraw(user)
-        _record(user, decision)
+        record(user, decision)
 
 
-def _draft(action: str, user: User, by: User | None, reason: str) -> Decision:
+def draft(action: str, user: User, by: User | None, reason: str) -> Decision:
     """With the reason on one line, and without what no database stores. BadInput."""
     reason = " ".join(reason.replace("\0", " ").encode(errors="replace").decode().split())
     if len(reason) > REASON_MAX:
@@ -81,7 +81,7 @@ def _draft(action: str, user: User, by: User | None, reason: str) -> Decision:
 
 
 @contextmanager
-def _deciding(user: User, by: User | None) -> Iterator[bool]:
+def deciding(user: User, by: User | None) -> Iterator[bool]:
     """A transaction in which `user` is up to date; gives whether they are the last of the staff, whom `by` must leave alone.
 
     All staff are locked: of two who remove each other at the same time, the second is no longer allowed to.
@@ -103,7 +103,8 @@ def _withdraw(user: User) -> None:
     Invitation.objects.filter(created_by=user).delete()
 
 
-def _record(user: User, decision: Decision) -> None:
+def record(user: User, decision: Decision) -> None:
+    """Inside `deciding`: store the standing, the decision and the event."""
     user.version += 1
     user.save(update_fields=["is_staff", "suspended_at", "suspended_until", "suspended_reason", "version"])
     decision.save(force_insert=True)

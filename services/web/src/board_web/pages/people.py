@@ -13,14 +13,25 @@ from board_web.accounts import selectors
 def add_names(items: Iterable[dict[str, Any]]) -> None:
     """Put `writer` into each item that has a `writer_id`, and whether that person `has_page`.
 
-    Writers from before there were accounts are known by number, and have none.
+    Writers from before there were accounts are known by number, and have none. Nothing is shown of what somebody wrote who has
+    left, also while its service still has it.
     """
     listed = [item for item in items if item.get("writer_id")]
     names = selectors.names_of(int(item["writer_id"]) for item in listed)
     for item in listed:
         name = names[int(item["writer_id"])]
         item["writer"] = name or _("user %(id)s") % {"id": item["writer_id"]}
-        item["has_page"] = name is not None
+        item["has_page"] = bool(name)
+        if name == selectors.LEFT:
+            _empty(item)
+
+
+def _empty(item: dict[str, Any]) -> None:
+    item |= {"writer": _("former member"), "content": "", "excerpt": ""}
+    if "title" in item:
+        item |= {"title": _("Post of a member who has left"), "modified_at": item.get("created_at")}
+    else:
+        item["deleted"] = True
 
 
 def link(item: dict[str, Any]) -> SafeString:

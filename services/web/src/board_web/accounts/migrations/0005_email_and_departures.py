@@ -1,0 +1,21 @@
+"""An optional e-mail address, and the ids of deleted accounts."""
+
+from django.db import migrations, models
+
+
+class Migration(migrations.Migration):
+    dependencies = (("accounts", "0004_standing"),)
+
+    operations = (
+        migrations.AddField("user", "email", models.CharField(db_default="", default="", max_length=254)),
+        migrations.CreateModel(
+            name="Departure",
+            fields=[
+                ("user_id", models.BigIntegerField(primary_key=True, serialize=False)),
+                ("left_at", models.DateTimeField()),
+                ("is_done", models.BooleanField(default=False)),
+                ("due_at", models.DateTimeField(db_index=True, null=True)),
+            ],
+            options={"db_table": "account_departure"},
+        ),
+    )
