@@ -46,7 +46,7 @@ COPY --from=dependencies /opt/valkey-server /usr/local/bin/valkey-server
 FROM dependencies AS code
 COPY --from=wheel /wheel /wheel
 # A new volume takes over whom these directories belong to.
-RUN pip install --quiet --no-index --no-deps /wheel/*.whl && install -d -o board /keys/public /keys/private /data/ledger
+RUN pip install --quiet --no-index --no-deps /wheel/*.whl && install -d -o board /keys/public /keys/private /data /data/ledger
 
 FROM code AS service
 ARG MEMBER

@@ -1,5 +1,6 @@
 # The board in containers: docker compose up --build --wait
 # Then: docker compose run --rm board seed, or groups, verify, load, jobs, token NAME, staff NAME.
+# A backup: docker compose run --rm -T board backup - > FILE; into a new project: docker compose run --rm -T restore - < FILE
 # Three brokers, PostgreSQL, Valkey, and the services with a web and a worker process each, some with periodic jobs as well.
 # Addresses as with ./board up.
 # Every partition has a replica on each broker and two of them have to be in sync: the board goes on without any one broker.
@@ -41,6 +42,8 @@ x-service-environment: &service-environment
   BOARD_PROXY: ${BOARD_PROXY:-}
   # What links begin with when there is no public address.
   BOARD_LOCAL_URL: http://127.0.0.1:${WEB_PORT:-8000}
+  # Tells the cookies of a restored board from those of its original on the same machine.
+  BOARD_COOKIE_SUFFIX: ${BOARD_COOKIE_SUFFIX:-}
   BOARD_ZONE: ${BOARD_ZONE:-Asia/Seoul}
   LOG_LEVEL: ${LOG_LEVEL:-INFO}
 
@@ -63,9 +66,14 @@ x-health: &health
   start_period: 60s
 
 # Every service is one image in several containers: what runs once before it, then its web process, worker and periodic jobs.
+# All services wait for the keys, so none starts on half a restore.
 x-keys: &keys
   <<: *ours
-  command: [keys]
+  entrypoint: [sh, -ec]
+  command:
+    - |
+      [ ! -e /data/restore-unfinished ] || { echo "the restore has not finished; if it was interrupted, run it again"; false; }
+      exec python3 manage.py keys
 
 x-migrate: &migrate
   <<: *ours
@@ -264,7 +272,7 @@ services:
       <<: [*service-environment, *private-keys]
       DATABASE_URL: postgresql://web@postgres:5432/web
       PGPASSFILE: /passwords/web/pgpass
-    volumes: [public-keys:/keys/public, private-keys:/keys/private, web-password:/passwords/web:ro, ledger:/data/ledger]
+    volumes: [public-keys:/keys/public, private-keys:/keys/private, web-password:/passwords/web:ro, data:/data, ledger:/data/ledger]
 
   web-migrate:
     <<: *migrate
@@ -362,7 +370,7 @@ services:
     image: board/popular
     environment: *popular-environment
     volumes: [public-keys:/keys/public:ro]
-    depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, popular: *started }
+    depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, popular: *started, republish: *completed }
 
   read-view:
     <<: *web
@@ -386,7 +394,7 @@ services:
     image: board/read-view
     environment: *read-view-environment
     volumes: [public-keys:/keys/public:ro]
-    depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, read-view: *started }
+    depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, read-view: *started, republish: *completed }
 
   board:
     <<: *ours
@@ -395,12 +403,37 @@ services:
     entrypoint: [python3, -m, demo]
     command: [--help]
     init: true
-    environment:
+    environment: &commands-environment
       <<: [*service-environment, *private-keys]
       BOARD_IN_COMPOSE: "1"
       BOARD_COMMAND: docker compose run --rm board
       BOARD_DATA: /data
-    volumes: [ledger:/data/ledger, public-keys:/keys/public:ro, private-keys:/keys/private:ro, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro]
+    volumes: [data:/data, ledger:/data/ledger, public-keys:/keys/public:ro, private-keys:/keys/private:ro, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro]
+
+  restore:
+    <<: *ours
+    image: board/web
+    profiles: [commands]
+    entrypoint: [python3, -m, demo, restore]
+    command: ["-"]
+    init: true
+    environment: *commands-environment
+    volumes: [data:/data, public-keys:/keys/public, private-keys:/keys/private, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro]
+    depends_on: { databases: *completed }
+
+  republish:
+    <<: *ours
+    image: board/web
+    entrypoint: [sh, -ec]
+    command:
+      - |
+        [ -e /data/republish-pending ] || exit 0
+        python3 -m demo republish
+        rm -f /data/republish-pending
+    init: true
+    environment: *commands-environment
+    volumes: [data:/data, public-keys:/keys/public:ro, private-keys:/keys/private:ro, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro]
+    depends_on: { web: *started, web-worker: *started, article: *started, article-worker: *started, comment: *started, comment-worker: *started, popular: *started, popular-worker: *started, read-view: *started, read-view-worker: *started }
 
 volumes:
   web-password:
@@ -415,5 +448,7 @@ volumes:
   postgres:
   postgres-socket:
   valkey:
+  # The commands' data directory: uploads, and how far a restore has come.
+  data:
   # What `load` was promised, for `verify`.
   ledger:

@@ -16,7 +16,8 @@ from tinykraft.testing.ports import free_ports
 BROKER_PORTS = ("BROKER_PORT", "BROKER_2_PORT", "BROKER_3_PORT")
 METRICS_PORTS = ("BROKER_METRICS_PORT", "BROKER_2_METRICS_PORT", "BROKER_3_METRICS_PORT")
 PORTS = (*BROKER_PORTS, *METRICS_PORTS, *(f"{service.variable}_PORT" for service in SERVICES.values()))
-ONCE = {"topics", "databases", *(f"{service.name}-migrate" for service in SERVICES.values() if service.database), "web-keys"}
+MIGRATIONS = tuple(f"{service.name}-migrate" for service in SERVICES.values() if service.database)
+ONCE = {"topics", "databases", *MIGRATIONS, "web-keys", "republish"}
 BROKERS = ("broker-1", "broker-2", "broker-3")
 JOBS = tuple(f"{service.name}-jobs" for service in SERVICES.values() if service.jobs)
 RUNNING = {*BROKERS, "postgres", "valkey", *SERVICES, *(f"{name}-worker" for name in SERVICES), *JOBS}

@@ -91,10 +91,11 @@ def test_secrets_are_in_the_containers_of_one_service_and_of_the_operator(contai
     def having(volume: str) -> set[str]:
         return {name for name, one in containers.items() if any(v["source"] == volume for v in one.get("volumes", []))}
 
-    assert having("private-keys") == {"web", "web-worker", "web-keys", "web-migrate", "board"}
+    operators = {"board", "restore", "republish"}
+    assert having("private-keys") == {"web", "web-worker", "web-keys", "web-migrate"} | operators
     assert having("postgres-socket") == {"postgres", "databases"}
     for name in (name for name, service in SERVICES.items() if service.database):
-        assert having(f"{name}-password") == {one for one in containers if one.startswith(name)} | {"databases", "board"}
+        assert having(f"{name}-password") == {one for one in containers if one.startswith(name)} | {"databases"} | operators
 
 
 def test_no_image_of_ours_is_ever_pulled_and_each_is_built_by_up(containers: Containers) -> None:

@@ -95,12 +95,40 @@ COMMANDS = """
     entrypoint: [python3, -m, demo]
     command: [--help]
     init: true
-    environment:
+    environment: &commands-environment
       <<: [*service-environment, *private-keys]
       MARK: "1"
       BOARD_COMMAND: docker compose run --rm board
       BOARD_DATA: /data
-    volumes: [ledger:/data/ledger, public-keys:/keys/public:ro, private-keys:/keys/private:ro, MOUNTS]
+    volumes: [data:/data, ledger:/data/ledger, public-keys:/keys/public:ro, private-keys:/keys/private:ro, MOUNTS]
+"""
+# `restore` writes the keys, and needs databases that nothing has migrated. At the next `up`, `republish` does what `./board up`
+# does after a restore. The periodic jobs wait for it: `up --wait` fails when a container ends that nothing waits for.
+RESTORING = """
+  restore:
+    <<: *ours
+    image: board/IMAGE
+    profiles: [commands]
+    entrypoint: [python3, -m, demo, restore]
+    command: ["-"]
+    init: true
+    environment: *commands-environment
+    volumes: [data:/data, public-keys:/keys/public, private-keys:/keys/private, MOUNTS]
+    depends_on: { databases: *completed }
+
+  republish:
+    <<: *ours
+    image: board/IMAGE
+    entrypoint: [sh, -ec]
+    command:
+      - |
+        [ -e /data/republish-pending ] || exit 0
+        python3 -m demo republish
+        rm -f /data/republish-pending
+    init: true
+    environment: *commands-environment
+    volumes: [data:/data, public-keys:/keys/public:ro, private-keys:/keys/private:ro, MOUNTS]
+    depends_on: { STARTED }
 """
 
 
@@ -129,7 +157,8 @@ def _blocks(services: list[Service]) -> Iterator[str]:
     keys = [f"{service.name}-keys" for service in services if service.keys]
     for service in services:
         yield from _service(service, keys)
-    commands = COMMANDS.replace("IMAGE", services[0].name).replace("MARK", MARK)
+    started = ", ".join(f"{service.name}{kind}: *started" for service in services for kind in ("", "-worker"))
+    commands = (COMMANDS + RESTORING).replace("IMAGE", services[0].name).replace("MARK", MARK).replace("STARTED", started)
     yield commands.replace("MOUNTS", ", ".join(f"{_password(owner)}:ro" for owner in owners))
     yield "\nvolumes:\n" + "".join(f"  {owner.name}-password:\n" for owner in owners)
 
@@ -155,7 +184,7 @@ def _service(service: Service, keys: list[str]) -> Iterator[str]:
     own = own or {name: "started"}
     yield _container(service, "worker", once | own)
     if service.jobs:
-        yield _container(service, "jobs", once | own)
+        yield _container(service, "jobs", once | own | {"republish": "completed"})
 
 
 def _container(service: Service, kind: str, needs: dict[str, str], *, first: bool = False) -> str:
@@ -174,7 +203,7 @@ def _container(service: Service, kind: str, needs: dict[str, str], *, first: boo
     volumes = ["public-keys:/keys/public", "private-keys:/keys/private"] if service.keys else ["public-keys:/keys/public:ro"]
     volumes += [f"{_password(service)}:ro"] * service.database
     # `down --volumes` would leave a volume that only a container with a profile has, and `verify` would miss the old posts.
-    volumes += ["ledger:/data/ledger"] * (kind == "keys")
+    volumes += ["data:/data", "ledger:/data/ledger"] * (kind == "keys")
     lines += [f"    volumes: [{', '.join(volumes)}]"]
     if needs:
         lines += ["    depends_on: { " + ", ".join(f"{other}: *{state}" for other, state in needs.items()) + " }"]

@@ -35,12 +35,11 @@ def _check_empty(layout: Layout) -> None:
     allowed = {layout.data / DISK_HAS, layout.lock_file.parent}
     if layout.restore_marker.exists():
         allowed |= {layout.restore_marker, *_restored(layout)}
-    for path in sorted(set(layout.data.iterdir()) - allowed):
-        if not path.is_dir() or any(path.iterdir()):
-            raise DemoError(
-                f"{layout.data} is not empty: it holds {path.name}. Nothing was changed; "
-                "move the directory away, or choose a new one with --data DIR"
-            )
+    if others := set(layout.data.iterdir()) - allowed:
+        raise DemoError(
+            f"{layout.data} is not empty: it holds {min(others).name}. Nothing was changed; "
+            "move the directory away, or choose a new one with --data DIR"
+        )
 
 
 def check_space(layout: Layout, needed: int) -> None:
