@@ -29,6 +29,7 @@ NAMES = (
 )
 VARIABLES = {"article": "ARTICLE_URL", "comment": "COMMENT_URL", "popular": "POPULAR_URL", "read-view": "READ_VIEW_URL"}
 TITLE_MAX = 200
+PINNED_MAX = 5
 
 
 class Refusal(Exception):
@@ -90,6 +91,10 @@ class BoardServices:
         # The records that a group was to handle again, and the status of its answer.
         self.replayed: list[tuple[str, Json]] = []
         self.replay_status = 200
+        # Service -> the decisions of staff, the newest last.
+        self.decisions: dict[str, list[Json]] = {"article": [], "comment": []}
+        # How much of a writer's one request removes.
+        self.batch = 100
         self.asked: list[tuple[str, str, str]] = []
         self._keys: dict[tuple[str, str], tuple[Json, Json]] = {}
         self._last_id = 1000
@@ -134,6 +139,10 @@ class BoardServices:
             "version": 1,
             "like_count": 0,
             "like_version": 0,
+            "hidden_reason": "",
+            "locked": False,
+            "pinned": False,
+            "moderation_version": 0,
         } | given
         self.now.articles[article["id"]] = article
         return article
@@ -156,6 +165,7 @@ class BoardServices:
             "version": 1,
             "depth": parent["depth"] + 1 if parent else 1,
             "deleted": False,
+            "hidden_reason": "",
         } | given
         place = len(thread)
         if parent is not None:
@@ -191,9 +201,64 @@ class BoardServices:
         if asked.method != "GET" and asked.caller is None:
             raise Refusal(401, "not_authenticated")
         with self._lock:
+            if asked.path == "/v1/decisions":
+                found = [one for one in self.decisions[asked.service] if int(one["id"]) < int(asked.query.get("cursor", 2**63))]
+                return {"items": found[::-1][: int(asked.query["page_size"])]}
+            if asked.path.startswith("/v1/writers/") and (asked.method == "DELETE" or asked.service == "article"):
+                return self._of_writer(asked)
+            if asked.path.endswith(("/hidden", "/locked", "/pinned", "/board")):
+                return self._moderate(asked)
             if asked.service == "comment":
                 return self._comments(asked)
             return self._articles(asked)
+
+    def _of_writer(self, asked: Question) -> Json:
+        """All articles of a person; removing them, their comments or their likes."""
+        writer_id, what = writer_of(asked), asked.path.rpartition("/")[2]
+        if asked.caller is None or not (asked.caller.is_staff or str(asked.caller.id) == writer_id):
+            raise Refusal(403, "permission_denied")
+        written = {
+            "articles": list(self.now.articles.values()),
+            "comments": [one for thread in self.now.comments.values() for one in thread if not one["deleted"]],
+            "likes": [{"id": article_id, "writer_id": user_id} for article_id, user_id in self.now.likes],
+        }
+        found = [one for one in written[what] if one["writer_id"] == writer_id]
+        if asked.method == "GET":
+            return {"items": found[::-1][: int(asked.query["page_size"])], "next_cursor": None}
+        for one in found[: self.batch]:
+            if what == "articles":
+                self.now.deleted.add(self.now.articles.pop(one["id"])["id"])
+            elif what == "comments":
+                one |= {"deleted": True, "content": ""}
+            else:
+                self.now.likes.remove((one["id"], writer_id))
+        return {"removed": len(found[: self.batch]), "remaining": len(found[self.batch :])}
+
+    def _moderate(self, asked: Question) -> Json:
+        if not asked.caller.is_staff:
+            raise Refusal(403, "permission_denied")
+        subject_id, state = asked.path.split("/")[3:]
+        is_set, reason = asked.method == "PUT", (asked.body | asked.query).get("reason", "")
+        comments = (one for thread in self.now.comments.values() for one in thread)
+        subject = next((one for one in comments if one["id"] == subject_id), None) or self._find(subject_id)
+        if state == "pinned" and is_set and sum(one["pinned"] for one in self.now.articles.values()) >= PINNED_MAX:
+            raise Refusal(409, "conflict", errors=[{"field": "pinned", "problem": "too many", "code": "too_many_pinned"}])
+        if state in ("locked", "pinned"):
+            subject |= {state: is_set, "moderation_version": subject["moderation_version"] + 1}
+        else:
+            subject |= {"board_id": asked.body["board_id"]} if state == "board" else {"hidden_reason": reason if is_set else ""}
+            subject["version"] += 1
+        actions = {"hidden": ("restore", "hide"), "locked": ("unlock", "lock"), "pinned": ("unpin", "pin"), "board": ("", "move")}
+        self._last_id += 1
+        self.decision(asked.service, actions[state][is_set], subject_id, staff_id=str(asked.caller.id), reason=reason)
+        return subject
+
+    def decision(self, service: str, action: str, subject_id: str, **given: Any) -> None:
+        """A new entry in the log of a service."""
+        entry = {"id": str(self._last_id), "action": action, "kind": service, "subject_id": subject_id, "article_id": None}
+        self.decisions[service].append(
+            entry | {"staff_id": None, "reason": "", "created_at": format_time(datetime.now(UTC))} | given
+        )
 
     def _replay(self, asked: Question) -> Json:
         if asked.caller is None or not asked.caller.is_staff:
@@ -233,12 +298,15 @@ class BoardServices:
             article = state.articles.get(article_id)
             if article is not None and article.get("hidden_reason"):
                 raise Refusal(410, "deleted")
-            if article is None or article["version"] < int(asked.query.get("at_least", 0)):
+            wanted = {"version": "at_least", "moderation_version": "moderation_at_least"}
+            if article is None or any(article[name] < int(asked.query.get(least, 0)) for name, least in wanted.items()):
                 if article_id in state.deleted | self.now.deleted:
                     raise Refusal(410, "deleted")
                 if article is None:
                     state.asked_for.add(article_id)
                 article = state.articles[article_id] = copy.copy(self._find(article_id))
+                if article["hidden_reason"]:
+                    raise Refusal(410, "deleted")
             liked = (article_id, str(asked.caller.id)) in self.now.likes if asked.caller else None
             return self._shown(article) | {"liked": liked}
         return self._list(asked)
@@ -268,6 +336,8 @@ class BoardServices:
             items.append(item)
         next_cursor = "-".join(map(str, order(found[first + size - 1]))) if len(found) > first + size else None
         page = {"items": items, "next_cursor": next_cursor, "total": len(found), "sort": asked.query.get("sort", "new")}
+        if "board_id" in asked.query and not first:
+            page["pinned"] = [self._shown(one) for one in found if one["pinned"]]
         return page | {"deleted": sorted((state.deleted | hidden) & set(asked.query.get("ids", "").split(",")))}
 
     def _order(self, sort: str) -> Callable[[Json], tuple[int, int]]:
@@ -328,6 +398,7 @@ class BoardServices:
             if asked.body.get("version", article["version"]) != article["version"]:
                 raise Refusal(409, "conflict", current=article)
             article |= {"title": asked.body["title"], "content": asked.body["content"], "version": article["version"] + 1}
+            article["modified_at"] = format_time(datetime.now(UTC))
         if asked.method == "DELETE":
             self.now.deleted.add(article["id"])
             del self.now.articles[article["id"]]
@@ -364,6 +435,13 @@ class BoardServices:
         for access in (self._access(one, asked.caller) for one in self.now.articles.values() if one["id"] in named):
             if not access["readable"] or (access["hidden"] and asked.method != "GET"):
                 raise Refusal(403, "article_hidden")
+            if self.now.articles[access["id"]]["locked"] and asked.method != "GET" and not asked.caller.is_staff:
+                raise Refusal(403, "article_locked")
+
+    @staticmethod
+    def _as_read_by(caller: Any, comment: Json) -> Json:
+        is_theirs = caller is not None and (caller.is_staff or str(caller.id) == comment["writer_id"])
+        return comment | {"content": ""} if comment["hidden_reason"] and not is_theirs else comment
 
     def _comments(self, asked: Question) -> Any:
         if asked.method != "DELETE" and not asked.path.startswith("/v1/writers/"):
@@ -377,7 +455,7 @@ class BoardServices:
             thread = self.now.comments.get(asked.query["article_id"], [])
             first, size = int(asked.query.get("cursor", 0)), int(asked.query["page_size"])
             return {
-                "items": thread[first : first + size],
+                "items": [self._as_read_by(asked.caller, one) for one in thread[first : first + size]],
                 "next_cursor": str(first + size) if len(thread) > first + size else None,
                 "comment_count": sum(not one["deleted"] for one in thread),
                 "comment_version": self.now.comment_versions.get(asked.query["article_id"], 0),
@@ -398,7 +476,7 @@ class BoardServices:
             for comment in thread:
                 if comment["id"] == comment_id:
                     self._change_comment(comment, asked)
-                    return comment
+                    return self._as_read_by(asked.caller, comment)
         raise Refusal(404, "not_found")
 
     def _change_comment(self, comment: Json, asked: Question) -> None:

@@ -21,6 +21,7 @@ INSTALLED_APPS = [
     "board_web.accounts",
     "board_web.counting",
     "board_web.site",
+    "board_web.moderation",
     "django.contrib.auth",
     "django.contrib.contenttypes",
     "django.contrib.sessions",

@@ -80,6 +80,12 @@ def articles_by(writer_id: int, *, page_size: int, cursor: str | None) -> Json:
     return _listed({"page_size": page_size, "cursor": cursor}, f"writers/{writer_id}/articles")
 
 
+def hidden_articles_by(writer_id: int, user: User, *, among: int) -> list[Json]:
+    """Those of a writer's newest articles that staff have hidden. For that writer and staff."""
+    url = f"{settings.ARTICLE_URL}/v1/writers/{writer_id}/articles"
+    return [one for one in ask("GET", url, user=user, query={"page_size": among}).body["items"] if one["hidden_reason"]]
+
+
 def articles_by_id(article_ids: list[str]) -> list[Json]:
     """Those of them that can be read, as lists show them."""
     items: list[Json] = _listed({"ids": ",".join(article_ids)})["items"]
@@ -93,11 +99,10 @@ def article_states(article_ids: list[str]) -> list[Json]:
     return items
 
 
-def comment_states(comment_ids: list[str]) -> list[Json]:
+def comment_states(comment_ids: list[str], user: User | None = None) -> list[Json]:
     """Those of them that are not deleted."""
-    items: list[Json] = ask("GET", f"{settings.COMMENT_URL}/v1/comments/states", query={"ids": ",".join(comment_ids)}).body[
-        "items"
-    ]
+    query = {"ids": ",".join(comment_ids)}
+    items: list[Json] = ask("GET", f"{settings.COMMENT_URL}/v1/comments/states", user=user, query=query).body["items"]
     return items
 
 
@@ -113,15 +118,16 @@ def replay(service_url: str, user: User, *, topic: str, partition: int, offset: 
     ask("POST", f"{service_url}/v1/replays", user=user, body=body)
 
 
-def article(article_id: int, *, user: User | None, at_least: int | None = None) -> Json:
-    """One article with its content, and `liked` for a user."""
+def article(article_id: int, *, user: User | None, at_least: int | None = None, moderation_at_least: int | None = None) -> Json:
+    """One article with its content, and `liked` for a user; of these versions or later ones."""
     url = f"{settings.READ_VIEW_URL}/v1/articles/{article_id}"
+    query = {"at_least": at_least, "moderation_at_least": moderation_at_least}
 
     def source() -> Json:
         return article_source(article_id, user) | {"event": None, "liked": None}
 
     try:
-        return _from_read_view(lambda: ask("GET", url, user=user, query={"at_least": at_least}).body, source)
+        return _from_read_view(lambda: ask("GET", url, user=user, query=query).body, source)
     except Refused as refusal:
         if user is None or refusal.status not in (HTTPStatus.GONE, HTTPStatus.NOT_FOUND):
             raise
@@ -160,8 +166,9 @@ def article_edit(user: User, article_id: int, *, title: str, content: str, versi
     return found
 
 
-def article_delete(user: User, article_id: int) -> None:
-    ask("DELETE", f"{settings.ARTICLE_URL}/v1/articles/{article_id}", user=user)
+def article_delete(user: User, article_id: int, reason: str = "") -> None:
+    """`reason` is for the log, when staff delete what somebody else wrote."""
+    ask("DELETE", f"{settings.ARTICLE_URL}/v1/articles/{article_id}", user=user, query={"reason": reason or None})
 
 
 def like(user: User, article_id: int, *, liked: bool) -> Json:
@@ -217,8 +224,8 @@ def comment_edit(user: User, comment_id: int, *, content: str, version: int | No
     ask("PATCH", f"{settings.COMMENT_URL}/v1/comments/{comment_id}", user=user, body=body)
 
 
-def comment_delete(user: User, comment_id: int) -> None:
-    ask("DELETE", f"{settings.COMMENT_URL}/v1/comments/{comment_id}", user=user)
+def comment_delete(user: User, comment_id: int, reason: str = "") -> None:
+    ask("DELETE", f"{settings.COMMENT_URL}/v1/comments/{comment_id}", user=user, query={"reason": reason or None})
 
 
 def may_write(user: User | None, shown: Json) -> bool:

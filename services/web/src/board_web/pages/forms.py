@@ -6,6 +6,7 @@ from typing import Any
 from django import forms
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
+from servicekit.decisions.models import REASON_MAX
 from servicekit.normalizing import MARKS_MAX, TooManyMarks, nfc
 from servicekit.problems import BadInput, Unavailable
 
@@ -21,6 +22,7 @@ REQUIRED = {
     "password": _("Enter your password."),
     "new_password": _("Enter a new password."),
     "title": _("Enter a title."),
+    "reason": _("Give a reason."),
     "content": _("Enter some text."),
 }
 TOO_LONG = _("At most %(limit_value)d characters are allowed; this has %(show_value)d.")
@@ -69,6 +71,9 @@ def explain(code: str, problem: str = "") -> str:
         "name_length": _("Enter a name of 2 to 20 characters."),
         "name_letters": _("Use only Hangul, letters, digits, _ and -, without spaces, and start with a letter."),
         "conflict": _("This text has been changed in the meantime."),
+        "article_locked": _("This post is locked."),
+        "too_many_pinned": _("This board has as many pinned posts as it can have. Unpin one first."),
+        "hidden": _("This comment was hidden by staff."),
         "permission_denied": _("Only the author can do this."),
         "not_found": _("This no longer exists."),
         "does_not_exist": _("This no longer exists."),
@@ -105,6 +110,16 @@ class TextField(WholeField):
 
     def validate(self, value: Any) -> None:
         super().validate(value.strip())
+
+
+class LineField(WholeField):
+    """A short text that is shown in one line. It is typed into a box, where Enter presses none of the form's buttons."""
+
+    def __init__(self, **options: Any) -> None:
+        super().__init__(widget=forms.Textarea({"rows": 2}), required=False, **options)
+
+    def to_python(self, value: Any) -> str:
+        return " ".join(super().to_python(value).split())
 
 
 class SignUpForm(Form):
@@ -210,3 +225,17 @@ class CommentEditForm(Form):
     # Pages of the release before have none.
     version = forms.IntegerField(widget=forms.HiddenInput, min_value=1, required=False)
     content = TextField(label=_("Text"), max_length=COMMENT_MAX, rows=4)
+
+
+class ReasonForm(Form):
+    """Why staff decide something."""
+
+    reason = LineField(
+        label=_("Reason"),
+        max_length=REASON_MAX,
+        help_text=_("Everybody can read it in the moderation log. Do not quote the text or name anybody."),
+    )
+
+    def __init__(self, data: Any, *, is_required: bool = False, **options: Any) -> None:
+        super().__init__(data, **options)
+        self.fields["reason"].required = is_required

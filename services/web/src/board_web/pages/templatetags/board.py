@@ -30,8 +30,8 @@ REMEMBERED = 2048
 REMEMBERED_BYTES = 16 << 20
 MINUTE, HOUR = 60, 3600
 # What is shown of an article in a list, and of a comment. What a template shows besides has to be added here.
-ROW = ("id", "title", "comment_count", "like_count", "view_count", "writer", "has_page", "on_its_way")
-COMMENT = ("id", "content", "writer", "has_page", "modified_at", "deleted")
+ROW = ("id", "title", "comment_count", "like_count", "view_count", "writer", "has_page", "on_its_way", "is_on_top")
+COMMENT = ("id", "content", "writer", "has_page", "modified_at", "deleted", "hidden_reason", "is_blocked")
 Shown = tuple[tuple[str, Any], ...]
 
 
@@ -59,13 +59,21 @@ def article_rows(items: list[dict[str, Any]], with_boards: bool) -> SafeString:
 
 
 @register.simple_tag
-def thread_entry(entry: Entry, reader: Any) -> SafeString:
-    """One comment as its reader may use it, up to where its replies begin."""
+def thread_entry(entry: Entry, reader: Any, is_closed: bool = False) -> SafeString:
+    """One comment as its reader may use it, up to where its replies begin. `is_closed`: the reader may not write here."""
     is_mine = str(reader.id) == entry.comment["writer_id"]
     time = ago(entry.comment["created_at"])
     answers = people.link(entry.answers) if entry.answers else None
-    more = answers, is_mine or reader.is_staff, entry.earlier, is_mine, entry.replies
-    return _render("pages/_comment.html", _shown(entry.comment, COMMENT), time, more, _language())
+    is_open = not is_closed and not entry.comment.get("hidden_reason")
+    allowed = (
+        ("may_reply", is_open),
+        ("may_edit", is_open and is_mine),
+        ("may_delete", is_mine or reader.is_staff),
+        ("may_report", reader.is_authenticated and not is_mine and not reader.is_staff),
+        ("may_moderate", reader.is_staff),
+    )
+    more = answers, entry.earlier, entry.replies
+    return _render("pages/_comment.html", _shown(entry.comment, COMMENT) + allowed, time, more, _language())
 
 
 def _shown(item: dict[str, Any], names: tuple[str, ...]) -> Shown:

@@ -10,8 +10,10 @@ from servicekit.problems import Unavailable
 
 from board_web.accounts.models import User
 from board_web.counting.reading import readers
+from board_web.moderation import blocks, reports
+from board_web.moderation.models import Kind
 from board_web.pages import board, people, threads
-from board_web.pages.forms import ArticleForm, CommentForm, EditForm, Form
+from board_web.pages.forms import ArticleForm, CommentForm, EditForm, Form, ReasonForm
 from board_web.pages.own_writes import OwnWrites
 from board_web.pages.read_counts import add_views
 from board_web.pages.templatetags.board import name
@@ -30,7 +32,8 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     if own.has_deleted(article_id):
         raise Refused(HTTPStatus.GONE, {})
     thread = part(lambda: board.comments(article_id, page_size=COMMENTS, cursor=cursor, user=user))
-    article = own.complete(board.article(article_id, user=user, at_least=own.version_of(article_id)))
+    version, moderation = own.version_of(article_id), own.version_of(article_id, "moderation_version")
+    article = own.complete(board.article(article_id, user=user, at_least=version, moderation_at_least=moderation))
     if not article.get("hidden_reason"):
         readers.reads(request, article_id)
     comments = part_or_none(thread)
@@ -38,7 +41,10 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
         # They were deleted.
         return see_other(f"/a/{article_id}/comments/latest")
     add_views([article])
-    people.add_names([article, *(comments["items"] if comments is not None else [])])
+    written, blocked = [article, *(comments["items"] if comments is not None else [])], blocks.ids_blocked_by(user)
+    people.add_names(written)
+    for item in written:
+        item["is_blocked"] = item["writer_id"] in blocked
     context = {
         "article": article,
         "board": board.boards.by_id(article["board_id"]),
@@ -46,6 +52,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
         "thread": threads.build(comments["items"]) if comments is not None else [],
         "is_later_page": cursor is not None,
         "is_mine": user is not None and str(user.id) == article["writer_id"],
+        "is_closed": bool(article.get("hidden_reason") or (article.get("locked") and not (user and user.is_staff))),
         "is_late": article.get("event") is None and own.is_late(article_id),
         "form": CommentForm(),
     }
@@ -117,13 +124,16 @@ def delete(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
     """Asks first."""
     article = board.article_source(article_id, user)
     shown = board.boards.by_id(article["board_id"])
-    if not user.is_staff and article["writer_id"] != str(user.id):
+    is_mine = article["writer_id"] == str(user.id)
+    if not user.is_staff and not is_mine:
         raise PermissionDenied
-    if request.method == "POST":
-        board.article_delete(user, article_id)
+    form = ReasonForm(request.POST if request.method == "POST" else None)
+    if form.is_valid():
+        board.article_delete(user, article_id, form.cleaned_data["reason"])
         OwnWrites(request.session).deleted(article_id)
+        reports.close(Kind.ARTICLE, article_id)
         return see_other(f"/b/{shown['slug']}?{DELETED}" if shown is not None else "/")
-    return render(request, "pages/delete.html", {"title": article["title"], "back": f"/a/{article_id}"})
+    return form_page(request, "pages/delete.html", form, title=article["title"], back=f"/a/{article_id}", is_mine=is_mine)
 
 
 @require_http_methods(["GET", "HEAD", "POST"])

@@ -7,14 +7,15 @@ from urllib.parse import urlencode
 
 from django.core.exceptions import PermissionDenied
 from django.http import Http404, HttpRequest, HttpResponse
-from django.shortcuts import render
 from django.utils.translation import gettext as _
 from django.views.decorators.http import require_http_methods, require_safe
 from servicekit.problems import Unavailable
 
 from board_web.accounts.models import User
+from board_web.moderation import reports
+from board_web.moderation.models import Kind
 from board_web.pages import board, people
-from board_web.pages.forms import CommentEditForm, CommentForm
+from board_web.pages.forms import CommentEditForm, CommentForm, ReasonForm
 from board_web.pages.own_writes import OwnWrites
 from board_web.pages.upstream import Refused
 from board_web.pages.views.answers import form_page, see_other
@@ -171,14 +172,17 @@ def edit(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
 def delete(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
     """Asks first. Where the comment was, which is before the one that followed it, the page says that it is gone."""
     comment = board.comment(comment_id, user)
-    if not user.is_staff and comment["writer_id"] != str(user.id):
+    is_mine = comment["writer_id"] == str(user.id)
+    if not user.is_staff and not is_mine:
         raise PermissionDenied
-    if request.method == "POST":
+    form = ReasonForm(request.POST if request.method == "POST" else None)
+    if form.is_valid():
         place, page = _around(request, comment_id)
         following = list(dropwhile(lambda one: one["id"] != str(comment_id), page))[1:]
-        board.comment_delete(user, comment_id)
+        board.comment_delete(user, comment_id, form.cleaned_data["reason"])
+        reports.close(Kind.COMMENT, comment_id)
         if following and following[0]["parent_id"] == str(comment_id):
             # With replies it keeps its place, and says so itself.
             return see_other(_address(place, f"c{comment_id}"))
         return see_other(_address(place, "deleted", deleted=following[0]["id"] if following else LAST))
-    return render(request, "pages/delete.html", {"comment": comment, "back": f"/c/{comment_id}"})
+    return form_page(request, "pages/delete.html", form, comment=comment, back=f"/c/{comment_id}", is_mine=is_mine)

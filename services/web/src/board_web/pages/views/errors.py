@@ -22,6 +22,8 @@ log = logging.getLogger(__name__)
 API = "/v1/"
 # The code by which the comment service refuses everything about a hidden post.
 HIDDEN = "article_hidden"
+# And the one for changes of a locked post and its comments.
+LOCKED = "article_locked"
 # Fields of a form that must not be sent back, or whose names begin so.
 NOT_TEXT = ("csrfmiddlewaretoken", "password", "new_password", "login-")
 
@@ -46,8 +48,8 @@ def _render(request: HttpRequest, template: str, context: dict[str, Any], status
 
 
 def is_about_the_post(refusal: Refused) -> bool:
-    """Whether a comment was refused because its post is deleted or hidden: no other text would be taken."""
-    return refusal.status == HTTPStatus.GONE or refusal.problem.get("code") == HIDDEN
+    """Whether a comment was refused because its post is deleted, hidden or locked: no other text would be taken."""
+    return refusal.status == HTTPStatus.GONE or refusal.problem.get("code") in (HIDDEN, LOCKED)
 
 
 def refused(request: HttpRequest, refusal: Refused) -> HttpResponse:
@@ -57,6 +59,8 @@ def refused(request: HttpRequest, refusal: Refused) -> HttpResponse:
     # A bad request is one of an address that somebody changed: forms show what is wrong with them themselves.
     if refusal.status in (HTTPStatus.NOT_FOUND, HTTPStatus.BAD_REQUEST):
         return _nothing_here(request)
+    if refusal.problem.get("code") == LOCKED:
+        return _page(request, 403, _("This post is locked."), _("It takes no new comments or edits."))
     if refusal.status == HTTPStatus.FORBIDDEN and (request.method != "POST" or is_about_the_post(refusal)):
         # Everybody may read everything else.
         return _page(request, 403, _("This post was hidden by a moderator."), _("Its author can still read it."))
@@ -73,6 +77,10 @@ def _nothing_here(request: HttpRequest) -> HttpResponse:
 
 def _not_allowed(request: HttpRequest) -> HttpResponse:
     return _page(request, 403, _("You don't have permission to do this."), _("Only the author can edit or delete it."))
+
+
+def staff_only(request: HttpRequest) -> HttpResponse:
+    return _page(request, 403, _("Only for staff"), _("Your account is not one of this board's staff."))
 
 
 def not_accepted(request: HttpRequest) -> HttpResponse:

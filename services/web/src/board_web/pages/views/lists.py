@@ -12,6 +12,7 @@ from django.views.decorators.http import require_safe
 
 from board_web.accounts.models import User
 from board_web.accounts.selectors import user_by_name
+from board_web.moderation.blocks import ids_blocked_by
 from board_web.pages import board, people
 from board_web.pages.kept_lists import kept_for_guests
 from board_web.pages.own_writes import OwnWrites
@@ -24,9 +25,13 @@ from board_web.pages.views.signed_in import user_of
 
 HOME_POPULAR = 5
 HOME_NEWEST = 25
+# Asked for those who have blocked somebody, so that enough are left.
+HOME_NEWEST_MAX = 100
 ROWS = 40
 SORTS = {board.NEWEST: _("Newest"), "active": _("Recently commented"), "liked": _("Most liked")}
 PERSON_ROWS = 20
+# A person is shown which of so many of their newest posts are hidden.
+HIDDEN_AMONG = 50
 POPULAR_DAYS = 7
 # As the popular service counts; a view is one point.
 LIKE_POINTS, COMMENT_POINTS = 3, 2
@@ -37,20 +42,32 @@ NOTICED_MS = 2000
 @require_safe
 @kept_for_guests
 def home(request: HttpRequest) -> HttpResponse:
-    asked = part(board.popular), part(lambda: board.articles(board_id=None, page_size=HOME_NEWEST))
+    blocked = ids_blocked_by(user_of(request))
+    size = HOME_NEWEST_MAX if blocked else HOME_NEWEST
+    asked = part(board.popular), part(lambda: board.articles(board_id=None, page_size=size))
     popular, newest = part_or_none(asked[0]), part_or_none(asked[1])
-    popular = popular[:HOME_POPULAR] if popular is not None else None
+    popular = _without(blocked, popular)[:HOME_POPULAR] if popular is not None else None
     own = OwnWrites(request.session)
-    items = own.complete_list(newest["items"], None) if newest is not None else None
+    items = own.complete_list(_without(blocked, newest["items"])[:HOME_NEWEST], None) if newest is not None else None
     _complete([*(popular or []), *(items or [])])
     add_views(items or [])
     context = {
         "popular": popular,
+        "blocked": blocked,
+        "all_blocked": newest is not None and _are_all_by(blocked, newest["items"]),
         "items": items,
         "is_late": own.any_late(items or []),
         "behind_seconds": _behind(newest) if newest is not None else 0,
     }
     return render(request, "pages/home.html", context)
+
+
+def _without(blocked: frozenset[str], items: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    return [item for item in items if item["writer_id"] not in blocked]
+
+
+def _are_all_by(blocked: frozenset[str], items: list[dict[str, Any]]) -> bool:
+    return bool(items) and not _without(blocked, items)
 
 
 def _behind(found: dict[str, Any]) -> int:
@@ -77,13 +94,20 @@ def show_board(request: HttpRequest, slug: str) -> HttpResponse:
         return see_other(request.path + place.address_of(number - 1, sort))
     own = OwnWrites(request.session)
     has_newest = sort == board.NEWEST and number == 1 and not cursor
-    items = own.complete_list(found["items"], shown["id"]) if has_newest else own.complete_items(found["items"])
+    items = (own.complete_list if has_newest else own.complete_items)(found["items"], shown["id"])
+    if number == 1 and not cursor:
+        pinned = own.complete_pinned(found.get("pinned", []) + found["items"], shown["id"])
+        items = [item | {"is_on_top": True} for item in pinned] + [item for item in items if not item.get("pinned")]
+    blocked = ids_blocked_by(user_of(request))
+    items = _without(blocked, items)
     people.add_names(items)
     add_views(items)
     context = {
         "board": shown,
         "may_write": board.may_write(user_of(request), shown),
         "items": items,
+        "blocked": blocked,
+        "all_blocked": _are_all_by(blocked, found["items"]),
         "has_newest": has_newest,
         "is_late": own.any_late(items),
         "behind_seconds": _behind(found),
@@ -104,24 +128,31 @@ def _of_person(view: Callable[[HttpRequest, User, str | None], HttpResponse]) ->
     @require_safe
     def show(request: HttpRequest, name: str) -> HttpResponse:
         person = user_by_name(name)
-        return nobody(request) if person is None else view(request, person, request.GET.get("before"))
+        if person is None:
+            return nobody(request)
+        if person != request.user and str(person.id) in ids_blocked_by(user_of(request)):
+            return render(request, "pages/person_blocked.html", {"person": person, "is_blocked": True})
+        return view(request, person, request.GET.get("before"))
 
     return show
 
 
 @_of_person
 def show_person(request: HttpRequest, person: User, cursor: str | None) -> HttpResponse:
-    """Their posts."""
+    """Their posts; for themselves also those that staff have hidden, to which no list leads."""
+    has_newest_of_mine = person == request.user and not cursor
+    hidden = part(lambda: board.hidden_articles_by(person.id, person, among=HIDDEN_AMONG)) if has_newest_of_mine else None
     posts = part_or_none(part(lambda: board.articles_by(person.id, page_size=PERSON_ROWS, cursor=cursor)))
     own = OwnWrites(request.session)
     items = posts["items"] if posts is not None else []
-    has_newest_of_mine = posts is not None and person == request.user and not cursor
-    items = own.complete_list(items, None) if has_newest_of_mine else own.complete_items(items)
+    items = own.complete_list(items, None) if has_newest_of_mine and posts is not None else own.complete_items(items)
+    items = [item for item in items if item["writer_id"] == str(person.id)]
     _complete(items)
     add_views(items)
     context = {
         "person": person,
         "posts": posts,
+        "hidden": part_or_none(hidden) if hidden is not None else None,
         "items": items,
         "is_late": own.any_late(items),
         "behind_seconds": _behind(posts) if posts is not None else 0,
@@ -165,7 +196,7 @@ def popular(request: HttpRequest, day: str | None = None) -> HttpResponse:
     days = [today - timedelta(days=back) for back in range(POPULAR_DAYS)]
     if shown not in days:
         raise Http404
-    items = board.popular(shown)
+    items = _without(ids_blocked_by(user_of(request)), board.popular(shown))
     _complete(items)
     for item in items:
         points = LIKE_POINTS * item["like_count"], COMMENT_POINTS * item["comment_count"], item["view_count"]

@@ -13,7 +13,7 @@ from django.utils.translation import gettext as _
 from board_web.accounts import limits, services
 from board_web.accounts.models import User
 from board_web.pages.forms import LogInForm
-from board_web.pages.views.errors import kept
+from board_web.pages.views.errors import kept, staff_only
 
 P = ParamSpec("P")
 PREFIX = "login"
@@ -58,3 +58,15 @@ def signed_in(
         return view(request, user, *args, **kwargs)
 
     return guarded
+
+
+def for_staff(
+    view: Callable[Concatenate[HttpRequest, User, P], HttpResponse],
+) -> Callable[Concatenate[HttpRequest, P], HttpResponse]:
+    """As `signed_in`; members are told that this is for staff."""
+
+    @wraps(view)
+    def guarded(request: HttpRequest, user: User, /, *args: P.args, **kwargs: P.kwargs) -> HttpResponse:
+        return view(request, user, *args, **kwargs) if user.is_staff else staff_only(request)
+
+    return signed_in(guarded)

@@ -1,0 +1,43 @@
+"""The forms of members who report, and of staff who decide."""
+
+from datetime import datetime, timedelta
+
+from django import forms
+from django.http import QueryDict
+from django.utils import timezone
+from django.utils.translation import gettext_lazy as _
+
+from board_web.moderation.models import NOTE_MAX, Reason
+from board_web.pages.forms import Form, LineField, ReasonForm
+
+CHOOSE = _("Choose one of these.")
+
+
+class ReportForm(Form):
+    reason = forms.ChoiceField(label=_("Reason"), choices=Reason.choices, error_messages={"invalid_choice": CHOOSE})
+    note = LineField(label=_("Details"), max_length=NOTE_MAX, help_text=_("Only staff see your report and your name."))
+
+    def clean_note(self) -> str:
+        note: str = self.cleaned_data["note"]
+        if self.cleaned_data.get("reason") == Reason.OTHER and not note:
+            raise forms.ValidationError(_("Tell staff what is wrong."))
+        return note
+
+
+class SuspendForm(ReasonForm):
+    days = forms.ChoiceField(
+        label=_("Duration"),
+        choices=(("1", _("1 day")), ("7", _("7 days")), ("30", _("30 days")), ("0", _("Permanent"))),
+        initial="7",
+        error_messages={"invalid_choice": CHOOSE, "required": CHOOSE},
+    )
+    remove = forms.BooleanField(
+        label=_("Also remove all of its posts, comments and likes. This cannot be undone."), required=False
+    )
+
+    def __init__(self, data: QueryDict | None) -> None:
+        super().__init__(data, is_required=True)
+
+    def until(self) -> datetime | None:
+        days = int(self.cleaned_data["days"])
+        return timezone.now() + timedelta(days=days) if days else None

@@ -1,0 +1,76 @@
+"""Rows of reports, blocks and removals. They name posts, comments and people by id, and hold no copy of a text or a name."""
+
+from django.db import models
+from django.utils.translation import gettext_lazy as _
+from servicekit.decisions.models import REASON_MAX
+
+from board_web.accounts.models import User
+
+NOTE_MAX = 500
+
+
+class Kind(models.TextChoices):
+    """What can be reported."""
+
+    ARTICLE = "article"
+    COMMENT = "comment"
+
+
+class Reason(models.TextChoices):
+    SPAM = "spam", _("Spam or advertising")
+    ABUSE = "abuse", _("Insults or harassment")
+    PRIVACY = "privacy", _("Personal information")
+    OTHER = "other", _("Something else")
+
+
+class Report(models.Model):
+    """A member asks staff to look at a post or a comment. A closed one stays, so that each member reports a subject once."""
+
+    reporter = models.ForeignKey(User, on_delete=models.CASCADE, related_name="reports")
+    kind = models.CharField(max_length=10, choices=Kind)
+    subject_id = models.BigIntegerField()
+    # Who wrote the subject, if that person has an account.
+    writer = models.ForeignKey(User, on_delete=models.SET_NULL, null=True, related_name="+")
+    reason = models.CharField(max_length=10, choices=Reason)
+    # Emptied when the report is closed: it may quote what has to be erased.
+    note = models.CharField(max_length=NOTE_MAX, blank=True)
+    is_open = models.BooleanField(default=True, db_index=True)
+    created_at = models.DateTimeField()
+
+    class Meta:
+        db_table = "report"
+        constraints = (models.UniqueConstraint(fields=("subject_id", "kind", "reporter"), name="report_once"),)
+
+
+class Block(models.Model):
+    """`user` does not want to see what `blocked` writes."""
+
+    user = models.ForeignKey(User, on_delete=models.CASCADE, related_name="blocks")
+    blocked = models.ForeignKey(User, on_delete=models.CASCADE, related_name="+")
+    created_at = models.DateTimeField()
+
+    class Meta:
+        db_table = "block"
+        constraints = (models.UniqueConstraint(fields=("user", "blocked"), name="block_once"),)
+
+
+class Removal(models.Model):
+    """All that a suspended person wrote is to be removed. The row is how the worker knows, and how staff see what was done."""
+
+    user = models.OneToOneField(User, on_delete=models.CASCADE, primary_key=True, related_name="+")
+    staff = models.ForeignKey(User, on_delete=models.SET_NULL, null=True, related_name="+")
+    reason = models.CharField(max_length=REASON_MAX)
+    started_at = models.DateTimeField()
+    # Until then a token of the person may still be valid, and write more.
+    watch_until = models.DateTimeField()
+    # When the services last had nothing left; null while they have.
+    clean_at = models.DateTimeField(null=True)
+    # Whether a service failed at the last try.
+    is_delayed = models.BooleanField(default=False)
+    # How many have been removed.
+    articles = models.PositiveIntegerField(default=0)
+    comments = models.PositiveIntegerField(default=0)
+    likes = models.PositiveIntegerField(default=0)
+
+    class Meta:
+        db_table = "removal"

@@ -1,0 +1,111 @@
+"""Removing all that a suspended person wrote, however much it is.
+
+The services remove a batch at a time. The request of staff asks for the first ones; a component of the worker asks for the rest,
+waits for a service that is down, and looks again until the person's tokens have ended. Lifting the suspension stops it.
+"""
+
+import logging
+import threading
+import time
+from datetime import timedelta
+
+from django.conf import settings
+from django.db import DatabaseError, InterfaceError, connection
+from django.db.models import F, Q
+from django.utils import timezone
+from redis import RedisError
+from servicekit.problems import Unavailable
+
+from board_web.accounts import revoking
+from board_web.accounts.models import User
+from board_web.moderation import reports
+from board_web.moderation.models import Removal
+from board_web.pages.upstream import Refused, ask
+
+log = logging.getLogger(__name__)
+# Services learn of revoked tokens within a few seconds.
+WATCH = timedelta(seconds=30)
+# No further batch is begun after so long: staff wait for their page, and the suspension may have been lifted.
+TURN_SECONDS = 1.0
+# The worker leaves the first turn to the request.
+HEAD_START = timedelta(seconds=3)
+INTERVAL_SECONDS = 2.0
+
+
+def start(person: User, *, by: User, reason: str) -> Removal:
+    """Note it, so that it goes on whatever happens to this process, and take the first turn. For a suspended person."""
+    now = timezone.now()
+    removal = Removal(user=person, staff=by, reason=reason, started_at=now, watch_until=now + WATCH)
+    removal.save()
+    reports.close_about(person)
+    take_turn(removal)
+    removal.refresh_from_db()
+    return removal
+
+
+def take_turn(removal: Removal) -> bool:
+    """Remove batches for a while; whether there is more that can be removed at once. One service that fails stops no other."""
+    began, ends = timezone.now(), time.monotonic() + TURN_SECONDS
+    left = {"articles": settings.ARTICLE_URL, "comments": settings.COMMENT_URL, "likes": settings.ARTICLE_URL}
+    failed: set[str] = set()
+    # The decision stands when who made it is no longer staff; everybody may remove what is their own.
+    by = removal.staff if removal.staff and removal.staff.is_staff and removal.staff.is_active else removal.user
+    row = Removal.objects.filter(user_id=removal.user_id)
+    while left and time.monotonic() < ends:
+        for what, url in list(left.items()):
+            try:
+                if url in failed:
+                    raise Unavailable("it has just failed")
+                done = ask("DELETE", f"{url}/v1/writers/{removal.user_id}/{what}", user=by, query={"reason": removal.reason}).body
+            except (Refused, Unavailable) as error:
+                if not removal.is_delayed:
+                    log.warning("failed to remove the %s of user %s, will retry: %s", what, removal.user_id, error)
+                failed.add(url)
+                del left[what]
+                continue
+            if done["removed"]:
+                row.update(**{what: F(what) + done["removed"]})
+            if not done["remaining"]:
+                del left[what]
+    row.update(clean_at=None if left or failed else began, is_delayed=bool(failed))
+    return bool(left)
+
+
+def go_on() -> bool:
+    """A turn for each removal that is not finished; whether one has more to remove at once. DatabaseError."""
+    unfinished = Removal.objects.filter(Q(clean_at=None) | Q(clean_at__lt=F("watch_until")))
+    has_more = False
+    for removal in unfinished.filter(started_at__lte=timezone.now() - HEAD_START).select_related("user", "staff"):
+        if not removal.user.is_suspended:
+            removal.delete()
+            continue
+        try:
+            revoking.announce()
+        except RedisError:
+            # Without Valkey the services do not learn that the person's tokens have ended.
+            Removal.objects.filter(user_id=removal.user_id).update(watch_until=timezone.now() + WATCH)
+        has_more |= take_turn(removal)
+    return has_more
+
+
+class Remover:
+    """The component of the worker."""
+
+    name = "removals"
+
+    def run(self, stop: threading.Event) -> None:
+        while not stop.is_set():
+            try:
+                if go_on():
+                    continue
+            except (DatabaseError, InterfaceError) as error:
+                log.warning("failed to go on with the removals, will retry: %s", error)
+                connection.close()
+            stop.wait(INTERVAL_SECONDS)
+
+    def problem(self) -> str | None:
+        return None
+
+
+def make_remover() -> Remover:
+    return Remover()

@@ -1,0 +1,44 @@
+"""The posts and comments that moderation is about, as their services have them now, and what staff do to them there."""
+
+from http import HTTPStatus
+
+from django.conf import settings
+
+from board_web.accounts.models import User
+from board_web.moderation.models import Kind
+from board_web.pages import board, people
+from board_web.pages.board import Json
+from board_web.pages.upstream import Refused, ask
+
+# What staff do -> the state that it sets or clears.
+SETS = {"hide": "hidden", "lock": "locked", "pin": "pinned"}
+CLEARS = {"restore": "hidden", "unlock": "locked", "unpin": "pinned"}
+ACTIONS = {Kind.ARTICLE: (*SETS, *CLEARS, "move"), Kind.COMMENT: ("hide", "restore")}
+
+
+def address_of(kind: str, subject_id: int | str) -> str:
+    """Where it is read."""
+    return f"/a/{subject_id}" if kind == Kind.ARTICLE else f"/c/{subject_id}"
+
+
+def read(kind: Kind, subject_id: int, user: User) -> Json:
+    """With the name of its writer. Refused when it is gone, or hidden from this user; Unavailable."""
+    subject = board.article_source(subject_id, user) if kind == Kind.ARTICLE else board.comment(subject_id, user)
+    if subject.get("deleted"):
+        raise Refused(HTTPStatus.NOT_FOUND, {})
+    people.add_names([subject])
+    return subject
+
+
+def decide(kind: Kind, subject_id: int, action: str, *, by: User, reason: str, board_id: str | None = None) -> Json:
+    """One of ACTIONS; the subject as it is afterwards. `board_id` is where to move it. Refused, Unavailable."""
+    url = f"{settings.ARTICLE_URL}/v1/articles" if kind == Kind.ARTICLE else f"{settings.COMMENT_URL}/v1/comments"
+    why = {"reason": reason} if reason else {}
+    if action in SETS:
+        answer = ask("PUT", f"{url}/{subject_id}/{SETS[action]}", user=by, body=why)
+    elif action in CLEARS:
+        answer = ask("DELETE", f"{url}/{subject_id}/{CLEARS[action]}", user=by, query=why)
+    else:
+        answer = ask("PUT", f"{url}/{subject_id}/board", user=by, body=why | {"board_id": board_id})
+    found: Json = answer.body
+    return found

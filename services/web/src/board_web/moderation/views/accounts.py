@@ -1,0 +1,86 @@
+"""Pages of staff about accounts: finding one, suspending it, removing what it wrote, and making it staff."""
+
+from django.db.models import Q
+from django.http import HttpRequest, HttpResponse
+from django.shortcuts import render
+from django.utils import timezone
+from django.utils.translation import gettext as _
+from django.views.decorators.http import require_http_methods, require_safe
+from servicekit.problems import NotFound
+
+from board_web.accounts import standing
+from board_web.accounts.models import User
+from board_web.accounts.selectors import user_by_name
+from board_web.moderation import removals
+from board_web.moderation.forms import CHOOSE, SuspendForm
+from board_web.moderation.models import Removal
+from board_web.pages.forms import ReasonForm
+from board_web.pages.own_writes import OwnWrites
+from board_web.pages.views.answers import form_page, see_other
+from board_web.pages.views.errors import nobody
+from board_web.pages.views.signed_in import for_staff
+
+ACCOUNTS = 30
+
+
+@require_safe
+@for_staff
+def find(request: HttpRequest, user: User) -> HttpResponse:
+    """By name, or among those that staff look for most."""
+    name = request.GET.get("name", "")
+    if person := user_by_name(name):
+        return see_other(f"/mod/u/{person.name}")
+    suspended = User.objects.exclude(suspended_reason="").filter(Q(suspended_until=None) | Q(suspended_until__gt=timezone.now()))
+    lists = {
+        _("Newest accounts"): User.objects.order_by("-id")[:ACCOUNTS],
+        _("Recently suspended"): suspended.order_by("-suspended_at")[:ACCOUNTS],
+        _("Staff"): User.objects.filter(is_staff=True).order_by("id")[:ACCOUNTS],
+    }
+    return render(request, "moderation/accounts.html", {"lists": lists, "name": name})
+
+
+@require_http_methods(["GET", "HEAD", "POST"])
+@for_staff
+def show(request: HttpRequest, user: User, name: str) -> HttpResponse:
+    """Two forms: one suspends, the buttons of the other lift a suspension and change who is staff."""
+    person = user_by_name(name)
+    if person is None:
+        return nobody(request)
+    is_suspension = request.POST.get("action") == "suspend"
+    suspension = SuspendForm(request.POST if is_suspension else None)
+    change = ReasonForm(request.POST if request.method == "POST" and not is_suspension else None, auto_id="change_%s")
+    form = suspension if is_suspension else change
+    try:
+        if suspension.is_valid():
+            _suspend(request, user, person, suspension)
+        if change.is_valid():
+            _change(request.POST.get("action"), user, person, change)
+    except standing.LastStaff:
+        form.add_error(None, _("This is the last member of staff. Make somebody else staff first."))
+    except NotFound:
+        return nobody(request)
+    if form.is_valid():
+        # Who has just resigned may no longer see this page.
+        return see_other(f"/u/{person.name}" if person == user and not person.is_staff else f"/mod/u/{person.name}")
+    context = {"person": person, "suspension": suspension, "change": change}
+    return form_page(request, "moderation/account.html", form, removal=Removal.objects.filter(user=person).first(), **context)
+
+
+def _suspend(request: HttpRequest, user: User, person: User, form: SuspendForm) -> None:
+    if person == user:
+        form.add_error(None, _("You cannot suspend yourself."))
+        return
+    standing.suspend(person, by=user, reason=form.cleaned_data["reason"], until=form.until())
+    if form.cleaned_data["remove"] and removals.start(person, by=user, reason=form.cleaned_data["reason"]).articles:
+        OwnWrites(request.session).removed_all_of(person.id)
+
+
+def _change(action: str | None, user: User, person: User, form: ReasonForm) -> None:
+    reason = form.cleaned_data["reason"]
+    if action == "unsuspend":
+        standing.unsuspend(person, by=user, reason=reason)
+        Removal.objects.filter(user=person).delete()
+    elif action in ("grant_staff", "revoke_staff"):
+        standing.set_staff(person, action == "grant_staff", by=user, reason=reason)
+    else:
+        form.add_error(None, CHOOSE)

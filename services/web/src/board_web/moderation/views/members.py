@@ -1,0 +1,73 @@
+"""Pages of members: reporting a post or a comment, and blocking a person."""
+
+from http import HTTPStatus
+
+from django.http import HttpRequest, HttpResponse
+from django.shortcuts import render
+from django.utils.translation import gettext as _
+from django.views.decorators.http import require_http_methods, require_safe
+
+from board_web.accounts.limits import TooMany
+from board_web.accounts.models import User
+from board_web.accounts.selectors import user_by_name
+from board_web.moderation import blocks, reports, subjects
+from board_web.moderation.forms import ReportForm
+from board_web.moderation.models import Kind
+from board_web.pages.views.answers import form_page, see_other
+from board_web.pages.views.errors import nobody
+from board_web.pages.views.signed_in import signed_in
+
+BLOCKS = "/settings/blocks"
+
+
+@require_http_methods(["GET", "HEAD", "POST"])
+@signed_in
+def report(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> HttpResponse:
+    """The form, or that this member has sent it."""
+    subject = subjects.read(kind, subject_id, user)
+    context = {"subject": subject, "back": subjects.address_of(kind, subject_id)}
+    form = ReportForm(request.POST if request.method == "POST" else None)
+    if subject["writer_id"] == str(user.id):
+        return render(request, "moderation/reported.html", context | {"is_mine": True})
+    if form.is_valid():
+        try:
+            reports.report(user, kind, subject_id, writer_id=int(subject["writer_id"]), **form.cleaned_data)
+        except TooMany as error:
+            text = _("You can send %(count)d reports in 24 hours. Please try again later.")
+            form.add_error(None, text % {"count": reports.PER_WINDOW})
+            response = render(request, "moderation/report.html", context | {"form": form}, status=HTTPStatus.TOO_MANY_REQUESTS)
+            response["Retry-After"] = str(error.seconds)
+            return response
+        return see_other(f"{request.path}?sent=1")
+    if reports.has_reported(user, kind, subject_id):
+        return render(request, "moderation/reported.html", context)
+    return form_page(request, "moderation/report.html", form, **context)
+
+
+@require_http_methods(["GET", "HEAD", "POST"])
+@signed_in
+def block(request: HttpRequest, user: User, name: str) -> HttpResponse:
+    """Blocks, or with `blocked=0` unblocks. Who had to log in first comes here by GET, and finds the button."""
+    person = user_by_name(name)
+    if person is None:
+        return nobody(request)
+    if request.method == "POST" and request.POST.get("blocked") == "0":
+        blocks.unblock(user, person)
+    elif request.method == "POST" and person != user:
+        try:
+            blocks.block(user, person)
+        except blocks.TooManyBlocks:
+            return _list(request, user, HTTPStatus.CONFLICT)
+    return see_other(BLOCKS if request.POST.get("next") == BLOCKS else f"/u/{person.name}")
+
+
+@require_safe
+@signed_in
+def show_blocks(request: HttpRequest, user: User) -> HttpResponse:
+    return _list(request, user, HTTPStatus.OK)
+
+
+def _list(request: HttpRequest, user: User, status: HTTPStatus) -> HttpResponse:
+    people = blocks.people_blocked_by(user)
+    context = {"people": people, "is_full": len(people) >= blocks.BLOCKS_MAX, "most": blocks.BLOCKS_MAX}
+    return render(request, "moderation/blocks.html", context, status=status)

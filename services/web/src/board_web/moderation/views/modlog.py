@@ -1,0 +1,75 @@
+"""The public log of what staff have decided.
+
+Each service keeps its own decisions. Their ids grow with time, so the logs merge by id, and one id is the cursor of all. A
+decision has ids alone: names are joined here, and no title or text is shown, since it may have been hidden or deleted.
+"""
+
+from functools import partial
+
+from django.conf import settings
+from django.http import Http404, HttpRequest, HttpResponse
+from django.shortcuts import render
+from django.utils.translation import gettext_lazy as _
+from django.views.decorators.http import require_safe
+from servicekit.decisions import log
+from servicekit.decisions.api import DecisionOutput
+from servicekit.fields import parse_id
+
+from board_web.moderation.subjects import address_of
+from board_web.pages import people
+from board_web.pages.board import Json
+from board_web.pages.upstream import ask, part, part_or_none
+
+ROWS = 40
+ACTIONS = {
+    (log.ARTICLE, "hide"): _("Post hidden"),
+    (log.ARTICLE, "restore"): _("Post shown again"),
+    (log.ARTICLE, "lock"): _("Post locked"),
+    (log.ARTICLE, "unlock"): _("Post unlocked"),
+    (log.ARTICLE, "pin"): _("Post pinned"),
+    (log.ARTICLE, "unpin"): _("Post unpinned"),
+    (log.ARTICLE, "move"): _("Post moved"),
+    (log.ARTICLE, "delete"): _("Post deleted"),
+    (log.COMMENT, "hide"): _("Comment hidden"),
+    (log.COMMENT, "restore"): _("Comment shown again"),
+    (log.COMMENT, "delete"): _("Comment deleted"),
+    (log.USER, "suspend"): _("Account suspended"),
+    (log.USER, "unsuspend"): _("Suspension lifted"),
+    (log.USER, "grant_staff"): _("Made staff"),
+    (log.USER, "revoke_staff"): _("No longer staff"),
+    (log.USER, "remove_articles"): _("All posts removed"),
+    (log.USER, "remove_comments"): _("All comments removed"),
+    (log.USER, "reset_link"): _("Link for a new password made"),
+    (log.USER, "delete_account"): _("Account deleted"),
+}
+
+
+@require_safe
+def show(request: HttpRequest) -> HttpResponse:
+    before = parse_id(request.GET.get("before"))
+    if before is None and request.GET.get("before"):
+        raise Http404
+    asked = [part(partial(_newest_of, url, before)) for url in (settings.ARTICLE_URL, settings.COMMENT_URL)]
+    logs = [[dict(DecisionOutput(one).data) for one in log.newest(before_id=before, limit=ROWS + 1)], *map(part_or_none, asked)]
+    merged = sorted((one for found in logs for one in found or []), key=lambda one: -int(one["id"]))
+    entries = [_entry(one) for one in merged[:ROWS]]
+    people.add_names(person for entry in entries for person in (entry["staff"], entry["person"]) if person)
+    context = {"entries": entries, "is_partial": None in logs, "older": entries[-1]["id"] if len(merged) > ROWS else None}
+    return render(request, "moderation/modlog.html", context)
+
+
+def _newest_of(url: str, before: int | None) -> list[Json]:
+    items: list[Json] = ask("GET", f"{url}/v1/decisions", query={"cursor": before, "page_size": ROWS + 1}).body["items"]
+    return items
+
+
+def _entry(decision: Json) -> Json:
+    """An action of a later release is shown by its name."""
+    kind, action = decision["kind"], decision["action"]
+    has_page = kind in (log.ARTICLE, log.COMMENT) and action != "delete"
+    return decision | {
+        "what": ACTIONS.get((kind, action), action),
+        "address": address_of(kind, decision["subject_id"]) if has_page else None,
+        "staff": {"writer_id": decision["staff_id"]} if decision["staff_id"] else None,
+        "person": {"writer_id": decision["subject_id"]} if kind == log.USER else None,
+    }

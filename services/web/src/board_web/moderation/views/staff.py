@@ -1,0 +1,119 @@
+"""Pages of staff about posts and comments: the queue of reports, and the decisions about one of them."""
+
+import re
+
+from django.http import Http404, HttpRequest, HttpResponse
+from django.shortcuts import render
+from django.utils.translation import gettext as _
+from django.views.decorators.http import require_http_methods, require_POST, require_safe
+from servicekit.problems import Unavailable
+
+from board_web.accounts.models import User
+from board_web.moderation import reports, subjects
+from board_web.moderation.forms import CHOOSE
+from board_web.moderation.models import Kind
+from board_web.pages import board, people
+from board_web.pages.board import Json
+from board_web.pages.forms import ReasonForm
+from board_web.pages.own_writes import OwnWrites
+from board_web.pages.upstream import Refused, part, part_or_none
+from board_web.pages.views.answers import form_page, see_other
+from board_web.pages.views.signed_in import for_staff
+
+CASES = 20
+QUEUE = "/mod"
+# In the address of a decision's page: staff came from the queue, and go back to it.
+FROM_QUEUE = "queue"
+
+
+@require_safe
+@for_staff
+def queue(request: HttpRequest, user: User) -> HttpResponse:
+    if not re.fullmatch("[1-9][0-9]{0,5}", page := request.GET.get("page", "1")):
+        raise Http404
+    number = int(page)
+    cases, count = reports.cases(skip=(number - 1) * CASES, limit=CASES), reports.count_cases()
+    if number > 1 and not cases:
+        return see_other(QUEUE)
+    found = _subjects_of(cases, user)
+    entries = [
+        {
+            "case": case,
+            "address": subjects.address_of(case.kind, case.subject_id),
+            "subject": (found.get(case.kind) or {}).get(str(case.subject_id)),
+            "is_unknown": found.get(case.kind) is None,
+        }
+        for case in cases
+    ]
+    context = {"entries": entries, "count": count, "next": number + 1 if number * CASES < count else None}
+    return render(request, "moderation/queue.html", context)
+
+
+def _subjects_of(cases: list[reports.Case], user: User) -> dict[str, dict[str, Json] | None]:
+    """Kind -> id -> subject, without those that are gone; None for a kind whose service is down. One request for each kind."""
+    ids = {kind: [str(case.subject_id) for case in cases if case.kind == kind] for kind in Kind}
+    asked = {
+        Kind.ARTICLE: part(lambda: board.article_states(ids[Kind.ARTICLE]) if ids[Kind.ARTICLE] else []),
+        Kind.COMMENT: part(lambda: board.comment_states(ids[Kind.COMMENT], user) if ids[Kind.COMMENT] else []),
+    }
+    found = {kind: part_or_none(future) for kind, future in asked.items()}
+    people.add_names(one for items in found.values() for one in items or [])
+    return {kind: None if items is None else {one["id"]: one for one in items} for kind, items in found.items()}
+
+
+@require_POST
+@for_staff
+def dismiss(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> HttpResponse:
+    """Close the reports, and leave their subject as it is."""
+    reports.close(kind, subject_id)
+    return see_other(QUEUE)
+
+
+@require_http_methods(["GET", "HEAD", "POST"])
+@for_staff
+def decide(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> HttpResponse:
+    """Each button of the form is an action."""
+    address, action = subjects.address_of(kind, subject_id), request.POST.get("action", "")
+    form = ReasonForm(request.POST if request.method == "POST" else None, is_required=action == "hide")
+    if form.is_valid() and _carry_out(request, user, kind, subject_id, form):
+        return see_other(QUEUE if FROM_QUEUE in request.GET else address)
+    try:
+        subject = subjects.read(kind, subject_id, user)
+    except Unavailable:
+        if not form.is_bound:
+            raise
+        # The reason that was typed comes back all the same.
+        return form_page(request, "moderation/decide_again.html", form, action=action, board_id=request.POST.get("board", ""))
+    # The other buttons need no reason, so the browser must not ask for one.
+    form.use_required_attribute = False
+    context = {
+        "kind": kind,
+        "subject": subject,
+        "back": address,
+        "case": reports.case_of(kind, subject_id),
+        "others": [one for one in board.boards.for_people() if one["id"] != subject.get("board_id")],
+    }
+    return form_page(request, "moderation/decide.html", form, **context)
+
+
+def _carry_out(request: HttpRequest, user: User, kind: Kind, subject_id: int, form: ReasonForm) -> bool:
+    """Whether it was done; if not, the form says why."""
+    action, board_id = request.POST.get("action", ""), request.POST.get("board", "")
+    if action not in subjects.ACTIONS[kind]:
+        form.add_error(None, CHOOSE)
+        return False
+    if action == "move" and board.boards.by_id(board_id) is None:
+        form.add_error(None, _("Choose one of these boards."))
+        return False
+    try:
+        subject = subjects.decide(kind, subject_id, action, by=user, reason=form.cleaned_data["reason"], board_id=board_id)
+    except Refused as refusal:
+        form.add_refusal(refusal)
+        return False
+    except Unavailable:
+        form.add_error(None, _("A service is not responding. Please try again in a moment."))
+        return False
+    if kind == Kind.ARTICLE:
+        OwnWrites(request.session).decided(subject)
+    reports.close(kind, subject_id)
+    return True
