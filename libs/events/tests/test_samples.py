@@ -12,13 +12,16 @@ KNOWN = [(event_type, version) for event_type, kind in catalog.CATALOG.items() f
 # A digest that changes is a contract broken: make a new version of the data instead.
 DIGESTS = {
     "article.created.v1": "b17278b4b6e63aea",
+    "article.decided.v1": "6e4b6222f39c8c57",
     "article.deleted.v1": "1a1ff7c3b345d9a5",
     "article.hidden.v1": "bb0883fd7dcc29f1",
     "article.liked.v1": "d97b8daca17d7870",
+    "article.moderated.v1": "2fffd61ac99f4142",
     "article.unliked.v1": "eb0500970f6bfeaa",
     "article.updated.v1": "4d64f1df89446baf",
     "article.viewed.v1": "b6299b37765521e5",
     "comment.created.v1": "f741d4dc16d0460d",
+    "comment.decided.v1": "8a097c1b7910ec56",
     "comment.deleted.v1": "bdc5d1a1f6686211",
     "comment.updated.v1": "94a4101a3e3f014e",
     "user.created.v1": "7fc6a60b3e119b8c",

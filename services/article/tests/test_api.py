@@ -63,7 +63,8 @@ def refused(answer: HttpResponse, status: int) -> list[str]:
 def test_an_article_comes_back_as_it_was_written(client: Client) -> None:
     made = create(client)
     assert set(made) == {
-        *(*GIVEN, "id", "writer_id", "created_at", "modified_at", "version", "like_count", "like_version", "hidden_reason")
+        *(*GIVEN, "id", "writer_id", "created_at", "modified_at", "version", "like_count", "like_version", "hidden_reason"),
+        *("locked", "pinned", "moderation_version"),
     }
     assert {name: made[name] for name in GIVEN} == GIVEN
     assert made["writer_id"] == str(WRITER)
@@ -288,7 +289,11 @@ def ids(page: dict[str, Any]) -> list[str]:
 def test_lists_are_newest_first_and_of_one_board(client: Client) -> None:
     made = [create(client, title=f"글 {number}") for number in range(5)]
     create(client, board_id="2")
-    assert get(client, "/v1/articles?board_id=1&view=short") == {"items": [item(one) for one in made[::-1]], "next_cursor": None}
+    assert get(client, "/v1/articles?board_id=1&view=short") == {
+        "items": [item(one) for one in made[::-1]],
+        "next_cursor": None,
+        "pinned": [],
+    }
     assert get(client, "/v1/articles?board_id=3") == {"items": [], "next_cursor": None}
 
 

@@ -30,7 +30,8 @@ def hide(client: Client, article_id: str, body: Any = REASON) -> Any:
 
 
 def told() -> list[Envelope]:
-    return outbox_events()
+    """The events of the article itself."""
+    return [event for event in outbox_events() if event.aggregate == "article"]
 
 
 def test_only_its_author_and_staff_read_it(staff: Client, article_id: str) -> None:
@@ -92,7 +93,9 @@ def test_a_reason_is_needed(staff: Client, article_id: str, body: Any) -> None:
 
 def test_other_services_learn_who_may_read_it(staff: Client, article_id: str) -> None:
     path = f"/v1/articles/access?ids={article_id},123"
-    assert Client().get(path).json()["items"] == [{"id": article_id, "hidden": False, "readable": True}]
+    assert Client().get(path).json()["items"] == [{"id": article_id, "hidden": False, "locked": False, "readable": True}]
     hide(staff, article_id)
     found = [reader.get(path).json()["items"] for reader in (Client(), client_of(READER), client_of(AUTHOR), staff)]
-    assert found == [[{"id": article_id, "hidden": True, "readable": readable}] for readable in (False, False, True, True)]
+    assert found == [
+        [{"id": article_id, "hidden": True, "locked": False, "readable": readable}] for readable in (False, False, True, True)
+    ]

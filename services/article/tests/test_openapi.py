@@ -28,7 +28,7 @@ def test_it_has_every_path_and_method(document: Any) -> None:
         if view is not None and issubclass(view, APIView) and "openapi" not in str(pattern.pattern):
             path = "/" + str(pattern.pattern).replace("<id:", "{").replace(">", "}")
             served |= {(path, method) for method in ("get", "post", "put", "patch", "delete") if hasattr(view, method)}
-    assert len(served) == 19
+    assert len(served) == 29
     assert {(path, method) for path, operations in document["paths"].items() for method in operations} == served
 
 
@@ -57,6 +57,16 @@ def test_it_says_how_each_answers(document: Any) -> None:
         ("/v1/articles/{article_id}/likes/{user_id}", "get"): ["200"],
         ("/v1/articles/{article_id}/likes/{user_id}", "put"): ["200"],
         ("/v1/articles/{article_id}/likes/{user_id}", "delete"): ["200"],
+        ("/v1/articles/{article_id}/locked", "put"): ["200"],
+        ("/v1/articles/{article_id}/locked", "delete"): ["200"],
+        ("/v1/articles/{article_id}/pinned", "put"): ["200"],
+        ("/v1/articles/{article_id}/pinned", "delete"): ["200"],
+        ("/v1/articles/{article_id}/board", "put"): ["200"],
+        ("/v1/writers/{writer_id}/articles", "get"): ["200"],
+        ("/v1/writers/{writer_id}/articles", "delete"): ["200"],
+        ("/v1/writers/{writer_id}/likes", "get"): ["200"],
+        ("/v1/writers/{writer_id}/likes", "delete"): ["200"],
+        ("/v1/decisions", "get"): ["200"],
         ("/v1/outbox", "get"): ["200"],
     }
 
@@ -80,7 +90,7 @@ def test_it_says_what_needs_a_token(document: Any) -> None:
     (scheme,) = document["components"]["securitySchemes"]
     for path, operations in document["paths"].items():
         for method, operation in operations.items():
-            open_to_all = method == "get" and "/likes/" not in path
+            open_to_all = method == "get" and "/likes/" not in path and "/writers/" not in path
             assert operation["security"] == ([{scheme: []}, {}] if open_to_all else [{scheme: []}])
 
 

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 from board_services import BoardServices
-from comment import api, articles
+from comment import api, articles, writers_api
 from django.test import Client
 from service_suite import client_of
 
@@ -19,7 +19,9 @@ def others(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[BoardServ
     found = BoardServices()
     for name, value in found.settings.items():
         setattr(settings, name, value)
-    monkeypatch.setattr(api, "articles", articles.Articles())
+    fresh = articles.Articles()
+    for module in (api, writers_api):
+        monkeypatch.setattr(module, "articles", fresh)
     yield found
     found.stop()
 

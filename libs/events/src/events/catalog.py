@@ -62,6 +62,9 @@ _Strict = extend(  # type: ignore[no-untyped-call]
 CATALOG: dict[str, Kind] = {
     **_kinds(ARTICLE_TOPIC, "article", article.CREATED, article.UPDATED, article.DELETED, article.HIDDEN),
     **_kinds(ARTICLE_TOPIC, "article", article.LIKED, article.UNLIKED, article.VIEWED),
+    **_kinds(ARTICLE_TOPIC, "article", article.MODERATED),
+    **_kinds(ARTICLE_TOPIC, "decision", article.DECIDED),
+    **_kinds(COMMENT_TOPIC, "decision", comment.DECIDED),
     **_kinds(COMMENT_TOPIC, "article", comment.CREATED, comment.UPDATED, comment.DELETED),
     **_kinds(USER_TOPIC, "user", user.CREATED, user.UPDATED, user.DELETED),
 }

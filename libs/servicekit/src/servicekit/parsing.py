@@ -29,6 +29,13 @@ def query_of(request: HttpRequest | Request, serializer: type[Serializer[Any]]) 
     return read(text, serializer)
 
 
+def body_of(request: Request, serializer: type[Serializer[Any]]) -> Mapping[str, Any]:
+    """The body's fields as the serializer reads them, with its defaults. ValidationError."""
+    given = serializer(data=request.data)
+    given.is_valid(raise_exception=True)
+    return dict(given.validated_data)
+
+
 @lru_cache(REMEMBERED)
 def _read(text: str, serializer: type[Serializer[Any]]) -> Mapping[str, Any]:
     return MappingProxyType(_reader(serializer).run_validation(QueryDict(text).dict()))

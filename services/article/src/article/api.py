@@ -9,16 +9,17 @@ from rest_framework.permissions import IsAuthenticated
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
+from servicekit.decisions.api import ReasonInput
 from servicekit.excerpts import excerpt
 from servicekit.fields import ID, IdField, IdInputField, IdsField, StringField, TextField, TimeField
 from servicekit.identity import WriterInput, caller_of, reader_of, require_own_id
 from servicekit.outbox import idempotency
 from servicekit.pagination import FULL, CursorField, PageQuery, ViewField, listed, page
-from servicekit.parsing import query_of
+from servicekit.parsing import body_of, query_of
 from servicekit.problems import Conflict
 
 from article import selectors, services
-from article.models import BOARD_NAME_MAX, CONTENT_MAX, REASON_MAX, SLUG_MAX, TITLE_MAX, Article, Board
+from article.models import BOARD_NAME_MAX, CONTENT_MAX, SLUG_MAX, TITLE_MAX, Article, Board
 
 
 class BoardOutput(serializers.Serializer[Board]):
@@ -51,6 +52,9 @@ class ArticleFields(serializers.Serializer[Article]):
     version = serializers.IntegerField()
     like_count = serializers.IntegerField()
     like_version = serializers.IntegerField()
+    locked = serializers.BooleanField(help_text="Whether members can no longer comment, or edit it and its comments.")
+    pinned = serializers.BooleanField()
+    moderation_version = serializers.IntegerField(help_text="Counts the changes of `locked` and `pinned`.")
 
 
 class ArticleOutput(ArticleFields):
@@ -98,10 +102,6 @@ class ArticleUpdateScheme(OpenApiSerializerExtension):  # type: ignore[no-untype
         return {**schema, "anyOf": [{"required": ["title"]}, {"required": ["content"]}]}
 
 
-class HideInput(serializers.Serializer[Any]):
-    reason = TextField(max_length=REASON_MAX)
-
-
 class LikesOutput(serializers.Serializer[Any]):
     article_id = IdField(source="id")
     like_count = serializers.IntegerField()
@@ -115,6 +115,7 @@ class LikeOutput(LikesOutput):
 
 class ArticleListOutput(serializers.Serializer[Any]):
     items = ArticleItemOutput(many=True)
+    pinned = ArticleItemOutput(many=True, required=False, help_text="With the first page of a board: its pinned articles.")
     next_cursor = serializers.CharField(allow_null=True)
 
 
@@ -143,6 +144,7 @@ class AccessQuery(serializers.Serializer[Any]):
 class AccessOutput(serializers.Serializer[Any]):
     id = IdField()
     hidden = serializers.BooleanField()
+    locked = serializers.BooleanField()
     readable = serializers.BooleanField(help_text="Whether the caller may read it.")
 
 
@@ -161,9 +163,7 @@ class BoardsView(APIView):
     @extend_schema(request=BoardCreateInput, responses={201: BoardOutput})
     def post(self, request: Request) -> Response:
         """Create a board. For staff."""
-        given = BoardCreateInput(data=request.data)
-        given.is_valid(raise_exception=True)
-        board = services.board_create(by=caller_of(request), **given.validated_data)
+        board = services.board_create(by=caller_of(request), **body_of(request, BoardCreateInput))
         return Response(BoardOutput(board).data, status=status.HTTP_201_CREATED)
 
 
@@ -185,7 +185,11 @@ class ArticlesView(APIView):
         found = selectors.article_list(board_id=query.get("board_id"), before_id=query["cursor"], limit=size + 1, whole=whole)
         items, next_cursor = page(found, size, lambda article: str(article.id))
         output = ArticleItemOutput if whole else ShortItemOutput
-        return Response(listed(output(items, many=True).data, next_cursor))  # type: ignore[arg-type]  # a list, with `many`
+        body = listed(output(items, many=True).data, next_cursor)  # type: ignore[arg-type]  # a list, with `many`
+        if "board_id" in query and query["cursor"] is None:
+            pinned: Any = selectors.pinned_list(board_id=query["board_id"], whole=whole)
+            body["pinned"] = output(pinned, many=True).data
+        return Response(body)
 
 
 class StatesView(APIView):
@@ -208,10 +212,15 @@ class AccessView(APIView):
 
     @extend_schema(operation_id="articles_access", parameters=[AccessQuery], responses=AccessListOutput)
     def get(self, request: Request) -> Response:
-        """Those of the articles that exist: whether each is hidden, and whether the caller may read it."""
+        """Those of the articles that exist: whether each is hidden or locked, and whether the caller may read it."""
         reader = reader_of(request)
         items = [
-            {"id": article.id, "hidden": bool(article.hidden_reason), "readable": selectors.may_read(article, reader)}
+            {
+                "id": article.id,
+                "hidden": bool(article.hidden_reason),
+                "locked": article.locked,
+                "readable": selectors.may_read(article, reader),
+            }
             for article in selectors.articles_for_access(query_of(request, AccessQuery)["ids"])
         ]
         return Response(AccessListOutput({"items": items}).data)
@@ -226,7 +235,7 @@ class ArticleView(APIView):
 
     @extend_schema(request=ArticleUpdateInput, responses=ArticleOutput)
     def patch(self, request: Request, article_id: int) -> Response:
-        """Change an article. For its author. 409 when `version` is given and is not the present one."""
+        """Change an article. For its author; 403 while it is locked. 409 when `version` is given and is not the present one."""
         given = ArticleUpdateInput.read(request)
         try:
             article = services.article_update(article_id=article_id, by=caller_of(request), **given)
@@ -234,32 +243,11 @@ class ArticleView(APIView):
             raise Conflict(str(changed), current=ArticleOutput(changed.article).data) from changed
         return Response(ArticleOutput(article).data)
 
-    @extend_schema(responses={204: None})
+    @extend_schema(parameters=[ReasonInput], responses={204: None})
     def delete(self, request: Request, article_id: int) -> Response:
         """Delete an article with its likes. For its author and staff."""
-        services.article_delete(article_id=article_id, by=caller_of(request))
+        services.article_delete(article_id=article_id, by=caller_of(request), **query_of(request, ReasonInput))
         return Response(status=status.HTTP_204_NO_CONTENT)
-
-
-class HiddenView(APIView):
-    """Whether an article is hidden from all but its author and staff. For staff."""
-
-    @extend_schema(request=HideInput, responses=ArticleOutput)
-    def put(self, request: Request, article_id: int) -> Response:
-        """Hide it."""
-        given = HideInput(data=request.data)
-        given.is_valid(raise_exception=True)
-        return self._set(request, article_id, given.validated_data["reason"])
-
-    @extend_schema(responses={200: ArticleOutput})
-    def delete(self, request: Request, article_id: int) -> Response:
-        """Show it again."""
-        return self._set(request, article_id, "")
-
-    @staticmethod
-    def _set(request: Request, article_id: int, reason: str) -> Response:
-        article = services.article_hide(article_id=article_id, by=caller_of(request), reason=reason)
-        return Response(ArticleOutput(article).data)
 
 
 class LikesView(APIView):

@@ -1,6 +1,8 @@
 """Rows as events: the only place that knows both shapes."""
 
 from events import article as types
+from servicekit.decisions.log import as_data
+from servicekit.decisions.models import Decision
 from servicekit.envelope import format_time
 from servicekit.outbox.publishing import NewEvent
 
@@ -57,3 +59,13 @@ def like_changed(article: Article, user_id: int, *, liked: bool) -> NewEvent:
     }
     event_type = types.LIKED if liked else types.UNLIKED
     return NewEvent(event_type, article.id, data, source=types.SOURCE, aggregate=(types.LIKES, article.like_version))
+
+
+def moderated(article: Article) -> NewEvent:
+    version = article.moderation_version
+    data = {"article_id": str(article.id), "locked": article.locked, "pinned": article.pinned, "moderation_version": version}
+    return NewEvent(types.MODERATED, article.id, data, source=types.SOURCE, aggregate=(types.MODERATION, version))
+
+
+def decided(decision: Decision) -> NewEvent:
+    return NewEvent(types.DECIDED, decision.id, as_data(decision), source=types.SOURCE, aggregate=(types.DECISION, 1))

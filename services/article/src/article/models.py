@@ -1,14 +1,16 @@
 """Rows of the article service.
 
-`version` counts the changes of the article itself; `like_version` those of its likes. Both are raised under the lock of the
-article's row, so events of one article have one order.
+`version` counts the changes of the article itself, `like_version` those of its likes, and `moderation_version` those of `locked`
+and `pinned`. All are raised under the lock of the article's row, so events of one article have one order.
 """
 
 from django.db import models
+from servicekit.decisions.models import REASON_MAX
 
 TITLE_MAX = 200
 CONTENT_MAX = 65_536
-REASON_MAX = 200
+# Of one board.
+PINNED_MAX = 5
 SLUG_MAX = 50
 BOARD_NAME_MAX = 50
 
@@ -43,10 +45,18 @@ class Article(models.Model):
     like_version = models.PositiveBigIntegerField(default=0)
     # Why staff have hidden it; empty if it is public.
     hidden_reason = models.CharField(max_length=REASON_MAX, default="", db_default="")
+    # Members can neither comment on a locked article nor edit it and its comments.
+    locked = models.BooleanField(default=False, db_default=False)
+    pinned = models.BooleanField(default=False, db_default=False)
+    moderation_version = models.PositiveBigIntegerField(default=0, db_default=0)
 
     class Meta:
         db_table = "article"
-        indexes = [models.Index(fields=["board", "-id"], name="article_board")]  # noqa: RUF012 - Django's own shape
+        indexes = [  # noqa: RUF012 - Django's own shape
+            models.Index(fields=["board", "-id"], name="article_board"),
+            models.Index(fields=["writer_id", "-id"], name="article_writer"),
+            models.Index(fields=["board", "-id"], condition=models.Q(pinned=True), name="article_pinned"),
+        ]
 
 
 class Like(models.Model):
@@ -60,3 +70,4 @@ class Like(models.Model):
     class Meta:
         db_table = "article_like"
         constraints = [models.UniqueConstraint(fields=["article", "user_id"], name="one_like_each")]  # noqa: RUF012
+        indexes = [models.Index(fields=["user_id", "-article"], name="like_user")]  # noqa: RUF012

@@ -9,7 +9,7 @@ from servicekit.excerpts import READ_MAX
 from servicekit.identity import Caller
 from servicekit.problems import NotFound
 
-from article.models import Article, Board, Like
+from article.models import PINNED_MAX, Article, Board, Like
 
 
 def board_list() -> list[Board]:
@@ -43,8 +43,8 @@ def may_read(article: Article, reader: Caller | None) -> bool:
 
 
 def articles_for_access(article_ids: Sequence[int]) -> list[Article]:
-    """Those of them that there are, hidden or not, with only what `may_read` needs."""
-    return list(Article.objects.filter(id__in=article_ids).only("writer_id", "hidden_reason"))
+    """Those of them that there are, hidden or not, with only what decides about access."""
+    return list(Article.objects.filter(id__in=article_ids).only("writer_id", "hidden_reason", "locked"))
 
 
 def articles_by_id(article_ids: Sequence[int]) -> list[Article]:
@@ -59,8 +59,17 @@ def article_page(*, before_id: int | None, limit: int) -> list[Article]:
 
 def article_list(*, board_id: int | None, before_id: int | None, limit: int, whole: bool = False) -> list[Article]:
     """As `article_page`, of one board when one is named. `beginning` is what an excerpt needs; `whole` loads all the content."""
-    found = (_shown() if whole else _shown().defer("content")).annotate(beginning=Substr("content", 1, READ_MAX))
+    found = _listed(whole=whole)
     return list(_newest(found if board_id is None else found.filter(board_id=board_id), before_id, limit))
+
+
+def pinned_list(*, board_id: int, whole: bool = False) -> list[Article]:
+    """As `article_list`: the pinned ones of a board."""
+    return list(_newest(_listed(whole=whole).filter(board_id=board_id, pinned=True), None, PINNED_MAX))
+
+
+def _listed(*, whole: bool) -> QuerySet[Article]:
+    return (_shown() if whole else _shown().defer("content")).annotate(beginning=Substr("content", 1, READ_MAX))
 
 
 def _shown() -> QuerySet[Article]:

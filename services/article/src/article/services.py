@@ -2,10 +2,14 @@
 
 from django.core.exceptions import PermissionDenied
 from django.db import IntegrityError, transaction
+from rest_framework import status
+from rest_framework.exceptions import APIException
+from servicekit.decisions import log
+from servicekit.decisions.models import Decision
 from servicekit.identity import Caller
 from servicekit.ids.generator import next_id
 from servicekit.outbox.idempotency import claim
-from servicekit.outbox.publishing import NewEvent, now, publish, unit_of_work
+from servicekit.outbox.publishing import now, publish, unit_of_work
 from servicekit.problems import FieldConflict, NotFound
 
 from article import events
@@ -19,6 +23,11 @@ class VersionChanged(Exception):
     def __init__(self, article: Article) -> None:
         super().__init__(f"article {article.id} has version {article.version} now")
         self.article = article
+
+
+class ArticleLocked(APIException):
+    status_code = status.HTTP_403_FORBIDDEN
+    default_code = "article_locked"
 
 
 def board_create(*, by: Caller, slug: str, name_ko: str, name_en: str) -> Board:
@@ -64,11 +73,16 @@ def article_create(*, board_id: int, title: str, content: str, by: Caller, reque
 def article_update(
     *, article_id: int, by: Caller, title: str | None = None, content: str | None = None, version: int | None = None
 ) -> Article:
-    """Change what is given, by the author; only in this version when one is given. NotFound, PermissionDenied, VersionChanged."""
+    """Change what is given, by the author; only in this version when one is given.
+
+    NotFound, PermissionDenied, ArticleLocked, VersionChanged.
+    """
     with unit_of_work():
-        article = _locked(article_id)
+        article = article_for_update(article_id)
         if article.writer_id != by.id:
             raise PermissionDenied("only its author may change an article")
+        if article.locked and not by.is_staff:
+            raise ArticleLocked(f"article {article_id} was locked by staff")
         if version is not None and article.version != version:
             raise VersionChanged(article)
         article.title = article.title if title is None else title
@@ -80,55 +94,63 @@ def article_update(
     return article
 
 
-def article_hide(*, article_id: int, by: Caller, reason: str) -> Article:
-    """Hide an article from all but its author and staff, or show it again: an empty reason. NotFound, PermissionDenied."""
-    if not by.is_staff:
-        raise PermissionDenied("only staff may hide articles and show them again")
+def article_delete(*, article_id: int, by: Caller, reason: str = "") -> None:
+    """Remove an article with its likes, by its author, or by staff as a decision. NotFound, PermissionDenied."""
+    decision = log.draft("delete", log.ARTICLE, article_id, staff_id=by.id, reason=reason, article_id=article_id)
     with unit_of_work():
-        article = _locked(article_id)
-        if article.hidden_reason != reason:
-            article.hidden_reason = reason
-            article.version += 1
-            article.save(update_fields=["hidden_reason", "version"])
-            publish(events.updated(article), time=now())
-    return article
-
-
-def article_delete(*, article_id: int, by: Caller) -> None:
-    """Remove an article with its likes, by its author or staff. NotFound, PermissionDenied."""
-    with unit_of_work():
-        article = _locked(article_id)
+        article = article_for_update(article_id)
         if article.writer_id != by.id and not by.is_staff:
             raise PermissionDenied("only its author and staff may delete an article")
-        article.version += 1
-        event = events.deleted(article)
-        article.delete()
-        publish(event, time=now())
+        erase(article)
+        if article.writer_id != by.id:
+            decision_record(decision)
 
 
 def like_set(*, article_id: int, user_id: int, liked: bool) -> Article:
     """Like, or take the like back; doing it twice changes nothing. NotFound, PermissionDenied."""
     with unit_of_work():
-        article = _locked(article_id)
+        article = article_for_update(article_id)
         if article.hidden_reason:
             raise PermissionDenied("a hidden article cannot be liked")
-        if _set(article, user_id, liked=liked):
-            article.like_count += 1 if liked else -1
-            article.like_version += 1
-            article.save(update_fields=["like_count", "like_version"])
-            event: NewEvent = events.like_changed(article, user_id, liked=liked)
-            publish(event, time=now())
+        like_store(article, user_id, liked=liked)
     return article
 
 
-def _set(article: Article, user_id: int, *, liked: bool) -> bool:
+# Steps of a transaction.
+
+
+def decision_record(decision: Decision) -> None:
+    """Log a decision of staff, in the transaction that carries it out."""
+    decision.save(force_insert=True)
+    publish(events.decided(decision), time=decision.created_at)
+
+
+def erase(article: Article) -> None:
+    """Delete an article with its likes. The article's lock is held."""
+    article.version += 1
+    event = events.deleted(article)
+    article.delete()
+    publish(event, time=now())
+
+
+def like_store(article: Article, user_id: int, *, liked: bool) -> bool:
     """Whether anything changed. The article's lock is held."""
+    changed = _set(article, user_id, liked=liked)
+    if changed:
+        article.like_count += 1 if liked else -1
+        article.like_version += 1
+        article.save(update_fields=["like_count", "like_version"])
+        publish(events.like_changed(article, user_id, liked=liked), time=now())
+    return changed
+
+
+def _set(article: Article, user_id: int, *, liked: bool) -> bool:
     if liked:
         return Like.objects.get_or_create(article=article, user_id=user_id, defaults={"created_at": now()})[1]
     return Like.objects.filter(article=article, user_id=user_id).delete()[0] > 0
 
 
-def _locked(article_id: int) -> Article:
+def article_for_update(article_id: int) -> Article:
     """The article, locked until the end of the transaction."""
     article = Article.objects.select_for_update().filter(id=article_id).first()
     if article is None:

@@ -1,10 +1,11 @@
 """Paths of the article service."""
 
 from django.urls import path, register_converter
+from servicekit.decisions.api import DecisionsView
 from servicekit.fields import IdConverter
 from servicekit.outbox.report_api import OutboxView
 
-from article import api
+from article import api, moderation_api, writers_api
 
 register_converter(IdConverter, "id")
 
@@ -14,9 +15,15 @@ urlpatterns = [
     path("v1/articles/states", api.StatesView.as_view()),
     path("v1/articles/access", api.AccessView.as_view()),
     path("v1/articles/<id:article_id>", api.ArticleView.as_view()),
-    path("v1/articles/<id:article_id>/hidden", api.HiddenView.as_view()),
+    path("v1/articles/<id:article_id>/hidden", moderation_api.HiddenView.as_view()),
+    path("v1/articles/<id:article_id>/locked", moderation_api.LockedView.as_view()),
+    path("v1/articles/<id:article_id>/pinned", moderation_api.PinnedView.as_view()),
+    path("v1/articles/<id:article_id>/board", moderation_api.MoveView.as_view()),
     path("v1/articles/<id:article_id>/likes", api.LikesView.as_view()),
     path("v1/articles/<id:article_id>/likes/me", api.MyLikeView.as_view()),
     path("v1/articles/<id:article_id>/likes/<id:user_id>", api.UserLikeView.as_view()),
+    path("v1/writers/<id:writer_id>/articles", writers_api.ArticlesView.as_view()),
+    path("v1/writers/<id:writer_id>/likes", writers_api.LikesView.as_view()),
+    path("v1/decisions", DecisionsView.as_view()),
     path("v1/outbox", OutboxView.as_view()),
 ]

@@ -7,8 +7,9 @@ from rest_framework import serializers, status
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
-from servicekit.fields import ID, IdField, IdInputField, IdsField, TextField, TimeField
-from servicekit.identity import WriterInput, caller_of
+from servicekit.decisions.api import ReasonInput
+from servicekit.fields import IdField, IdInputField, IdsField, TextField, TimeField
+from servicekit.identity import WriterInput, caller_of, reader_of
 from servicekit.outbox import idempotency
 from servicekit.pagination import CursorField, PageQuery, listed, page
 from servicekit.parsing import query_of
@@ -25,13 +26,17 @@ class CommentOutput(serializers.Serializer[Comment]):
     id = IdField()
     article_id = IdField()
     parent_id = IdField(allow_null=True)
-    content = serializers.CharField()
+    content = serializers.SerializerMethodField(help_text="Empty if it is deleted, or hidden from the caller.")
     writer_id = IdField()
     created_at = TimeField()
     modified_at = TimeField(allow_null=True, help_text="The time of its last edit; null if it was never edited.")
     version = serializers.IntegerField()
     depth = serializers.IntegerField()
     deleted = serializers.BooleanField()
+    hidden_reason = serializers.CharField(help_text="Why staff have hidden it; empty if it is public.")
+
+    def get_content(self, comment: Comment) -> str:
+        return comment.content if selectors.may_read(comment, self.context.get("reader")) else ""
 
 
 class CommentInput(WriterInput):
@@ -87,10 +92,6 @@ class CommentListQuery(PageQuery):
     cursor = CursorField(PATH)
 
 
-class WriterQuery(PageQuery):
-    cursor = CursorField(ID, int)
-
-
 class StatesQuery(serializers.Serializer[Any]):
     ids = IdsField(help_text="Comma-separated ids of comments.")
 
@@ -103,15 +104,24 @@ class CountsQuery(serializers.Serializer[Any]):
     ids = IdsField(help_text="Comma-separated ids of articles.")
 
 
-def _token(request: Request) -> str | None:
+def for_caller(request: Request, output: type[serializers.Serializer[Any]], found: Any) -> Any:
+    """The body of an answer with comments, as this caller may see them."""
+    return output(found, context={"reader": reader_of(request)}).data
+
+
+def token_of(request: Request) -> str | None:
     """The caller's header, for the article service. One that is not valid has been refused by now."""
     return request.headers.get("Authorization") or None
 
 
-def _comment(request: Request, comment_id: int, *, to_write: bool = False) -> Comment:
-    """The comment, if its article allows that."""
+def _require_writable(request: Request, article_id: int) -> None:
+    articles.require(article_id, token_of(request), to_write=True, by_staff=caller_of(request).is_staff)
+
+
+def _comment(request: Request, comment_id: int) -> Comment:
+    """The comment, if its article may be read."""
     comment = selectors.comment_get(comment_id)
-    articles.require(comment.article_id, _token(request), to_write=to_write)
+    articles.require(comment.article_id, token_of(request))
     return comment
 
 
@@ -120,11 +130,14 @@ class CommentsView(APIView):
 
     @extend_schema(request=CommentCreateInput, parameters=[idempotency.PARAMETER], responses={201: CommentOutput})
     def post(self, request: Request) -> Response:
-        """Write a comment, or a reply to the one that `parent_id` names. 410 for a deleted article, 403 for a hidden one."""
+        """Write a comment, or a reply to the one that `parent_id` names.
+
+        410 for a deleted article, 403 for a hidden one, and for members also for a locked one.
+        """
         given = CommentCreateInput.read(request)
-        articles.require(given["article_id"], _token(request), to_write=True)
+        _require_writable(request, given["article_id"])
         comment = services.comment_create(writer_id=caller_of(request).id, request_key=idempotency.key_of(request), **given)
-        return Response(CommentOutput(comment).data, status=status.HTTP_201_CREATED)
+        return Response(for_caller(request, CommentOutput, comment), status=status.HTTP_201_CREATED)
 
     @extend_schema(operation_id="comments_list", parameters=[CommentListQuery], responses=ThreadOutput)
     def get(self, request: Request) -> Response:
@@ -134,12 +147,12 @@ class CommentsView(APIView):
         """
         query = query_of(request, CommentListQuery)
         article_id, size = query["article_id"], query["page_size"]
-        articles.require(article_id, _token(request))
+        articles.require(article_id, token_of(request))
         found = selectors.comment_list(article_id=article_id, after_path=query["cursor"], limit=size + 1)
         items, next_cursor = page(found, size, lambda comment: comment.path)
         thread = selectors.thread_get(article_id)
         counts = {"comment_count": thread.comment_count, "comment_version": thread.comment_version}
-        return Response(ThreadOutput(listed(items, next_cursor) | counts).data)
+        return Response(for_caller(request, ThreadOutput, listed(items, next_cursor) | counts))
 
 
 class StatesView(APIView):
@@ -147,26 +160,11 @@ class StatesView(APIView):
 
     @extend_schema(operation_id="comments_states", parameters=[StatesQuery], responses=StateListOutput)
     def get(self, request: Request) -> Response:
-        """Those of the comments that are not deleted, and whose articles the caller may read."""
+        """Those of the comments that are not deleted, and that the caller may read."""
         found = selectors.comments_by_id(query_of(request, StatesQuery)["ids"])
-        readable = articles.readable((comment.article_id for comment in found), _token(request))
-        return Response(StateListOutput({"items": [comment for comment in found if comment.article_id in readable]}).data)
-
-
-class WriterView(APIView):
-    """What a person wrote."""
-
-    @extend_schema(operation_id="writers_comments_list", parameters=[WriterQuery], responses=CommentListOutput)
-    def get(self, request: Request, writer_id: int) -> Response:
-        """The comments of a person that are not deleted, and whose articles the caller may read, newest first."""
-        query = query_of(request, WriterQuery)
-        items, last_id = selectors.readable_comments_by(
-            writer_id=writer_id,
-            before_id=query["cursor"],
-            size=query["page_size"],
-            readable=lambda article_ids: articles.readable(article_ids, _token(request)),
-        )
-        return Response(CommentListOutput(listed(items, None if last_id is None else str(last_id))).data)
+        readable = articles.readable((comment.article_id for comment in found), token_of(request))
+        items = [one for one in found if one.article_id in readable and selectors.may_read(one, reader_of(request))]
+        return Response(for_caller(request, StateListOutput, {"items": items}))
 
 
 class CommentView(APIView):
@@ -174,23 +172,23 @@ class CommentView(APIView):
 
     @extend_schema(responses=CommentOutput)
     def get(self, request: Request, comment_id: int) -> Response:
-        return Response(CommentOutput(_comment(request, comment_id)).data)
+        return Response(for_caller(request, CommentOutput, _comment(request, comment_id)))
 
     @extend_schema(request=CommentUpdateInput, responses=CommentOutput)
     def patch(self, request: Request, comment_id: int) -> Response:
         """Change the text of a comment. For its author. 409 when `version` is given and is not the present one."""
         given = CommentUpdateInput.read(request)
-        _comment(request, comment_id, to_write=True)
+        _require_writable(request, selectors.comment_get(comment_id).article_id)
         try:
             comment = services.comment_update(comment_id=comment_id, by=caller_of(request), **given)
         except services.VersionChanged as changed:
-            raise Conflict(str(changed), current=CommentOutput(changed.comment).data) from changed
-        return Response(CommentOutput(comment).data)
+            raise Conflict(str(changed), current=for_caller(request, CommentOutput, changed.comment)) from changed
+        return Response(for_caller(request, CommentOutput, comment))
 
-    @extend_schema(responses={204: None})
+    @extend_schema(parameters=[ReasonInput], responses={204: None})
     def delete(self, request: Request, comment_id: int) -> Response:
         """Delete a comment. For its author and staff, whatever has become of the article."""
-        services.comment_delete(comment_id=comment_id, by=caller_of(request))
+        services.comment_delete(comment_id=comment_id, by=caller_of(request), **query_of(request, ReasonInput))
         return Response(status=status.HTTP_204_NO_CONTENT)
 
 
@@ -209,7 +207,7 @@ class LastView(APIView):
 
     @extend_schema(responses=LastOutput)
     def get(self, request: Request, article_id: int) -> Response:
-        articles.require(article_id, _token(request))
+        articles.require(article_id, token_of(request))
         return Response(LastOutput({"article_id": article_id, "comment_id": selectors.last_comment_id(article_id)}).data)
 
 
@@ -218,7 +216,7 @@ class CountView(APIView):
 
     @extend_schema(responses=CountOutput)
     def get(self, request: Request, article_id: int) -> Response:
-        articles.require(article_id, _token(request))
+        articles.require(article_id, token_of(request))
         thread = selectors.thread_get(article_id)
         return Response(CountOutput(thread).data)
 
@@ -229,7 +227,7 @@ class CountsView(APIView):
     @extend_schema(operation_id="comment_counts", parameters=[CountsQuery], responses=CountListOutput)
     def get(self, request: Request) -> Response:
         threads = selectors.threads_get(query_of(request, CountsQuery)["ids"])
-        readable = articles.readable((thread.article_id for thread in threads if thread.comment_version), _token(request))
+        readable = articles.readable((thread.article_id for thread in threads if thread.comment_version), token_of(request))
         items = [one if one.article_id in readable or not one.comment_version else _withheld(one) for one in threads]
         return Response(CountListOutput({"items": items}).data)
 

@@ -1,4 +1,4 @@
-"""Whose comments may be read and written: those of articles that are neither deleted nor hidden.
+"""Whose comments may be read and written: those of articles that are neither deleted nor hidden; below a locked one, staff write.
 
 Nothing about articles is stored here. The article service is asked each time, so a change counts at once, whenever it was made.
 read-view is asked for what that cannot tell: whether an article that it lacks was deleted or never written, and everything while
@@ -31,18 +31,24 @@ class Access(Enum):
     """What one caller may do with the comments of an article. `READ_ONLY`: it is hidden, and they are its author or staff."""
 
     OPEN = auto()
+    LOCKED = auto()
     READ_ONLY = auto()
     HIDDEN = auto()
     GONE = auto()
 
     @property
     def may_read(self) -> bool:
-        return self in (Access.OPEN, Access.READ_ONLY)
+        return self in (Access.OPEN, Access.LOCKED, Access.READ_ONLY)
 
 
 class ArticleHidden(APIException):
     status_code = status.HTTP_403_FORBIDDEN
     default_code = "article_hidden"
+
+
+class ArticleLocked(APIException):
+    status_code = status.HTTP_403_FORBIDDEN
+    default_code = "article_locked"
 
 
 class ArticleGone(APIException):
@@ -58,13 +64,15 @@ class Articles:
         self._quiet_until: dict[str, float] = {}
         self._closed: dict[int, Access] = {}
 
-    def require(self, article_id: int, authorization: str | None, *, to_write: bool = False) -> None:
-        """ArticleGone, ArticleHidden. Nobody writes below a hidden article, as nobody likes one."""
+    def require(self, article_id: int, authorization: str | None, *, to_write: bool = False, by_staff: bool = False) -> None:
+        """ArticleGone, ArticleHidden, ArticleLocked. Nobody writes below a hidden article, as nobody likes one."""
         access = self.access([article_id], authorization)[article_id]
         if access == Access.GONE:
             raise ArticleGone(f"article {article_id} is no longer available")
         if access == Access.HIDDEN or (to_write and access == Access.READ_ONLY):
             raise ArticleHidden(f"article {article_id} was hidden by staff")
+        if access == Access.LOCKED and to_write and not by_staff:
+            raise ArticleLocked(f"article {article_id} was locked by staff")
 
     def readable(self, article_ids: Iterable[int], authorization: str | None) -> set[int]:
         """Those whose comments the caller may read."""
@@ -81,7 +89,10 @@ class Articles:
             # To read-view a hidden article is deleted. One that it still shows, and its owner lacks, was deleted just now.
             gone = view["deleted"] + ([item["id"] for item in view["items"]] if answer is not None else [])
             # read-view may be behind or empty, so only the article service opens what was found closed.
-            found |= {one: Access.GONE if str(one) in gone else self._closed.get(one, Access.OPEN) for one in missing}
+            seen = {int(item["id"]): _open_or_locked(item) for item in view["items"]}
+            found |= {
+                one: Access.GONE if str(one) in gone else self._closed.get(one, seen.get(one, Access.OPEN)) for one in missing
+            }
         else:
             found |= {one: Access.GONE if answer is not None else self._closed.get(one, Access.OPEN) for one in missing}
         self._remember(found)
@@ -113,8 +124,13 @@ class Articles:
 
 def _access(item: dict[str, Any]) -> Access:
     if not item["hidden"]:
-        return Access.OPEN
+        return _open_or_locked(item)
     return Access.READ_ONLY if item["readable"] else Access.HIDDEN
+
+
+def _open_or_locked(item: dict[str, Any]) -> Access:
+    # A service of the release before does not say it.
+    return Access.LOCKED if item.get("locked") else Access.OPEN
 
 
 articles = Articles()

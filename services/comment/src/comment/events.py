@@ -1,8 +1,13 @@
-"""Rows as events: the only place that knows both shapes."""
+"""Rows as events: the only place that knows both shapes.
+
+The event of a hidden comment is always `comment.deleted`, which has no text.
+"""
 
 from typing import Any
 
 from events import comment as types
+from servicekit.decisions.log import as_data
+from servicekit.decisions.models import Decision
 from servicekit.envelope import format_time
 from servicekit.outbox.publishing import NewEvent
 
@@ -10,6 +15,8 @@ from comment.models import Comment, Thread
 
 
 def created(comment: Comment, thread: Thread) -> NewEvent:
+    if comment.hidden_reason:
+        return deleted(comment, thread)
     data: dict[str, Any] = {
         "comment_id": str(comment.id),
         "article_id": str(comment.article_id),
@@ -24,6 +31,8 @@ def created(comment: Comment, thread: Thread) -> NewEvent:
 
 
 def updated(comment: Comment, thread: Thread) -> NewEvent:
+    if comment.hidden_reason:
+        return deleted(comment, thread)
     assert comment.modified_at is not None
     data: dict[str, Any] = {
         "comment_id": str(comment.id),
@@ -49,3 +58,7 @@ def deleted(comment: Comment, thread: Thread) -> NewEvent:
 def _event(event_type: str, thread: Thread, data: dict[str, Any]) -> NewEvent:
     aggregate = (types.COMMENTS, thread.comment_version)
     return NewEvent(event_type, thread.article_id, data, source=types.SOURCE, aggregate=aggregate)
+
+
+def decided(decision: Decision) -> NewEvent:
+    return NewEvent(types.DECIDED, decision.id, as_data(decision), source=types.SOURCE, aggregate=(types.DECISION, 1))

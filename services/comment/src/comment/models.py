@@ -7,6 +7,7 @@ thread order. `Thread` is the aggregate, one row per article: its lock gives the
 from datetime import datetime
 
 from django.db import models
+from servicekit.decisions.models import REASON_MAX
 
 CONTENT_MAX = 4096
 # How deep an answer to an answer may go.
@@ -57,6 +58,8 @@ class Comment(models.Model):
     # Counts the changes of its text.
     version = models.PositiveBigIntegerField(db_default=1, default=1)
     deleted = models.BooleanField(default=False)
+    # Why staff have hidden it; empty if it is public. A hidden comment keeps its place in the thread, and is not counted.
+    hidden_reason = models.CharField(max_length=REASON_MAX, default="", db_default="")
 
     class Meta:
         db_table = "comment"

@@ -2,6 +2,8 @@
 
 from collections.abc import Callable, Iterable, Sequence
 
+from django.core.exceptions import PermissionDenied
+from servicekit.identity import Caller
 from servicekit.pagination import PAGE_SIZE_MAX
 from servicekit.problems import NotFound
 
@@ -19,6 +21,17 @@ def comment_get(comment_id: int) -> Comment:
     if comment is None:
         raise NotFound(f"comment not found: {comment_id}")
     return comment
+
+
+def may_read(comment: Comment, reader: Caller | None) -> bool:
+    """The text of a hidden comment is for its author and staff."""
+    return not comment.hidden_reason or (reader is not None and (reader.is_staff or reader.id == comment.writer_id))
+
+
+def require_all_of(writer_id: int, by: Caller) -> None:
+    """PermissionDenied unless the caller is this writer, or staff."""
+    if by.id != writer_id and not by.is_staff:
+        raise PermissionDenied(f"only user {writer_id} and staff may read or remove all comments of that user")
 
 
 def comments_by_id(comment_ids: Sequence[int]) -> list[Comment]:
@@ -43,14 +56,14 @@ def comments_by(*, writer_id: int, before_id: int | None, limit: int) -> list[Co
 
 
 def readable_comments_by(
-    *, writer_id: int, before_id: int | None, size: int, readable: Readable
+    *, writer_id: int, before_id: int | None, size: int, readable: Readable, reader: Caller | None = None
 ) -> tuple[list[Comment], int | None]:
     """A page of `comments_by` without what is withheld, and the id before which the next begins, if there may be one."""
     shown: list[Comment] = []
     for _ in range(BATCHES_MAX):
         batch = comments_by(writer_id=writer_id, before_id=before_id, limit=PAGE_SIZE_MAX)
         article_ids = readable(comment.article_id for comment in batch)
-        shown += [comment for comment in batch if comment.article_id in article_ids]
+        shown += [comment for comment in batch if comment.article_id in article_ids and may_read(comment, reader)]
         if len(shown) > size:
             return shown[:size], shown[size - 1].id
         if len(batch) < PAGE_SIZE_MAX:

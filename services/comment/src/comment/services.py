@@ -1,6 +1,8 @@
 """Writing: each function is one transaction of rows and their event. Business rules live here, HTTP does not."""
 
 from django.core.exceptions import PermissionDenied
+from servicekit.decisions import log
+from servicekit.decisions.models import Decision
 from servicekit.identity import Caller
 from servicekit.ids.generator import next_id
 from servicekit.outbox.idempotency import claim
@@ -33,7 +35,7 @@ def comment_create(
         before = claim(request_key, caller_id=writer_id, new_id=comment_id, given=given, find=_living)
         if before is not None:
             return before
-        thread = _locked_thread(article_id)
+        thread = thread_for_update(article_id)
         # Under the lock, so that the times of a thread's events are in the order of its versions.
         time = now()
         parent = _parent(article_id, parent_id) if parent_id is not None else None
@@ -58,7 +60,7 @@ def comment_update(*, comment_id: int, content: str, by: Caller, version: int | 
     NotFound, PermissionDenied, VersionChanged.
     """
     with unit_of_work():
-        thread, comment = _locked_comment(comment_id)
+        thread, comment = comment_for_update(comment_id)
         if comment.writer_id != by.id:
             raise PermissionDenied("only its author may change a comment")
         if comment.content != content:
@@ -72,19 +74,40 @@ def comment_update(*, comment_id: int, content: str, by: Caller, version: int | 
     return comment
 
 
-def comment_delete(*, comment_id: int, by: Caller) -> None:
-    """Delete a comment, by its author or staff; a tombstone stays while it has replies. NotFound, PermissionDenied."""
+def comment_delete(*, comment_id: int, by: Caller, reason: str = "") -> None:
+    """Delete a comment, by its author, or by staff as a decision. NotFound, PermissionDenied."""
+    decision = log.draft("delete", log.COMMENT, comment_id, staff_id=by.id, reason=reason)
     with unit_of_work():
-        thread, comment = _locked_comment(comment_id)
+        thread, comment = comment_for_update(comment_id)
         if comment.writer_id != by.id and not by.is_staff:
             raise PermissionDenied("only its author and staff may delete a comment")
+        erase(comment, thread)
+        if comment.writer_id != by.id:
+            decision.article_id = comment.article_id
+            decision_record(decision)
+
+
+# Steps of a transaction.
+
+
+def decision_record(decision: Decision) -> None:
+    """Log a decision of staff, in the transaction that carries it out."""
+    decision.save(force_insert=True)
+    publish(events.decided(decision), time=decision.created_at)
+
+
+def erase(comment: Comment, thread: Thread) -> None:
+    """Delete a comment; a tombstone stays while it has replies. The thread's lock is held."""
+    if comment.hidden_reason:
+        thread.change()
+    else:
         thread.shrink()
-        thread.save()
-        event = events.deleted(comment, thread)
-        comment.deleted, comment.content = True, ""
-        comment.save(update_fields=["deleted", "content"])
-        _sweep(comment)
-        publish(event, time=now())
+    thread.save()
+    event = events.deleted(comment, thread)
+    comment.deleted, comment.content, comment.hidden_reason = True, "", ""
+    comment.save(update_fields=["deleted", "content", "hidden_reason"])
+    _sweep(comment)
+    publish(event, time=now())
 
 
 def _living(comment_id: int) -> Comment | None:
@@ -92,9 +115,9 @@ def _living(comment_id: int) -> Comment | None:
     return Comment.objects.filter(id=comment_id, deleted=False).first()
 
 
-def _locked_comment(comment_id: int) -> tuple[Thread, Comment]:
+def comment_for_update(comment_id: int) -> tuple[Thread, Comment]:
     """A comment that is not deleted, and its thread, which is locked until the end of the transaction. NotFound."""
-    thread = _locked_thread(comment_get(comment_id).article_id)
+    thread = thread_for_update(comment_get(comment_id).article_id)
     # Read again: another may have deleted it before the lock was ours.
     comment = _living(comment_id)
     if comment is None:
@@ -102,7 +125,7 @@ def _locked_comment(comment_id: int) -> tuple[Thread, Comment]:
     return thread, comment
 
 
-def _locked_thread(article_id: int) -> Thread:
+def thread_for_update(article_id: int) -> Thread:
     """The article's thread, made when it is new, locked until the end of the transaction."""
     Thread.objects.bulk_create([Thread(article_id=article_id)], ignore_conflicts=True)
     return Thread.objects.select_for_update().get(article_id=article_id)
@@ -114,6 +137,8 @@ def _parent(article_id: int, parent_id: int) -> Comment:
         raise FieldConflict("parent_id", f"article {article_id} has no comment {parent_id}", "does_not_exist")
     if parent.deleted:
         raise FieldConflict("parent_id", f"comment {parent_id} was deleted and cannot be answered", "deleted")
+    if parent.hidden_reason:
+        raise FieldConflict("parent_id", f"comment {parent_id} was hidden by staff and cannot be answered", "hidden")
     if parent.depth >= DEPTH_MAX:
         raise FieldConflict("parent_id", f"comment {parent_id} is {DEPTH_MAX} deep already; answer one above it", "too_deep")
     return parent

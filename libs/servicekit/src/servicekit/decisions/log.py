@@ -1,6 +1,6 @@
 """Writing and reading the log of decisions."""
 
-from datetime import datetime
+from datetime import timedelta
 from typing import Any
 
 from servicekit.decisions.models import Decision
@@ -9,6 +9,7 @@ from servicekit.ids import made_at
 from servicekit.ids.generator import next_id
 
 ARTICLE, COMMENT, USER = "article", "comment", "user"
+REPEATED_WITHIN = timedelta(minutes=15)
 
 
 def draft(
@@ -28,10 +29,10 @@ def draft(
     )
 
 
-def was_made(decision: Decision, *, since: datetime) -> bool:
-    """Whether the log has the same decision from that time or later: one that takes several transactions is logged once."""
+def is_repeated(decision: Decision) -> bool:
+    """Whether the same decision was logged a moment ago: one that takes several requests is logged once."""
     same = {name: getattr(decision, name) for name in ("action", "kind", "subject_id", "staff_id", "reason")}
-    return Decision.objects.filter(**same, created_at__gte=since).exists()
+    return Decision.objects.filter(**same, created_at__gte=decision.created_at - REPEATED_WITHIN).exists()
 
 
 def newest(*, before_id: int | None, limit: int) -> list[Decision]:

@@ -1,0 +1,96 @@
+"""What staff decide about an article. Each function is one transaction: the article, its event, the decision and its event.
+
+Deciding what is so already changes nothing, and is not logged. All raise PermissionDenied for members, and NotFound.
+"""
+
+from django.core.exceptions import PermissionDenied
+from servicekit.decisions import log
+from servicekit.decisions.models import Decision
+from servicekit.identity import Caller
+from servicekit.outbox.publishing import now, publish, unit_of_work
+from servicekit.problems import FieldConflict
+
+from article import events
+from article.models import PINNED_MAX, Article, Board
+from article.services import article_for_update, decision_record
+
+
+def article_hide(*, article_id: int, by: Caller, hidden: bool, reason: str) -> Article:
+    """Hide an article from all but its author and staff, which needs a reason; or show it again."""
+    decision = _draft("hide" if hidden else "restore", article_id, by, reason)
+    hidden_reason = reason if hidden else ""
+    with unit_of_work():
+        article = article_for_update(article_id)
+        if article.hidden_reason != hidden_reason:
+            article.hidden_reason = hidden_reason
+            _save_version(article, "hidden_reason", decision)
+    return article
+
+
+def article_move(*, article_id: int, by: Caller, board_id: int, reason: str) -> Article:
+    """Move an article to another board, with its pin. FieldConflict when there is no such board, or no room for the pin."""
+    decision = _draft("move", article_id, by, reason)
+    with unit_of_work():
+        article = article_for_update(article_id)
+        if article.board_id != board_id:
+            if not Board.objects.filter(id=board_id).exists():
+                raise FieldConflict("board_id", f"board not found: {board_id}", "does_not_exist")
+            if article.pinned:
+                _require_room_for_pin(board_id, "board_id")
+            article.board_id = board_id
+            _save_version(article, "board", decision)
+    return article
+
+
+def article_lock(*, article_id: int, by: Caller, locked: bool, reason: str) -> Article:
+    """Lock an article, so that members neither comment nor edit; or unlock it."""
+    decision = _draft("lock" if locked else "unlock", article_id, by, reason)
+    with unit_of_work():
+        article = article_for_update(article_id)
+        if article.locked != locked:
+            article.locked = locked
+            _save_moderation(article, "locked", decision)
+    return article
+
+
+def article_pin(*, article_id: int, by: Caller, pinned: bool, reason: str) -> Article:
+    """Pin an article to the top of its board, or unpin it. FieldConflict when the board has no room for another pin."""
+    decision = _draft("pin" if pinned else "unpin", article_id, by, reason)
+    with unit_of_work():
+        article = article_for_update(article_id)
+        if article.pinned != pinned:
+            if pinned:
+                _require_room_for_pin(article.board_id, "article_id")
+            article.pinned = pinned
+            _save_moderation(article, "pinned", decision)
+    return article
+
+
+def _draft(action: str, article_id: int, by: Caller, reason: str) -> Decision:
+    if not by.is_staff:
+        raise PermissionDenied(f"only staff may {action} an article")
+    return log.draft(action, log.ARTICLE, article_id, staff_id=by.id, reason=reason, article_id=article_id)
+
+
+def _require_room_for_pin(board_id: int, field: str) -> None:
+    """Hidden articles count, so that restoring one never exceeds the bound."""
+    # The board's lock lets one pin through at a time. With `no_key`, new articles do not wait for it.
+    board = Board.objects.select_for_update(no_key=True).get(id=board_id)
+    pinned = list(board.articles.filter(pinned=True).order_by("id").values_list("id", flat=True))
+    if len(pinned) >= PINNED_MAX:
+        problem = f"a board may have {PINNED_MAX} pinned articles; first unpin one of {', '.join(map(str, pinned))}"
+        raise FieldConflict(field, problem, "too_many_pinned")
+
+
+def _save_version(article: Article, field: str, decision: Decision) -> None:
+    article.version += 1
+    article.save(update_fields=[field, "version"])
+    publish(events.updated(article), time=now())
+    decision_record(decision)
+
+
+def _save_moderation(article: Article, field: str, decision: Decision) -> None:
+    article.moderation_version += 1
+    article.save(update_fields=[field, "moderation_version"])
+    publish(events.moderated(article), time=now())
+    decision_record(decision)

@@ -1,0 +1,78 @@
+"""The REST API for the decisions of staff about an article. Each answers with the whole article."""
+
+from collections.abc import Callable
+from typing import Any
+
+from drf_spectacular.utils import extend_schema
+from rest_framework.request import Request
+from rest_framework.response import Response
+from rest_framework.views import APIView
+from servicekit.decisions.api import HideInput, ReasonInput
+from servicekit.fields import IdInputField
+from servicekit.identity import caller_of
+from servicekit.parsing import body_of, query_of
+
+from article import moderation
+from article.api import ArticleOutput
+from article.models import Article
+
+UNDOING = extend_schema(parameters=[ReasonInput], responses={200: ArticleOutput})
+
+
+class MoveInput(ReasonInput):
+    board_id = IdInputField()
+
+
+def _decide(request: Request, decide: Callable[..., Article], article_id: int, **given: Any) -> Response:
+    return Response(ArticleOutput(decide(article_id=article_id, by=caller_of(request), **given)).data)
+
+
+class HiddenView(APIView):
+    """Whether an article is hidden from all but its author and staff."""
+
+    @extend_schema(request=HideInput, responses=ArticleOutput)
+    def put(self, request: Request, article_id: int) -> Response:
+        """Hide it from all but its author and staff. For staff."""
+        return _decide(request, moderation.article_hide, article_id, hidden=True, **body_of(request, HideInput))
+
+    @UNDOING
+    def delete(self, request: Request, article_id: int) -> Response:
+        """Show it again. For staff."""
+        return _decide(request, moderation.article_hide, article_id, hidden=False, **query_of(request, ReasonInput))
+
+
+class LockedView(APIView):
+    """Whether an article is closed to comments and edits."""
+
+    @extend_schema(request=ReasonInput, responses=ArticleOutput)
+    def put(self, request: Request, article_id: int) -> Response:
+        """Lock it: members can no longer comment, or edit it and its comments. For staff."""
+        return _decide(request, moderation.article_lock, article_id, locked=True, **body_of(request, ReasonInput))
+
+    @UNDOING
+    def delete(self, request: Request, article_id: int) -> Response:
+        """Unlock it. For staff."""
+        return _decide(request, moderation.article_lock, article_id, locked=False, **query_of(request, ReasonInput))
+
+
+class PinnedView(APIView):
+    """Whether an article is at the top of its board."""
+
+    @extend_schema(request=ReasonInput, responses=ArticleOutput)
+    def put(self, request: Request, article_id: int) -> Response:
+        """Pin it to the top of its board. For staff. 409 when the board has no room for another pin."""
+        return _decide(request, moderation.article_pin, article_id, pinned=True, **body_of(request, ReasonInput))
+
+    @UNDOING
+    def delete(self, request: Request, article_id: int) -> Response:
+        """Unpin it. For staff."""
+        return _decide(request, moderation.article_pin, article_id, pinned=False, **query_of(request, ReasonInput))
+
+
+class MoveView(APIView):
+    """The board that an article is on."""
+
+    @extend_schema(request=MoveInput, responses=ArticleOutput)
+    def put(self, request: Request, article_id: int) -> Response:
+        """Move it to another board. For staff. 409 when there is no such board, or no room for its pin."""
+        return _decide(request, moderation.article_move, article_id, **body_of(request, MoveInput))

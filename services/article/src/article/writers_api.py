@@ -1,0 +1,69 @@
+"""The REST API for everything of one person."""
+
+from typing import Any
+
+from drf_spectacular.utils import extend_schema
+from rest_framework import serializers
+from rest_framework.permissions import IsAuthenticated
+from rest_framework.request import Request
+from rest_framework.response import Response
+from rest_framework.views import APIView
+from servicekit.decisions.api import ReasonInput, RemovalOutput
+from servicekit.fields import IdField, TimeField
+from servicekit.identity import caller_of
+from servicekit.pagination import listed, page
+from servicekit.parsing import query_of
+
+from article import writers
+from article.api import ArticlePageQuery, StateListOutput
+from article.models import Like
+
+
+class LikeItemOutput(serializers.Serializer[Like]):
+    article_id = IdField()
+    created_at = TimeField()
+
+
+class LikeListOutput(serializers.Serializer[Any]):
+    items = LikeItemOutput(many=True)
+    next_cursor = serializers.CharField(allow_null=True)
+
+
+class ArticlesView(APIView):
+    """What a person wrote."""
+
+    permission_classes = (IsAuthenticated,)
+
+    @extend_schema(operation_id="writers_articles_list", parameters=[ArticlePageQuery], responses=StateListOutput)
+    def get(self, request: Request, writer_id: int) -> Response:
+        """The articles of a person, hidden ones too, newest first. For that person and staff."""
+        query = query_of(request, ArticlePageQuery)
+        size = query["page_size"]
+        found = writers.articles_by(writer_id=writer_id, by=caller_of(request), before_id=query["cursor"], limit=size + 1)
+        return Response(StateListOutput(listed(*page(found, size, lambda article: str(article.id)))).data)
+
+    @extend_schema(parameters=[ReasonInput], responses={200: RemovalOutput})
+    def delete(self, request: Request, writer_id: int) -> Response:
+        """Delete a batch of a person's articles. For that person and staff."""
+        removed, remaining = writers.articles_remove(writer_id=writer_id, by=caller_of(request), **query_of(request, ReasonInput))
+        return Response({"removed": removed, "remaining": remaining})
+
+
+class LikesView(APIView):
+    """What a person likes."""
+
+    permission_classes = (IsAuthenticated,)
+
+    @extend_schema(operation_id="writers_likes_list", parameters=[ArticlePageQuery], responses=LikeListOutput)
+    def get(self, request: Request, writer_id: int) -> Response:
+        """The likes of a person, those of the newest articles first. For that person and staff."""
+        query = query_of(request, ArticlePageQuery)
+        size = query["page_size"]
+        found = writers.likes_by(writer_id=writer_id, by=caller_of(request), before_id=query["cursor"], limit=size + 1)
+        return Response(LikeListOutput(listed(*page(found, size, lambda like: str(like.article_id)))).data)
+
+    @extend_schema(responses={200: RemovalOutput})
+    def delete(self, request: Request, writer_id: int) -> Response:
+        """Take a batch of a person's likes back. For that person and staff."""
+        removed, remaining = writers.likes_remove(writer_id=writer_id, by=caller_of(request))
+        return Response({"removed": removed, "remaining": remaining})

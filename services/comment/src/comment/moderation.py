@@ -1,0 +1,65 @@
+"""What staff decide about a comment, and the removal of all comments of one person.
+
+Each function is one transaction: the comments, their events, the decision and its event.
+"""
+
+from django.core.exceptions import PermissionDenied
+from servicekit.decisions import log
+from servicekit.identity import Caller
+from servicekit.outbox.publishing import now, publish, unit_of_work
+
+from comment import events
+from comment.models import Comment
+from comment.selectors import require_all_of
+from comment.services import comment_for_update, decision_record, erase, thread_for_update
+
+# One transaction removes so many, and other writers wait for it.
+BATCH = 50
+
+
+def comment_hide(*, comment_id: int, by: Caller, hidden: bool, reason: str) -> Comment:
+    """Hide the text of a comment from all but its author and staff, which needs a reason; or show it again.
+
+    Deciding what is so already changes nothing, and is not logged. NotFound, PermissionDenied.
+    """
+    if not by.is_staff:
+        raise PermissionDenied("only staff may hide comments and show them again")
+    decision = log.draft("hide" if hidden else "restore", log.COMMENT, comment_id, staff_id=by.id, reason=reason)
+    hidden_reason = reason if hidden else ""
+    with unit_of_work():
+        thread, comment = comment_for_update(comment_id)
+        if comment.hidden_reason != hidden_reason:
+            was_hidden, comment.hidden_reason = bool(comment.hidden_reason), hidden_reason
+            comment.save(update_fields=["hidden_reason"])
+            if not hidden:
+                thread.grow(comment.created_at)
+            elif was_hidden:
+                thread.change()
+            else:
+                thread.shrink()
+            thread.save()
+            publish(events.deleted(comment, thread) if hidden else events.created(comment, thread), time=now())
+            decision.article_id = comment.article_id
+            decision_record(decision)
+    return comment
+
+
+def comments_remove(*, writer_id: int, by: Caller, reason: str) -> tuple[int, int]:
+    """Delete a batch of a person's comments, the newest first, by that person or staff. PermissionDenied.
+
+    Returns how many were removed, and how many remain.
+    """
+    require_all_of(writer_id, by)
+    decision = log.draft("remove_comments", log.USER, writer_id, staff_id=by.id, reason=reason)
+    written = Comment.objects.filter(writer_id=writer_id, deleted=False)
+    with unit_of_work():
+        places = dict(written.order_by("-id").values_list("id", "article_id")[:BATCH])
+        # Locked in one order, so that two removals cannot wait for each other.
+        threads = {article_id: thread_for_update(article_id) for article_id in sorted(set(places.values()))}
+        # Read again: another may have hidden or deleted some before the locks were ours.
+        batch = list(written.filter(id__in=places).order_by("-id"))
+        if batch and by.id != writer_id and not log.is_repeated(decision):
+            decision_record(decision)
+        for comment in batch:
+            erase(comment, threads[comment.article_id])
+    return len(batch), written.count()

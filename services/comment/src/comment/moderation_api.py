@@ -1,0 +1,31 @@
+"""The REST API for the decisions of staff about a comment."""
+
+from drf_spectacular.utils import extend_schema
+from rest_framework.request import Request
+from rest_framework.response import Response
+from rest_framework.views import APIView
+from servicekit.decisions.api import HideInput, ReasonInput
+from servicekit.identity import caller_of
+from servicekit.parsing import body_of, query_of
+
+from comment import moderation
+from comment.api import CommentOutput, for_caller
+
+
+class HiddenView(APIView):
+    """Whether the text of a comment is hidden from all but its author and staff."""
+
+    @extend_schema(request=HideInput, responses=CommentOutput)
+    def put(self, request: Request, comment_id: int) -> Response:
+        """Hide its text from all but its author and staff. For staff, whatever has become of the article."""
+        return _set(request, comment_id, body_of(request, HideInput)["reason"], hidden=True)
+
+    @extend_schema(parameters=[ReasonInput], responses={200: CommentOutput})
+    def delete(self, request: Request, comment_id: int) -> Response:
+        """Show it again. For staff."""
+        return _set(request, comment_id, query_of(request, ReasonInput)["reason"], hidden=False)
+
+
+def _set(request: Request, comment_id: int, reason: str, *, hidden: bool) -> Response:
+    comment = moderation.comment_hide(comment_id=comment_id, by=caller_of(request), hidden=hidden, reason=reason)
+    return Response(for_caller(request, CommentOutput, comment))

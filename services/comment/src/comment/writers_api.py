@@ -1,0 +1,59 @@
+"""The REST API for the comments of one person."""
+
+from drf_spectacular.utils import extend_schema
+from rest_framework import serializers
+from rest_framework.exceptions import NotAuthenticated
+from rest_framework.request import Request
+from rest_framework.response import Response
+from rest_framework.views import APIView
+from servicekit.decisions.api import ReasonInput, RemovalOutput
+from servicekit.fields import ID
+from servicekit.identity import caller_of, reader_of
+from servicekit.pagination import CursorField, PageQuery, listed, page
+from servicekit.parsing import query_of
+
+from comment import moderation, selectors
+from comment.api import CommentListOutput, for_caller, token_of
+from comment.articles import articles
+
+READABLE, ALL = SCOPES = ("readable", "all")
+
+
+class WriterQuery(PageQuery):
+    cursor = CursorField(ID, int)
+    scope = serializers.ChoiceField(
+        SCOPES, default=READABLE, help_text="`all`: also those of deleted and hidden articles. For that person and staff."
+    )
+
+
+class CommentsView(APIView):
+    """What a person wrote."""
+
+    @extend_schema(operation_id="writers_comments_list", parameters=[WriterQuery], responses=CommentListOutput)
+    def get(self, request: Request, writer_id: int) -> Response:
+        """The comments of a person that are not deleted, and that the caller may read, newest first."""
+        query, reader = query_of(request, WriterQuery), reader_of(request)
+        before_id, size = query["cursor"], query["page_size"]
+        if query["scope"] == ALL:
+            if reader is None:
+                raise NotAuthenticated
+            selectors.require_all_of(writer_id, reader)
+            found = selectors.comments_by(writer_id=writer_id, before_id=before_id, limit=size + 1)
+            items, next_cursor = page(found, size, lambda comment: str(comment.id))
+        else:
+            items, last_id = selectors.readable_comments_by(
+                writer_id=writer_id,
+                before_id=before_id,
+                size=size,
+                readable=lambda article_ids: articles.readable(article_ids, token_of(request)),
+                reader=reader,
+            )
+            next_cursor = None if last_id is None else str(last_id)
+        return Response(for_caller(request, CommentListOutput, listed(items, next_cursor)))
+
+    @extend_schema(parameters=[ReasonInput], responses={200: RemovalOutput})
+    def delete(self, request: Request, writer_id: int) -> Response:
+        """Delete a batch of a person's comments. For that person and staff."""
+        given = query_of(request, ReasonInput)
+        removed, remaining = moderation.comments_remove(writer_id=writer_id, by=caller_of(request), **given)
+        return Response({"removed": removed, "remaining": remaining})
