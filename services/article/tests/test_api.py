@@ -294,7 +294,7 @@ def test_lists_are_newest_first_and_of_one_board(client: Client) -> None:
         "next_cursor": None,
         "pinned": [],
     }
-    assert get(client, "/v1/articles?board_id=3") == {"items": [], "next_cursor": None}
+    assert get(client, "/v1/articles?board_id=3") == {"items": [], "next_cursor": None, "pinned": []}
 
 
 def test_a_list_without_a_board_is_of_all(client: Client) -> None:

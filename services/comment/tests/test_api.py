@@ -77,6 +77,7 @@ def test_a_comment_comes_back_as_it_was_written(client: Client) -> None:
     made = create(client)
     assert set(made) == {
         "id",
+        "hidden_reason",
         "article_id",
         "parent_id",
         "content",

@@ -44,6 +44,9 @@ class SummaryOutput(serializers.Serializer[Any]):
     created_at = serializers.CharField()
     modified_at = serializers.CharField()
     version = serializers.IntegerField()
+    locked = serializers.BooleanField(help_text="Whether members can no longer comment, or edit it and its comments.")
+    pinned = serializers.BooleanField()
+    moderation_version = serializers.IntegerField(help_text="Counts the changes of `locked` and `pinned`.")
     like_count = serializers.IntegerField()
     like_version = serializers.IntegerField()
     comment_count = serializers.IntegerField()
@@ -59,6 +62,7 @@ class ArticleOutput(SummaryOutput):
 
 class ArticleListOutput(serializers.Serializer[Any]):
     items = SummaryOutput(many=True)
+    pinned = SummaryOutput(many=True, required=False, help_text="With the first page of a board: its pinned articles.")
     next_cursor = serializers.CharField(allow_null=True)
     sort = serializers.ChoiceField(
         SORTS, required=False, help_text="The order of the items: `new` until the requested one is available. Not with `ids`."
@@ -95,6 +99,7 @@ class ArticleListQuery(ArticlePageQuery):
 
 class ArticleQuery(serializers.Serializer[Any]):
     at_least = serializers.IntegerField(min_value=1, default=1, help_text="The minimum version of the article.")
+    moderation_at_least = serializers.IntegerField(min_value=0, default=0, help_text="The minimum `moderation_version`.")
 
 
 class ReadingView(APIView):
@@ -142,10 +147,10 @@ class ArticleView(ReadingView):
 
     @extend_schema(parameters=[ArticleQuery], responses=ArticleOutput)
     def get(self, request: Request, article_id: int) -> HttpResponse:
-        at_least = query_of(request, ArticleQuery)["at_least"]
+        versions = query_of(request, ArticleQuery)
         # A token that is not valid has been refused by now.
         authorization = request.headers.get("Authorization")
-        return _respond(request, selectors.article_get(str(article_id), at_least=at_least, authorization=authorization))
+        return _respond(request, selectors.article_get(str(article_id), authorization=authorization, **versions))
 
     def handle_exception(self, exc: Exception) -> Response:
         response = super().handle_exception(exc)

@@ -11,12 +11,12 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
 from contextvars import copy_context
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from django.conf import settings
 from servicekit import crash_points
-from servicekit.consuming.store import Change, Document, ProjectionStore
+from servicekit.consuming.store import Change, Document, ProjectionStore, replace_document
 from servicekit.neighbours import Neighbours
 from servicekit.pagination import FULL, SHORT
 from servicekit.problems import Unavailable
@@ -39,15 +39,18 @@ LIKED_SECONDS = 0.5
 ABSENT_SECONDS = 1.0
 ABSENT_MAX = 10_000
 Flight = Future[list[Document | None]]
+# Articles with what the comment service says of them, if anything.
+Listed = list[tuple[dict[str, Any], dict[str, Any] | None]]
 NO_PAGE: dict[str, Any] = {"items": [], "next_cursor": None}
 
 
 @dataclass(frozen=True)
 class Page:
-    """Articles with what the comment service says of them, if anything."""
+    """A page of the article service; the first one of a board comes with the pinned articles."""
 
-    items: list[tuple[dict[str, Any], dict[str, Any] | None]]
+    items: Listed
     next_cursor: str | None
+    pinned: Listed = field(default_factory=list)
 
 
 class Origins:
@@ -125,7 +128,7 @@ class Origins:
 
     def _merge(self, article: dict[str, Any], counts: dict[str, Any] | None) -> Document | None:
         def decide(document: Document | None) -> Change:
-            return projection.change(projection.take_answers(document, article, counts))
+            return replace_document(projection.change, document, projection.take_answers(document, article, counts))
 
         return self._store.merge(projection.ARTICLE, article["id"], decide)
 
@@ -146,8 +149,12 @@ class Origins:
                     found = NO_PAGE
                     break
                 found = self._neighbours.get(url, **query, cursor=found["next_cursor"]) or NO_PAGE
-            counts = self._comment_counts([article["id"] for article in found["items"]])
-        return Page([(article, counts.get(article["id"])) for article in found["items"]], found["next_cursor"])
+            items, pinned = found["items"], found.get("pinned", [])
+            counts = self._comment_counts([article["id"] for article in items])
+            # A request of their own, since a page may have as many ids as one takes.
+            counts |= self._comment_counts([article["id"] for article in pinned if article not in items])
+        items, pinned = ([(article, counts.get(article["id"])) for article in some] for some in (items, pinned))
+        return Page(items, found["next_cursor"], pinned)
 
     def ask_liked(self, article_id: str, authorization: str) -> "Future[bool | None]":
         """Ask whether the reader likes the article; `answer_liked` waits for it."""

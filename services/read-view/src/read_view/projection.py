@@ -1,8 +1,8 @@
 """What events make of an article's document: pure functions, the whole truth about the projection's content.
 
-Content, likes and comments have versions of their own, and only what is newer is taken; so order between topics, repetition
-and an origin's answer in between do no harm. A deletion leaves its version behind, and nothing older brings the article back.
-People have documents of their own, and names are joined when an article is read.
+Content, likes, comments and moderation have versions of their own, and only what is newer is taken; so order between topics,
+repetition and an origin's answer in between do no harm. A deletion leaves its version behind, and nothing older brings the
+article back. People have documents of their own, and names are joined when an article is read.
 """
 
 from datetime import datetime
@@ -18,13 +18,15 @@ from servicekit.envelope import Envelope
 from servicekit.excerpts import excerpt
 
 # What is in a document has changed when this has: see `DocumentProjection`.
-SHAPE = 5
+SHAPE = 6
 ARTICLE, USER = "article", "user"
 # The whole text of an article has a part of its own, which short lists do without.
 TEXT = "text"
 # Parts for the lists alone: the writer, whose list a deleted article has to leave, and when the newest comment was written.
 WRITER, LAST_COMMENT = "writer", "last_comment"
 THREAD = ("comments", LAST_COMMENT)
+# Whether the article is locked and pinned. Only those that have ever been have this part.
+MODERATION = "moderation"
 # The orders of a list: newest first; by the last comment or the creation; most likes first.
 NEW, ACTIVE, LIKED = SORTS = ("new", "active", "liked")
 ALL_BOARDS = "all"
@@ -44,6 +46,10 @@ def deleted(document: Document, envelope: Envelope) -> Document:
 
 def liked(document: Document, envelope: Envelope) -> Document:
     return take_likes(document, envelope.data["like_count"], envelope.data["like_version"])
+
+
+def moderated(document: Document, envelope: Envelope) -> Document:
+    return take_moderation(document, envelope.data)
 
 
 def commented(document: Document, envelope: Envelope) -> Document:
@@ -67,6 +73,7 @@ HANDLERS: dict[str, Handler] = {
     article_types.DELETED: deleted,
     # Readers who may still see it get it from the article service. Shown again, it has a newer version.
     article_types.HIDDEN: deleted,
+    article_types.MODERATED: moderated,
     article_types.LIKED: liked,
     article_types.UNLIKED: liked,
     comment_types.CREATED: commented,
@@ -96,6 +103,14 @@ def take_likes(document: Document | None, count: int, version: int) -> Document:
     return take(document, "likes", {"version": version, "count": count})
 
 
+def take_moderation(document: Document, article: dict[str, Any]) -> Document:
+    # An article service of the release before does not say it.
+    if "moderation_version" not in article:
+        return document
+    found = {"version": article["moderation_version"], "locked": article["locked"], "pinned": article["pinned"]}
+    return take(document, MODERATION, found)
+
+
 def take_comments(document: Document | None, count: int, version: int, written_at: str | None) -> Document:
     """`written_at`: when the newest comment was written, or this one; it is a version as well."""
     after = take(document, "comments", {"version": version, "count": count})
@@ -109,6 +124,7 @@ def _ms(time: str) -> int:
 def take_answers(document: Document | None, article: dict[str, Any], comments: dict[str, Any] | None) -> Document:
     """What the article and the comment service say; the latter may have said nothing."""
     after = take_likes(take_content(document, article), article["like_count"], article["like_version"])
+    after = take_moderation(after, article)
     return _take_thread(after, comments) if comments is not None else after
 
 
@@ -172,12 +188,18 @@ def change(document: Document) -> Change:
     places = {index(one, sort): place for one in lists for sort, place in scores.items()}
     if WRITER in document:
         places[f"writer:{document[WRITER]['writer_id']}"] = scores[NEW]
+    if MODERATION in document:
+        places[pinned_index(content["board_id"])] = scores[NEW] if document[MODERATION]["pinned"] else None
     return Change(document, places)
 
 
 def index(listed: str, sort: str) -> str:
     """The name of the index that has a list in this order."""
     return listed if sort == NEW else f"{listed}:{sort}"
+
+
+def pinned_index(board_id: str) -> str:
+    return f"board:{board_id}:pinned"
 
 
 def score(document: Document, sort: str) -> int:
@@ -194,8 +216,10 @@ def news(document: Document) -> Document | None:
     content = document["content"]
     return {
         "board_id": content["board_id"],
+        "writer_id": content.get("writer_id"),
         "version": content["version"],
         "is_deleted": is_deleted(document),
+        **moderation(document),
         **counts(document),
     }
 
@@ -215,6 +239,11 @@ def counts(document: Document) -> dict[str, int]:
     }
 
 
+def moderation(document: Document) -> dict[str, Any]:
+    part = document.get(MODERATION, NOTHING)
+    return {"locked": part.get("locked", False), "pinned": part.get("pinned", False), "moderation_version": part["version"]}
+
+
 def summary(article_id: str, document: Document, writer: Document | None) -> dict[str, Any]:
     """The article as lists show it."""
     content = document["content"]
@@ -225,6 +254,7 @@ def summary(article_id: str, document: Document, writer: Document | None) -> dic
         "excerpt": content["excerpt"] if "excerpt" in content else excerpt(content["content"]),
         "writer_name": writer["account"]["name"] if writer is not None else None,
         "version": content["version"],
+        **moderation(document),
         **counts(document),
     }
 

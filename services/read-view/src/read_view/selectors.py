@@ -18,7 +18,7 @@ from servicekit.fields import ID
 from servicekit.problems import NotFound, Unavailable
 
 from read_view import projection
-from read_view.origins import Origins
+from read_view.origins import Listed, Origins
 from read_view.projection import ACTIVE, ALL_BOARDS, ARTICLE, LIKED, NEW, USER
 
 log = logging.getLogger(__name__)
@@ -73,6 +73,10 @@ class Page:
     # Whether the items have their `content`.
     whole: bool = False
 
+    @property
+    def is_first(self) -> bool:
+        return self.number == 1 and self.behind is None
+
 
 @dataclass(frozen=True)
 class Answer:
@@ -126,17 +130,18 @@ def _provenance(source: str, look: Look) -> Provenance:
 # One article.
 
 
-def article_get(article_id: str, *, at_least: int = 0, authorization: str | None = None) -> Answer:
-    """The article, in this version or a newer one if the origin can be asked. Missing, Deleted, Unavailable.
+def article_get(article_id: str, *, at_least: int = 0, moderation_at_least: int = 0, authorization: str | None = None) -> Answer:
+    """The article, in these versions or newer ones if the origin can be asked. Missing, Deleted, Unavailable.
 
     `authorization`: the header of a reader with a valid token, who wants to know whether he likes it.
     """
     liked = _origins().ask_liked(article_id, authorization) if authorization is not None else None
+    versions = {"content": at_least, projection.MODERATION: moderation_at_least}
     with _needing_the_store():
         look = _store().look(ARTICLE, [article_id], reference=WRITER, whole=True)
         found, source = look.found[0], PROJECTION
-        if not _is_enough(found.document, at_least):
-            found, source = _ask(found, at_least)
+        if not _is_enough(found.document, versions):
+            found, source = _ask(found, versions)
     provenance = _provenance(source, look)
     if found.document is None:
         raise Missing(article_id, provenance)
@@ -149,20 +154,24 @@ def article_get(article_id: str, *, at_least: int = 0, authorization: str | None
     return Answer(body, provenance)
 
 
-def _is_enough(document: Document | None, at_least: int) -> bool:
+def _has_versions(document: Document, versions: dict[str, int]) -> bool:
+    """Whether each of these parts has that version, or a newer one."""
+    return all(projection.version(document.get(part)) >= version for part, version in versions.items())
+
+
+def _is_enough(document: Document | None, versions: dict[str, int]) -> bool:
     """Whether the article can be shown without asking its origin."""
     if document is None or not projection.is_known(document):
         return False
-    is_new_enough = document["content"]["version"] >= at_least
-    return is_new_enough and (projection.is_deleted(document) or projection.text(document) is not None)
+    return _has_versions(document, versions) and (projection.is_deleted(document) or projection.text(document) is not None)
 
 
-def _ask(found: Found, at_least: int) -> tuple[Found, str]:
+def _ask(found: Found, versions: dict[str, int]) -> tuple[Found, str]:
     """What the origin has, and that it does. While it is down, an older version is better than nothing."""
     known = found.document if projection.is_known(found.document) else None
     try:
         document = _origins().articles([found.id])[0]
-        if document is not None and document["content"]["version"] < at_least:
+        if document is not None and not _has_versions(document, versions):
             # The answer was to a question that left before this version was written.
             document = _origins().articles([found.id])[0]
     except Unavailable:
@@ -206,9 +215,13 @@ def articles_by_id(article_ids: Sequence[str], *, whole: bool = False) -> Answer
 
 
 def article_list(board_id: str | None, page: Page, sort: str = NEW) -> Answer:
-    """Of one board or of all. While the projection cannot know what there is, the origin is asked, newest first. Unavailable."""
+    """Of one board or of all. While the projection cannot know what there is, the origin is asked, newest first. Unavailable.
+
+    The first page of a board also has its pinned articles.
+    """
+    pinned = projection.pinned_index(board_id) if board_id is not None and page.is_first else None
     with _needing_the_store():
-        look = _look(projection.index(f"board:{board_id}" if board_id is not None else ALL_BOARDS, sort), page)
+        look = _look(projection.index(f"board:{board_id}" if board_id is not None else ALL_BOARDS, sort), page, pinned)
         # One of an older shape may lack the others.
         has_list = look.is_current or (board_id is not None and sort == NEW)
         if not has_list or not look.has_seen_end(ALL_PARTITIONS if sort == ACTIVE else ARTICLE_PARTITIONS):
@@ -218,7 +231,7 @@ def article_list(board_id: str | None, page: Page, sort: str = NEW) -> Answer:
                 if not has_list or not look.found:
                     raise
                 log.warning("the list may not be complete: %s", error)
-    return _answer_page(look, page, sort)
+    return _answer_page(look, page, sort, with_pinned=pinned is not None)
 
 
 def articles_of_writer(writer_id: str, page: Page) -> Answer:
@@ -230,19 +243,22 @@ def articles_of_writer(writer_id: str, page: Page) -> Answer:
     return _answer_page(look, page, NEW)
 
 
-def _look(index: str, page: Page) -> Look:
+def _look(index: str, page: Page, beside: str | None = None) -> Look:
     """One more than the page has, to know whether there is a next one."""
-    ranking = Ranking(index, page.size + 1, skip=(page.number - 1) * page.size)
+    ranking = Ranking(index, page.size + 1, skip=(page.number - 1) * page.size, beside=beside)
     if page.behind is not None:
         ranking = replace(ranking, before=page.behind.article_id, score=page.behind.score)
     return _store().look(ARTICLE, ranking, reference=WRITER, whole=page.whole)
 
 
-def _answer_page(look: Look, page: Page, sort: str) -> Answer:
+def _answer_page(look: Look, page: Page, sort: str, *, with_pinned: bool = False) -> Answer:
     shown = look.found[: page.size]
     next_cursor = Position(shown[-1].id, sort, shown[-1].score).cursor() if len(look.found) > page.size else None
     shown, source = _with_texts(shown, PROJECTION) if page.whole else (shown, PROJECTION)
     body = {"items": _items(shown, whole=page.whole), "next_cursor": next_cursor, "sort": sort, "total": look.total}
+    if with_pinned:
+        pinned, source = _with_texts(look.beside, source) if page.whole else (look.beside, source)
+        body["pinned"] = _items(pinned, whole=page.whole)
     return Answer(body, _provenance(source, look))
 
 
@@ -252,16 +268,26 @@ def _list_of_origin(board_id: str | None, look: Look, page: Page) -> Answer:
         raise Unavailable(f"the next page of the order {page.behind.sort} is not known yet; try again soon")
     cursor = page.behind.cursor() if page.behind is not None else None
     listed = _origins().page(board_id, number=page.number, size=page.size, cursor=cursor, whole=page.whole)
-    known = _store().look(ARTICLE, [article["id"] for article, _ in listed.items], reference=WRITER, whole=page.whole)
-    writers = _store().documents(USER, [article["writer_id"] for article, _ in listed.items])
-    found = [
-        Found(one.id, projection.take_answers(one.document, article, comments), writer, one.event)
-        for one, (article, comments), writer in zip(known.found, listed.items, writers, strict=True)
-    ]
-    items = _items(_with_texts(found, ORIGIN)[0] if page.whole else found, whole=page.whole)
+    items = _listed_items(listed.items, board_id, whole=page.whole)
     total = max(look.total, (page.number - 1) * page.size + len(items) + (listed.next_cursor is not None))
     body = {"items": items, "next_cursor": listed.next_cursor, "sort": NEW, "total": total}
+    if board_id is not None and page.is_first:
+        body["pinned"] = [item for item in _listed_items(listed.pinned, board_id, whole=page.whole) if item["pinned"]]
     return Answer(body, _provenance(ORIGIN, look))
+
+
+def _listed_items(listed: Listed, board_id: str | None, *, whole: bool) -> list[dict[str, Any]]:
+    """Articles of the origin's list, without those that the projection knows to have left it meanwhile."""
+    if not listed:
+        return []
+    known = _store().look(ARTICLE, [article["id"] for article, _ in listed], reference=WRITER, whole=whole)
+    writers = _store().documents(USER, [article["writer_id"] for article, _ in listed])
+    found = [
+        Found(one.id, projection.take_answers(one.document, article, comments), writer, one.event)
+        for one, (article, comments), writer in zip(known.found, listed, writers, strict=True)
+    ]
+    items = _items(_with_texts(found, ORIGIN)[0] if whole else found, whole=whole)
+    return [item for item in items if board_id in (None, item["board_id"])]
 
 
 def _with_texts(found: Sequence[Found], source: str) -> tuple[Sequence[Found], str]:

@@ -19,7 +19,7 @@ from datetime import UTC, datetime
 from typing import Any, Protocol
 
 from servicekit.consuming.positions import DependencyDown
-from servicekit.consuming.store import Change, Document, ProjectionStore
+from servicekit.consuming.store import Change, Document, ProjectionStore, replace_document
 from servicekit.envelope import format_time
 from servicekit.neighbours import Neighbours
 from servicekit.problems import Unavailable
@@ -260,7 +260,7 @@ class Comparison:
         def decide(document: Document | None) -> Change | None:
             nonlocal repaired
             repaired = difference.stands_in(document)
-            return self._rules.change(difference.repaired(document)) if repaired else None
+            return replace_document(self._rules.change, document, difference.repaired(document)) if repaired else None
 
         self._store.merge(self._kind, difference.aggregate_id, decide)
         if repaired:

@@ -49,17 +49,22 @@ local function rank(index, score, member)
 end
 
 local ids, scores, total = ask.ids, {}, 0
-if ask.index then
-    local index = prefix .. 'index:' .. ask.index
-    total = redis.call('ZCARD', index)
-    local first = ask.skip + (ask.before and rank(index, ask.score, ask.before) or 0)
-    local found = redis.call('ZREVRANGE', index, first, first + ask.limit - 1, 'WITHSCORES')
-    ids = {}
+local function take(index, first, limit)
+    local found = redis.call('ZREVRANGE', index, first, first + limit - 1, 'WITHSCORES')
     for place = 1, #found, 2 do
         ids[#ids + 1] = string.gsub(found[place], '^0+', '')
         scores[#scores + 1] = found[place + 1]
     end
 end
+
+if ask.index then
+    local index = prefix .. 'index:' .. ask.index
+    total = redis.call('ZCARD', index)
+    ids = {}
+    take(index, ask.skip + (ask.before and rank(index, ask.score, ask.before) or 0), ask.limit)
+end
+local wanted = #ids
+if ask.beside then take(prefix .. 'index:' .. ask.beside, 0, ask.beside_limit) end
 
 local documents, others = texts('document', ask.kind, ids), {}
 for place, text in ipairs(documents) do
@@ -70,7 +75,7 @@ end
 -- One text is read many times faster than an answer of many parts, and documents as they are faster than texts in JSON.
 local answer = {cjson.encode({
     label, redis.call('GET', prefix .. 'last-event-ms'), redis.call('HGETALL', prefix .. 'ends'), total, ids, scores,
-    texts('event', ask.kind, ids),
+    texts('event', ask.kind, ids), wanted,
 })}
 local columns = {documents}
 if ask.field then columns[2] = texts('document', ask.other, others) end
@@ -87,6 +92,7 @@ DIGEST = hashlib.sha1(SCRIPT.encode(), usedforsecurity=False).hexdigest()
 REMEMBERED = 64
 # Longer results are not cached: a page of whole texts can have megabytes.
 REMEMBERED_LENGTH = 1 << 18
+BESIDE_MAX = 20
 
 
 @dataclass(frozen=True)
@@ -99,6 +105,8 @@ class Ranking:
     # Only places after this id, which has or had this score.
     before: str | None = None
     score: int = 0
+    # Another index, whose first BESIDE_MAX places are read in the same round trip.
+    beside: str | None = None
 
 
 @dataclass(frozen=True)
@@ -135,6 +143,8 @@ class Look:
     last_event_ms: int | None
     # When the consumer was at the end of each partition.
     ends_ms: dict[Partition, int]
+    # See `Ranking.beside`.
+    beside: Sequence[Found] = ()
 
     def age_ms(self) -> int | None:
         """How long ago the last applied event happened; None when there was none."""
@@ -200,23 +210,25 @@ def _exchange(connection: Any, command: Sequence[str | int]) -> Any:
 @lru_cache(REMEMBERED)
 def take_apart(answer: str, shape: int, parts: tuple[str, ...], *, refers: bool) -> Look:
     """Parse the script's result. `parts`: the requested parts; `refers`: whether referenced documents were requested."""
-    found, *texts = answer.split(SEPARATOR)
+    head, *texts = answer.split(SEPARATOR)
     # The only objects are empty lists: Lua does not tell them apart. What there is not is false, or an empty text.
-    label, last_event_ms, ends, total, ids, scores, events = json.loads(found, object_hook=lambda _: [])
+    label, last_event_ms, ends, total, ids, scores, events, wanted = json.loads(head, object_hook=lambda _: [])
     parsed, count = iter(parse(texts)), len(ids)
     documents = list(islice(parsed, count))
     others = list(islice(parsed, count)) if refers else [None] * count
     apart = [list(islice(parsed, count)) for _ in parts]
     rows = zip(ids, documents, others, events, scores or [0] * count, *apart, strict=True)
+    found = [
+        Found(one, complete(document, parts, rest), other, _event(event), int(float(score)))
+        for one, document, other, event, score, *rest in rows
+    ]
     return Look(
-        [
-            Found(one, complete(document, parts, rest), other, _event(event), int(float(score)))
-            for one, document, other, event, score, *rest in rows
-        ],
+        found[:wanted],
         total,
         Generation.parse(label).shape >= shape,
         int(last_event_ms) if last_event_ms else None,
         {_partition(name): int(moment) for name, moment in zip(ends[::2], ends[1::2], strict=True)},
+        found[wanted:],
     )
 
 

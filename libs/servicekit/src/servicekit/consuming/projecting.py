@@ -11,7 +11,7 @@ from django.conf import settings
 from django.utils.module_loading import import_string
 
 from servicekit.consuming.positions import Partition, Step
-from servicekit.consuming.store import Change, Document, ProjectionStore, Tell, connect
+from servicekit.consuming.store import Change, Document, ProjectionStore, Tell, connect, replace_document
 from servicekit.envelope import KINDS, Envelope
 
 # Returns the document after an event, from the previous one; the first is empty.
@@ -58,7 +58,7 @@ class Projecting:
 
         def decide(document: Document | None) -> Change | None:
             after = handler(document or {}, envelope)
-            return None if after == document else self._projection.change(after)
+            return None if after == document else replace_document(self._projection.change, document, after)
 
         self.store.apply(step, KINDS[envelope.type].subject, envelope.subject, decide, int(envelope.time.timestamp() * 1000))
 

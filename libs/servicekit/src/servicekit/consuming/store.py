@@ -45,6 +45,16 @@ Decide = Callable[[Document | None], Change | None]
 Tell = Callable[[Document], Document | None]
 
 
+def replace_document(change: Callable[[Document], Change], before: Document | None, after: Document) -> Change:
+    """`change(after)`, which also leaves the indexes where only `before` had a place, such as the lists of a former board."""
+    former: Iterable[str] = ()
+    # A damaged document says nothing about its places, and has to be replaced all the same.
+    with suppress(LookupError, TypeError, ValueError, AttributeError):
+        former = change(before).places if before else ()
+    made = change(after)
+    return Change(made.document, {**dict.fromkeys(former), **made.places})
+
+
 def connect(url: str) -> "Redis":
     """A client with short time-outs: its callers handle an unavailable Valkey."""
     return Redis.from_url(
@@ -284,6 +294,8 @@ class ProjectionStore:
             ask |= {"field": reference.field, "other": reference.kind}
         if isinstance(wanted, Ranking):
             ask |= {"index": wanted.index, "skip": wanted.skip, "limit": wanted.limit}
+            if wanted.beside is not None:
+                ask |= {"beside": wanted.beside, "beside_limit": looking.BESIDE_MAX}
             if wanted.before is not None:
                 # In Lua a large number loses digits when it becomes a text.
                 ask |= {"before": _member(wanted.before), "score": str(wanted.score)}
