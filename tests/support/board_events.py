@@ -32,6 +32,10 @@ class History:
     title: str = "a title"
     version: int = 0
     deleted: bool = False
+    hidden: bool = False
+    locked: bool = False
+    pinned: bool = False
+    moderation_version: int = 0
     like_count: int = 0
     like_version: int = 0
     comment_count: int = 0
@@ -59,8 +63,23 @@ class History:
     def hide(self, at: datetime | None = None) -> Envelope:
         """An `update` shows it again."""
         self.version += 1
+        self.hidden = True
         data = {"board_id": self.board_id, "created_at": format_time(self.created_at), "version": self.version, "reason": "광고"}
         return self._article(article_types.HIDDEN, article_types.ARTICLE, self.version, data, at)
+
+    def move(self, board_id: str, at: datetime | None = None) -> Envelope:
+        self.board_id = board_id
+        return self.hide(at) if self.hidden else self.update(at, self.title)
+
+    def lock(self, at: datetime | None = None) -> Envelope:
+        """Or unlock, if it is locked."""
+        self.locked = not self.locked
+        return self._moderated(at)
+
+    def pin(self, at: datetime | None = None) -> Envelope:
+        """Or unpin, if it is pinned."""
+        self.pinned = not self.pinned
+        return self._moderated(at)
 
     def like(self, at: datetime | None = None, *, user_id: str = "7") -> Envelope:
         return self._liked(article_types.LIKED, 1, user_id, at)
@@ -90,7 +109,7 @@ class History:
 
     def _content(self, event_type: str, title: str, at: datetime | None) -> Envelope:
         self.version += 1
-        self.title = title
+        self.title, self.hidden = title, False
         self.now = at or self.now + MINUTE
         data = {
             "board_id": self.board_id,
@@ -102,6 +121,11 @@ class History:
             "version": self.version,
         }
         return self._article(event_type, article_types.ARTICLE, self.version, data, self.now)
+
+    def _moderated(self, at: datetime | None) -> Envelope:
+        self.moderation_version += 1
+        data = {"locked": self.locked, "pinned": self.pinned, "moderation_version": self.moderation_version}
+        return self._article(article_types.MODERATED, article_types.MODERATION, self.moderation_version, data, at)
 
     def _liked(self, event_type: str, change: int, user_id: str, at: datetime | None) -> Envelope:
         self.like_count, self.like_version = self.like_count + change, self.like_version + 1

@@ -69,7 +69,7 @@ class Origins:
         living = [
             one
             for one, history in self.histories.items()
-            if not history.deleted and query.get("board_id", history.board_id) == history.board_id
+            if not history.deleted and not history.hidden and query.get("board_id", history.board_id) == history.board_id
         ]
         living.sort(key=int, reverse=True)
         if ids is not None:
@@ -77,13 +77,17 @@ class Origins:
         size, before = int(query["page_size"]), query.get("cursor")
         following = [one for one in living if before is None or int(one) < int(before)]
         next_cursor = following[size - 1] if len(following) > size else None
-        return {"items": [show(self.histories[one]) for one in following[:size]], "next_cursor": next_cursor}
+        page = {"items": [show(self.histories[one]) for one in following[:size]], "next_cursor": next_cursor}
+        if "board_id" in query and before is None:
+            page["pinned"] = [show(self.histories[one]) for one in living if self.histories[one].pinned]
+        return page
 
 
 def article_state(history: History) -> dict[str, Any]:
     """An item of /v1/articles/states."""
     content = [event.data for event in history.article_events if "title" in event.data][-1]
     counts = {"like_count": history.like_count, "like_version": history.like_version}
+    counts |= {"locked": history.locked, "pinned": history.pinned, "moderation_version": history.moderation_version}
     return {"id": history.article_id, **{name: value for name, value in content.items() if name != "article_id"}, **counts}
 
 
@@ -99,8 +103,8 @@ def article_summary(history: History) -> dict[str, Any]:
 
 
 def comment_count(history: History) -> dict[str, Any]:
-    """An item of /v1/comment-counts. That of a deleted article is withheld."""
-    if history.deleted and history.comment_version:
+    """An item of /v1/comment-counts. That of a deleted or hidden article is withheld."""
+    if (history.deleted or history.hidden) and history.comment_version:
         nothing = {"comment_count": 0, "comment_version": 0, "last_comment_at": None}
         return {"article_id": history.article_id, "withheld": True, **nothing}
     written = [event.data["created_at"] for event in history.comment_events if "created_at" in event.data]

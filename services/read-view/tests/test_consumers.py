@@ -4,6 +4,7 @@ from board_events import History, deliveries, histories, joined
 from hypothesis import HealthCheck, given
 from hypothesis import settings as hypothesis_settings
 from hypothesis import strategies as st
+from read_view.projection import SHAPE
 from reading_suite import Feed, contents
 from servicekit.consuming.projecting import configured_projection
 from servicekit.consuming.runner import make_consumer
@@ -12,11 +13,11 @@ from servicekit.consuming.runner import make_consumer
 def test_an_event_makes_a_document_and_a_place(client, feed, store) -> None:
     history = History("100", board_id="7")
     feed.deliver(history.create(), history.like(), history.comment())
-    found = contents(client, "read_view:4.1")
+    found = contents(client, f"read_view:{SHAPE}.1")
     assert found[":index:board:7"] == [("0000000000000000100", 0.0)]
     assert (found[":position:article-topic:0"], found[":position:comment-topic:0"]) == ("2", "1")
     assert store.documents("article", ["100"])[0]["likes"] == {"version": 1, "count": 1}
-    assert int(client.get("read_view:4.1:last-event-ms")) == int(history.now.timestamp() * 1000)
+    assert int(client.get(f"read_view:{SHAPE}.1:last-event-ms")) == int(history.now.timestamp() * 1000)
 
 
 @hypothesis_settings(max_examples=25, suppress_health_check=[HealthCheck.function_scoped_fixture])
@@ -27,7 +28,7 @@ def test_any_order_and_repetition_gives_the_same_bytes(client, store, data: st.D
     for events in (history.events, data.draw(deliveries(history))):
         client.flushall()
         Feed(store).deliver(*events)
-        found = contents(client, "read_view:4.1")
+        found = contents(client, f"read_view:{SHAPE}.1")
         written.append({key: value for key, value in found.items() if key.startswith((":document", ":text", ":index"))})
     assert written[0] == written[1]
 

@@ -78,7 +78,7 @@ def test_the_view_is_the_last_of_everything(history: History) -> None:
         assert projection.text(found) == "본문"
         assert projection.summary("100", found, {"account": {"version": 1, "name": "민지"}}) == {
             "id": "100",
-            "board_id": "1",
+            "board_id": history.board_id,
             "title": history.title,
             "excerpt": "본문",
             "writer_id": "5",
@@ -86,6 +86,9 @@ def test_the_view_is_the_last_of_everything(history: History) -> None:
             "created_at": format_time(history.created_at),
             "modified_at": [e.data["modified_at"] for e in history.article_events if "title" in e.data][-1],
             "version": history.version,
+            "locked": history.locked,
+            "pinned": history.pinned,
+            "moderation_version": history.moderation_version,
             "like_count": history.like_count,
             "like_version": history.like_version,
             "comment_count": history.comment_count,
@@ -152,6 +155,7 @@ def test_pages_that_show_an_article_hear_its_counts() -> None:
     summary = projection.summary("100", found, None)
     assert projection.news(found) == {
         "is_deleted": False,
+        **{name: summary[name] for name in ("writer_id", "locked", "pinned", "moderation_version")},
         **{
             name: summary[name]
             for name in ("board_id", "version", "like_count", "like_version", "comment_count", "comment_version")
@@ -170,12 +174,13 @@ def test_the_name_of_a_deleted_account_is_forgotten_for_good() -> None:
 
 def test_another_handler_is_another_shape() -> None:
     """Its events were skipped until now, so the projection has to be built anew: raise SHAPE with every change here."""
-    assert projection.SHAPE == 5
+    assert projection.SHAPE == 6
     assert sorted(projection.HANDLERS) == [
         "article.created",
         "article.deleted",
         "article.hidden",
         "article.liked",
+        "article.moderated",
         "article.unliked",
         "article.updated",
         "comment.created",

@@ -4,6 +4,7 @@ from io import StringIO
 
 from board_events import History
 from django.core.management import call_command
+from read_view.projection import SHAPE
 from reading_suite import consuming, contents, wait_until_taken
 from servicekit.consuming.runner import make_consumer
 
@@ -24,13 +25,13 @@ def test_the_rebuilt_projection_equals_the_live_one(client, store, settings, boo
         publish(*(event for history in histories for event in history.comment_events))
         publish(*(event for history in histories for event in history.article_events))
         wait_until_taken(store, len(events))
-        live = contents(client, "read_view:4.1")
+        live = contents(client, f"read_view:{SHAPE}.1")
         output = StringIO()
         # The consumer goes on meanwhile, and on the new one afterwards.
         call_command("rebuild", stdout=output)
         assert output.getvalue().strip() == f"rebuilt read_view from {len(events)} records"
-        assert contents(client, "read_view:4.2") == live
-        assert list(client.scan_iter("read_view:4.1:*", count=1000)) == []
+        assert contents(client, f"read_view:{SHAPE}.2") == live
+        assert list(client.scan_iter(f"read_view:{SHAPE}.1:*", count=1000)) == []
         publish(histories[0].like())
         wait_until_taken(store, len(events) + 1)
     assert store.documents("article", ["100"])[0]["likes"] == {"version": 1, "count": 1}

@@ -2,6 +2,7 @@
 
 from board_events import History, joined
 from django.test import Client
+from read_view.projection import SHAPE
 from reading_suite import consuming, contents, ranked
 from redis import Redis
 from servicekit.consuming.rebuild import make_renewal
@@ -63,13 +64,13 @@ def test_it_goes_on_with_events_and_is_built_anew(
             wait_until(lambda: web.get("/v1/articles/100").json()["like_count"] == 2, "the next event")
         assert list(client.scan_iter("read_view:1:*", count=1000)) == []
     assert ranked(store, "all") == ["100"]
-    assert contents(client, "read_view:4.2")[":text:article:100"] == '{"content":"본문","version":2}'
+    assert contents(client, f"read_view:{SHAPE}.2")[":text:article:100"] == '{"content":"본문","version":2}'
 
 
 def test_a_new_one_is_left_as_it_is(client: Redis, store, feed) -> None:
     """It needs no broker."""
     feed.deliver(History("100").create())
-    before = contents(client, "read_view:4.1")
+    before = contents(client, f"read_view:{SHAPE}.1")
     with consuming(make_renewal()):
         pass
-    assert contents(client, "read_view:4.1") == before
+    assert contents(client, f"read_view:{SHAPE}.1") == before

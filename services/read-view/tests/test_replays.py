@@ -4,12 +4,13 @@ import pytest
 from board_events import History
 from confluent_kafka import Consumer, TopicPartition
 from django.test import Client
+from read_view.projection import SHAPE
 from reading_suite import consuming, taken
 from service_suite import client_of
 from servicekit.consuming.runner import make_consumer
 from waiting import wait_until
 
-DOCUMENT = "read_view:4.1:document:article:100"
+DOCUMENT = f"read_view:{SHAPE}.1:document:article:100"
 # JSON, but of another shape than the service writes.
 DAMAGED = '{"likes":{"version":"two"}}'
 STAFF = 1

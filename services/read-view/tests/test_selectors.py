@@ -8,6 +8,7 @@ from origins import Origins
 from peers.valkey import valkey
 from read_view import origins as origins_module
 from read_view import selectors
+from read_view.projection import SHAPE
 from reading_suite import Feed
 from servicekit.pagination import CursorField
 from servicekit.problems import Unavailable
@@ -354,7 +355,7 @@ def test_a_damaged_document_is_passed_over(feed: Feed, store, client, no_origin)
     for number in (100, 101):
         feed.deliver(*written(number).events)
     see_the_end(store)
-    client.set("read_view:4.1:document:article:101", "no json")
+    client.set(f"read_view:{SHAPE}.1:document:article:101", "no json")
     assert listed(page()) == ["100"]
 
 

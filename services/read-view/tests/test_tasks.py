@@ -10,11 +10,12 @@ from board_events import History
 from django.test import Client
 from origins import Origins
 from read_view import tasks
+from read_view.projection import SHAPE
 from reading_suite import Feed, contents
 from redis import Redis
 from servicekit.consuming import comparing
 
-LIVE = "read_view:4.1"
+LIVE = f"read_view:{SHAPE}.1"
 
 
 @pytest.fixture(autouse=True)
