@@ -1,0 +1,99 @@
+"""What staff decide about posts and comments, as staff, authors and others see it; and the public log."""
+
+import re
+from collections.abc import Callable
+
+import pytest
+from board_services import PINNED_MAX, BoardServices
+from board_web.accounts.models import Departure, User
+from board_web.accounts.selectors import forget_names
+from board_web.moderation.views import modlog
+from django.utils import timezone
+from page_visitor import Visitor
+from servicekit.decisions.models import Decision
+
+Join = Callable[..., Visitor]
+
+
+def rows(visitor: Visitor, path: str) -> list[str]:
+    """The ids of a list's posts; that of a pinned one has a star."""
+    return [one + "*" * bool(mark) for one, mark in re.findall(r'<li data-article="(\d+)"( class)?', visitor.get(path).html)]
+
+
+def test_staff_see_their_decisions_before_the_events_have_come(guest: Visitor, join: Join, services: BoardServices) -> None:
+    staff = join("olga", is_staff=True, language="en")
+    old, spam, astray = (services.article()["id"] for _ in range(3))
+    services.hold()
+
+    def decide(post: str, action: str, **fields: str) -> str:
+        assert staff.post(f"/mod/article/{post}", action=action, **fields).location == f"/a/{post}"
+        return post
+
+    for wrong in (
+        {"action": "hide"},
+        {"action": "burn"},
+        {"action": "move", "board": "x"},
+        {"action": "pin", "reason": "a" * 201},
+    ):
+        assert staff.post(f"/mod/article/{spam}", **wrong).status == 422
+    decide(old, "pin"), decide(spam, "hide", reason="Advertising"), decide(astray, "move", board="2")
+    assert rows(guest, "/b/free") == [astray, spam, old]
+    assert (rows(staff, "/b/free"), rows(staff, "/b/questions"), rows(staff, "/u/olga")) == ([f"{old}*"], [astray], [])
+    assert "Advertising" in staff.get(f"/a/{spam}").text
+    page = staff.get(f"/a/{decide(old, 'lock')}")
+    assert "This post is locked" in page.text and "edited" not in page.text
+
+    services.release()
+    services.hold()
+    decide(old, "unpin"), decide(spam, "restore")
+    assert rows(guest, "/b/free") == [f"{old}*"] and rows(staff, "/b/free") == [spam, old]
+
+
+def test_pinned_posts_stand_above_the_first_page(guest: Visitor, join: Join, services: BoardServices) -> None:
+    pinned = [services.article(pinned=True)["id"] for _ in range(PINNED_MAX)]
+    others = [services.article()["id"] for _ in range(40)]
+    assert rows(guest, "/b/free") == [f"{one}*" for one in pinned[::-1]] + others[::-1]
+    assert "*" not in "".join(rows(guest, "/b/free?page=2") + rows(guest, "/"))
+    assert "Unpin one first" in join("olga", is_staff=True, language="en").post(f"/mod/article/{others[0]}", action="pin").text
+
+
+def test_a_locked_post_and_hidden_things_say_so(guest: Visitor, join: Join, services: BoardServices) -> None:
+    author = join("minji", language="en")
+    post = services.article(writer_id=author.id, locked=True)["id"]
+    hidden = services.comment(post, writer_id=author.id, content="You fool", hidden_reason="<Be> kind")["id"]
+    services.comment(post, parent_id=hidden, content="A calm reply")
+    page = author.get(f"/a/{post}")
+    assert "This post is locked" in page.text and not re.search('id="composer"|/reply|/edit', page.html)
+    assert "&lt;Be&gt; kind" in page.text and "You fool" in page.text
+    page = guest.get(f"/a/{post}")
+    assert "&lt;Be&gt; kind" in page.text and "You fool" not in page.html and "A calm reply" in page.text
+    late = author.post(f"/a/{post}/comments", form_at="/", content="Typed before")
+    assert late.status == 403 and "This post is locked" in late.text and "Typed before</textarea>" in late.html
+
+    services.article(writer_id=author.id, title="My offer", hidden_reason="Advertising")
+    assert "My offer · Reason: Advertising" in author.get("/u/minji").text and "My offer" not in guest.get("/u/minji").html
+
+
+def test_the_log_merges_the_services(join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(modlog, "ROWS", 2)
+    staff, pest, reader = join("olga", is_staff=True), join("pest"), Visitor("en")
+    assert "No decisions yet" in reader.get("/modlog").text
+    post = services.article(title="Secret title")["id"]
+    services.decision("article", "hide", post, id="1", staff_id=staff.id, reason="<first>")
+    services.decision("comment", "delete", "9", id="2", reason="second")
+    Decision.objects.create(id=3, action="suspend", kind="user", subject_id=pest.id, reason="third", created_at=timezone.now())
+    services.decision("article", "of_a_later_release", post, id="4", reason="fourth")
+
+    services.asked.clear()
+    first, second = reader.get("/modlog"), reader.get("/modlog?before=3")
+    assert len(services.asked) == 4 and 'href="?before=3"' in first.html and "?before=2" not in second.html
+    assert re.findall(r"Reason: (\S+)", first.text + second.text) == ["fourth", "third", "second", "&lt;first&gt;"]
+    assert "Account suspended · pest the operator" in first.text and "Post hidden olga" in second.text
+    assert "Secret" not in second.html and reader.get("/modlog?before=x").status == 404
+
+    User.objects.filter(id=pest.id).delete()
+    Departure.objects.create(user_id=pest.id, left_at=timezone.now(), due_at=timezone.now())
+    forget_names()
+    services.down.add("article")
+    page = reader.get("/modlog")
+    assert "Account suspended · former member" in page.text and "Some decisions are not available" in page.text

@@ -1,0 +1,83 @@
+"""The page of an account: suspending it, removing all that it wrote, and making it staff."""
+
+from collections.abc import Callable
+from datetime import timedelta
+
+import pytest
+from board_services import BoardServices
+from board_web.accounts import revoking
+from board_web.accounts.models import User
+from board_web.moderation import removals, reports
+from board_web.moderation.models import Removal
+from django.utils import timezone
+from page_visitor import Visitor
+
+Join = Callable[..., Visitor]
+REMOVE = {"action": "suspend", "days": "0", "reason": "Spam", "remove": "on"}
+
+
+@pytest.fixture(autouse=True)
+def _no_head_start(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(removals, "HEAD_START", timedelta(0))
+
+
+def test_suspending_and_making_staff(join: Join) -> None:
+    staff, member = join("olga", is_staff=True, language="en"), join("minji")
+    assert staff.get("/mod/u?name=MINJI").location == "/mod/u/minji" and staff.get("/mod/u/nobody").status == 404
+    for wrong in ({"action": "suspend", "days": "7"}, {"action": "suspend", "days": "-1", "reason": "x"}, {"action": "x"}):
+        assert staff.post("/mod/u/minji", **wrong).status == 422
+    assert "cannot suspend yourself" in staff.post("/mod/u/olga", **REMOVE).text
+    assert "last member of staff" in staff.post("/mod/u/olga", action="revoke_staff").text
+
+    assert "Suspended until" in staff.get(staff.post("/mod/u/minji", action="suspend", days="7", reason="Cool off").location).text
+    assert (User.objects.get(id=member.id).suspended_until - timezone.now()).days == 6
+    assert member.get("/settings/blocks").status == 302 and "Recently suspended minji" in staff.get("/mod/u").text
+    staff.post("/mod/u/minji", action="unsuspend")
+    staff.post("/mod/u/minji", action="grant_staff")
+    assert staff.post("/mod/u/olga", action="revoke_staff").location == "/u/olga" and staff.get("/mod").status == 403
+    assert [(one.name, one.is_suspended) for one in User.objects.filter(is_staff=True)] == [("minji", False)]
+
+
+def test_one_step_removes_everything(join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
+    staff, spammer = join("olga", is_staff=True, language="en"), join("spammer")
+    good = services.article()["id"]
+    spam = [services.article(title="Pills", writer_id=spammer.id)["id"] for _ in range(5)]
+    comment = services.comment(good, writer_id=spammer.id)
+    staff.post(f"/report/article/{spam[0]}", reason="spam")
+    services.batch = 2
+    services.hold()
+    services.down.add("comment")
+    page = staff.get(staff.post("/mod/u/spammer", **REMOVE).location)
+    assert "Suspended permanently" in page.text and "A service is not responding" in page.text
+    assert "Pills" not in staff.get("/b/free").text and reports.count_cases() == 0
+
+    # The worker goes on, also when who decided is no longer staff.
+    services.down.clear()
+    User.objects.filter(id=staff.id).update(is_staff=False)
+    while removals.go_on():
+        pass
+    User.objects.filter(id=staff.id).update(is_staff=True)
+    assert comment["deleted"] and list(services.now.articles) == [good]
+    assert "Posts removed: 5. Comments: 1. Likes: 0. Nothing was left" in staff.get("/mod/u/spammer").text
+
+    # A token stays valid while Valkey is down, as it is here, and a little longer.
+    for announce, is_watching in ((revoking.announce, True), (lambda: None, False)):
+        monkeypatch.setattr(revoking, "announce", announce)
+        Removal.objects.update(watch_until=timezone.now())
+        services.article(writer_id=spammer.id)
+        removals.go_on()
+        assert list(services.now.articles) == [good]
+        services.asked.clear()
+        removals.go_on()
+        assert bool(services.asked) == is_watching
+
+
+def test_a_removal_ends_with_its_suspension(join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
+    staff, member = join("olga", is_staff=True, language="en"), join("minji")
+    services.article(writer_id=member.id)
+    # As with more posts than a request has time for.
+    with monkeypatch.context() as patch:
+        patch.setattr(removals, "TURN_SECONDS", 0)
+        assert "The rest is being removed" in staff.get(staff.post("/mod/u/minji", **REMOVE).location).text
+    User.objects.filter(id=member.id).update(suspended_until=timezone.now())
+    assert not removals.go_on() and len(services.now.articles) == 1 and not Removal.objects.exists()
