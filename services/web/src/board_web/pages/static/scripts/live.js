@@ -85,10 +85,11 @@ function take(id, facts) {
   const places = document.querySelectorAll(`[data-article="${id}"]`);
   for (const place of places) {
     place.querySelectorAll("[data-count]").forEach((number) => showNumber(number, facts));
-    // Views are counted before read-view knows the article; its own news name the board.
-    if (facts.is_deleted) place.classList.add("gone");
+    // A hidden post counts as deleted, and may be shown again.
+    if ("is_deleted" in facts) place.classList.toggle("gone", facts.is_deleted);
     // The text that somebody reads right now is another one, or gone.
     if (Number(place.dataset.text) < facts.version) look();
+    // Views are counted before read-view knows the article; its own news name the board.
     if (facts.board_id && !facts.is_on_its_way) showArrival(place);
   }
   if (!places.length) announce(id, facts);
