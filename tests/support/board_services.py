@@ -80,6 +80,10 @@ class BoardServices:
     def __init__(self) -> None:
         self.now = State()
         self._held: State | None = None
+        self.boards = [
+            {"id": str(i), "slug": slug, "name_ko": ko, "name_en": en, "staff_only": slug == "notice", "listed": True}
+            for i, (slug, ko, en) in enumerate(NAMES, 1)
+        ]
         self.down: set[str] = set()
         self.delay_seconds = 0.0
         # What read-view says of itself.
@@ -190,14 +194,8 @@ class BoardServices:
             return self._popular()
         if asked.service == "read-view":
             return self._read(asked)
-        if asked.path == "/v1/boards":
-            names = enumerate(NAMES, 1)
-            return {
-                "items": [
-                    {"id": str(i), "slug": slug, "name_ko": ko, "name_en": en, "staff_only": slug == "notice"}
-                    for i, (slug, ko, en) in names
-                ]
-            }
+        if asked.path.startswith("/v1/boards"):
+            return self._boards(asked)
         if asked.method != "GET" and asked.caller is None:
             raise Refusal(401, "not_authenticated")
         with self._lock:
@@ -211,6 +209,17 @@ class BoardServices:
             if asked.service == "comment":
                 return self._comments(asked)
             return self._articles(asked)
+
+    def _boards(self, asked: Question) -> Json:
+        if asked.method == "POST":
+            self.boards.append({"id": str(len(self.boards) + 1), **asked.body})
+        elif asked.method == "PATCH":
+            board = next(one for one in self.boards if asked.path.endswith(f"/{one['id']}"))
+            board.update(asked.body)
+            if "position" in board:
+                self.boards.remove(board)
+                self.boards.insert(board.pop("position") - 1, board)
+        return {"items": self.boards}
 
     def _of_writer(self, asked: Question) -> Json:
         """All articles of a person; removing them, their comments or their likes."""

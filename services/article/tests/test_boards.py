@@ -20,7 +20,7 @@ def boards() -> Any:
 
 
 def test_there_are_six_to_begin_with() -> None:
-    assert boards() == [
+    expected = [
         {"id": "1", "slug": "free", "name_ko": "자유", "name_en": "Free talk", "staff_only": False},
         {"id": "2", "slug": "questions", "name_ko": "질문", "name_en": "Questions", "staff_only": False},
         {"id": "3", "slug": "kafka", "name_ko": "카프카", "name_en": "Kafka", "staff_only": False},
@@ -28,12 +28,13 @@ def test_there_are_six_to_begin_with() -> None:
         {"id": "5", "slug": "show", "name_ko": "자랑", "name_en": "Showcase", "staff_only": False},
         {"id": NOTICES, "slug": "notice", "name_ko": "공지", "name_en": "Notices", "staff_only": True},
     ]
+    assert boards() == [board | {"listed": True} for board in expected]
 
 
 def test_staff_create_boards_that_take_articles() -> None:
     answer = post(GIVEN)
     assert answer.status_code == 201
-    assert boards()[-1] == answer.json() == GIVEN | {"id": answer.json()["id"], "staff_only": False}
+    assert boards()[-1] == answer.json() == GIVEN | {"id": answer.json()["id"], "staff_only": False, "listed": True}
     body = {"board_id": answer.json()["id"], "title": "t", "content": "c"}
     assert client_of(8).post("/v1/articles", body, content_type="application/json").status_code == 201
 
@@ -77,3 +78,38 @@ def test_a_slug_is_given_once() -> None:
     answer = post(GIVEN | {"slug": "free"})
     assert (answer.status_code, answer.json()["errors"][0]["code"]) == (409, "unique")
     assert Board.objects.count() == 6
+
+
+def patch(board_id: str, body: dict[str, Any], *, staff: bool = True) -> Any:
+    return client_of(7, staff=staff).patch(f"/v1/boards/{board_id}", body, content_type="application/json")
+
+
+def test_staff_change_what_they_name_and_nothing_else() -> None:
+    before = boards()
+    change = {"name_ko": "산행", "staff_only": True, "listed": False}
+    assert patch("3", change).json() == before[2] | change
+    assert boards() == [*before[:2], before[2] | change, *before[3:]]
+    body = {"board_id": "3", "title": "t", "content": "c"}
+    assert client_of(8).post("/v1/articles", body, content_type="application/json").status_code == 403
+
+
+def test_staff_put_them_in_order_and_a_new_one_is_last() -> None:
+    for board_id, position, order in ((NOTICES, 1, "612345"), ("1", 3, "621345"), ("2", 99, "613452"), ("2", 6, "613452")):
+        assert patch(board_id, {"position": position}).status_code == 200
+        assert "".join(board["id"] for board in boards()) == order
+    made = post(GIVEN | {"staff_only": True}).json()
+    assert boards()[-1] == made and made["staff_only"]
+
+
+@pytest.mark.parametrize(
+    ("board_id", "body", "staff", "status"),
+    [
+        ("1", {"name_ko": "x"}, False, 403),
+        ("9", {}, True, 404),
+        ("2", {"position": 0}, True, 400),
+        ("1", {"name_en": " "}, True, 400),
+    ],
+)
+def test_a_refused_change_changes_nothing(board_id: str, body: dict[str, Any], staff: bool, status: int) -> None:
+    before = boards()
+    assert (patch(board_id, body, staff=staff).status_code, boards()) == (status, before)

@@ -28,7 +28,7 @@ def test_it_has_every_path_and_method(document: Any) -> None:
         if view is not None and issubclass(view, APIView) and "openapi" not in str(pattern.pattern):
             path = "/" + str(pattern.pattern).replace("<id:", "{").replace(">", "}")
             served |= {(path, method) for method in ("get", "post", "put", "patch", "delete") if hasattr(view, method)}
-    assert len(served) == 29
+    assert len(served) == 30
     assert {(path, method) for path, operations in document["paths"].items() for method in operations} == served
 
 
@@ -41,6 +41,7 @@ def test_it_says_how_each_answers(document: Any) -> None:
     assert found == {
         ("/v1/boards", "get"): ["200"],
         ("/v1/boards", "post"): ["201"],
+        ("/v1/boards/{board_id}", "patch"): ["200"],
         ("/v1/articles", "get"): ["200"],
         ("/v1/articles", "post"): ["201"],
         ("/v1/articles/states", "get"): ["200"],

@@ -28,12 +28,15 @@ class BoardOutput(serializers.Serializer[Board]):
     name_ko = serializers.CharField()
     name_en = serializers.CharField()
     staff_only = serializers.BooleanField(help_text="Whether only staff may write articles on it.")
+    listed = serializers.BooleanField(help_text="Whether menus lead to it.")
 
 
 class BoardCreateInput(serializers.Serializer[Any]):
     slug = StringField("[a-z0-9]+(-[a-z0-9]+)*", max_length=SLUG_MAX)
     name_ko = TextField(max_length=BOARD_NAME_MAX)
     name_en = TextField(max_length=BOARD_NAME_MAX)
+    staff_only = serializers.BooleanField(required=False)
+    listed = serializers.BooleanField(required=False)
 
 
 class BoardListOutput(serializers.Serializer[Any]):

@@ -13,6 +13,8 @@ CONTENT_MAX = 65_536
 PINNED_MAX = 5
 SLUG_MAX = 50
 BOARD_NAME_MAX = 50
+# The position of a board that nobody has moved. Such boards follow the others, the oldest first.
+LAST = 2**31 - 1
 
 
 class Board(models.Model):
@@ -24,6 +26,9 @@ class Board(models.Model):
     name_en = models.CharField(max_length=BOARD_NAME_MAX)
     # Whether staff alone may write there; everybody may comment.
     staff_only = models.BooleanField(default=False, db_default=False)
+    # Whether menus lead there.
+    listed = models.BooleanField(default=True, db_default=True)
+    position = models.IntegerField(default=LAST, db_default=LAST)
 
     class Meta:
         db_table = "board"

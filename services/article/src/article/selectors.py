@@ -14,7 +14,7 @@ from article.models import PINNED_MAX, Article, Board, Like
 
 def board_list() -> list[Board]:
     """The first ones first."""
-    return list(Board.objects.order_by("id"))
+    return list(Board.objects.order_by("position", "id"))
 
 
 def article_find(article_id: int) -> Article | None:

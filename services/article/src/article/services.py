@@ -30,13 +30,15 @@ class ArticleLocked(APIException):
     default_code = "article_locked"
 
 
-def board_create(*, by: Caller, slug: str, name_ko: str, name_en: str) -> Board:
+def board_create(*, by: Caller, slug: str, name_ko: str, name_en: str, staff_only: bool = False, listed: bool = True) -> Board:
     """A new board, by staff. PermissionDenied; FieldConflict when the slug is taken."""
     if not by.is_staff:
         raise PermissionDenied("only staff may create boards")
     try:
         with transaction.atomic():
-            return Board.objects.create(id=next_id(), slug=slug, name_ko=name_ko, name_en=name_en)
+            return Board.objects.create(
+                id=next_id(), slug=slug, name_ko=name_ko, name_en=name_en, staff_only=staff_only, listed=listed
+            )
     except IntegrityError as error:
         raise FieldConflict("slug", f"board {slug} already exists", "unique") from error
 

@@ -5,12 +5,13 @@ from servicekit.decisions.api import DecisionsView
 from servicekit.fields import IdConverter
 from servicekit.outbox.report_api import OutboxView
 
-from article import api, moderation_api, writers_api
+from article import api, boards_api, moderation_api, writers_api
 
 register_converter(IdConverter, "id")
 
 urlpatterns = [
     path("v1/boards", api.BoardsView.as_view()),
+    path("v1/boards/<id:board_id>", boards_api.BoardView.as_view()),
     path("v1/articles", api.ArticlesView.as_view()),
     path("v1/articles/states", api.StatesView.as_view()),
     path("v1/articles/access", api.AccessView.as_view()),

@@ -3,9 +3,10 @@
 from django.urls import path
 
 from board_web.moderation.models import Kind
-from board_web.moderation.views import accounts, members, modlog, staff
+from board_web.moderation.views import accounts, boards, members, modlog, site, staff
 
 urlpatterns = [
+    path("rules", site.show_rules),
     path("report/article/<id:subject_id>", members.report, {"kind": Kind.ARTICLE}),
     path("report/comment/<id:subject_id>", members.report, {"kind": Kind.COMMENT}),
     path("u/<str:name>/block", members.block),
@@ -18,4 +19,8 @@ urlpatterns = [
     path("mod/u", accounts.find),
     path("mod/u/<str:name>", accounts.show),
     path("modlog", modlog.show),
+    path("mod/site", site.edit),
+    path("mod/boards", boards.show_all),
+    path("mod/boards/<slug:slug>", boards.edit),
+    path("mod/boards/<slug:slug>/position", boards.move),
 ]

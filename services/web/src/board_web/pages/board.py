@@ -240,6 +240,8 @@ class Boards:
         self._lock = threading.Lock()
         self._items: list[Json] = []
         self._ask_at = 0.0
+        # Another number whenever they were asked for.
+        self.revision = 0
 
     def all(self) -> list[Json]:
         """In their order; the last known ones while their service is down, none before it was ever up."""
@@ -252,13 +254,20 @@ class Boards:
 
     def for_people(self) -> list[Json]:
         """Those that the menu shows."""
-        return [board for board in self.all() if board["slug"] not in MACHINES]
+        return [board for board in self.all() if board["slug"] not in MACHINES and board.get("listed", True)]
+
+    def reload(self) -> None:
+        """Ask for them now: they have changed, or are about to be."""
+        with self._lock:
+            self._ask_at = 0.0
+            self._refresh()
 
     def _refresh(self) -> None:
         if time.monotonic() < self._ask_at:
             return  # Another page did it while this one waited.
         try:
             self._items = ask("GET", f"{settings.ARTICLE_URL}/v1/boards").body["items"]
+            self.revision += 1
             self._ask_at = time.monotonic() + BOARDS_SECONDS
         except (Refused, Unavailable) as error:
             log.warning("the boards are not known: %s", error)
@@ -276,3 +285,15 @@ class Boards:
 
 
 boards = Boards()
+
+
+def board_create(user: User, fields: Json) -> None:
+    """For staff. Menus have it at once."""
+    ask("POST", f"{settings.ARTICLE_URL}/v1/boards", user=user, body=fields)
+    boards.reload()
+
+
+def board_change(user: User, board_id: str, fields: Json) -> None:
+    """For staff. Lists and menus follow at once."""
+    ask("PATCH", f"{settings.ARTICLE_URL}/v1/boards/{board_id}", user=user, body=fields)
+    boards.reload()

@@ -14,6 +14,7 @@ from django.utils.cache import patch_vary_headers
 from django.utils.translation import get_language
 
 from board_web.live.heard import heard
+from board_web.pages import board
 from board_web.pages.context import choices_of
 from board_web.site.current import current
 
@@ -52,7 +53,7 @@ def kept_for_guests(view: View) -> View:
         news = heard.mark
         if news is None or settings.SESSION_COOKIE_NAME in request.COOKIES:
             return view(request, *args, **kwargs)
-        key = (request.get_full_path(), get_language(), current.revision, *choices_of(request).items())
+        key = (request.get_full_path(), get_language(), current.revision, board.boards.revision, *choices_of(request).items())
         page = _kept.find(key, news)
         if page is None:
             made = view(request, *args, **kwargs)

@@ -1,0 +1,31 @@
+"""Changing boards: their names, who writes there, and their order. Business rules live here, HTTP does not."""
+
+from typing import Any
+
+from django.db import transaction
+from rest_framework.exceptions import NotFound, PermissionDenied
+from servicekit.identity import Caller
+
+from article.models import Board
+
+
+@transaction.atomic
+def board_change(board_id: int, *, by: Caller, position: int | None = None, **changes: Any) -> Board:
+    """The board with these fields changed, by staff. `position` counts from 1. PermissionDenied, NotFound."""
+    if not by.is_staff:
+        raise PermissionDenied("only staff may change boards")
+    # Locked in the order of their ids, which no move changes. Articles can still be written meanwhile.
+    boards = list(Board.objects.select_for_update(no_key=True).order_by("id"))
+    board = next((one for one in boards if one.id == board_id), None)
+    if board is None:
+        raise NotFound(f"board not found: {board_id}")
+    for name, value in changes.items():
+        setattr(board, name, value)
+    board.save(update_fields=list(changes))
+    if position is not None:
+        ordered = sorted((one for one in boards if one is not board), key=lambda one: one.position)
+        ordered.insert(position - 1, board)
+        for place, one in enumerate(ordered, start=1):
+            one.position = place
+        Board.objects.bulk_update(ordered, ["position"])
+    return board

@@ -1,0 +1,36 @@
+"""The REST API of one board: shapes in, shapes out."""
+
+from typing import Any
+
+from drf_spectacular.utils import extend_schema
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.response import Response
+from rest_framework.views import APIView
+from servicekit.fields import TextField
+from servicekit.identity import caller_of
+from servicekit.parsing import body_of
+
+from article import boards
+from article.api import BoardOutput
+from article.models import BOARD_NAME_MAX, LAST
+
+
+class BoardChangeInput(serializers.Serializer[Any]):
+    name_ko = TextField(max_length=BOARD_NAME_MAX, required=False)
+    name_en = TextField(max_length=BOARD_NAME_MAX, required=False)
+    staff_only = serializers.BooleanField(required=False)
+    listed = serializers.BooleanField(required=False)
+    position = serializers.IntegerField(
+        min_value=1, max_value=LAST, required=False, help_text="Its new place in the list, from 1. Beyond the end is the last."
+    )
+
+
+class BoardView(APIView):
+    """One board."""
+
+    @extend_schema(request=BoardChangeInput, responses=BoardOutput)
+    def patch(self, request: Request, board_id: int) -> Response:
+        """Rename a board, move it, or change who writes there. For staff."""
+        given = body_of(request, BoardChangeInput)
+        return Response(BoardOutput(boards.board_change(board_id, by=caller_of(request), **given)).data)

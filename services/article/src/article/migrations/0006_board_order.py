@@ -1,0 +1,14 @@
+"""Staff put the boards in order, and take some out of the menu. Until then their order is that of their ids."""
+
+from django.db import migrations, models
+
+LAST = 2**31 - 1
+
+
+class Migration(migrations.Migration):
+    dependencies = [("article", "0005_moderation")]
+
+    operations = [
+        migrations.AddField("board", "listed", models.BooleanField(db_default=True, default=True)),
+        migrations.AddField("board", "position", models.IntegerField(db_default=LAST, default=LAST)),
+    ]

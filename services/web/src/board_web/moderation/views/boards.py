@@ -1,0 +1,116 @@
+"""The pages on which staff create boards, change them, and put them in order. The article service owns them."""
+
+from typing import Any
+
+from django import forms
+from django.http import Http404, HttpRequest, HttpResponse
+from django.utils.translation import gettext
+from django.utils.translation import gettext_lazy as _
+from django.views.decorators.http import require_http_methods, require_POST
+from servicekit.problems import Unavailable
+
+from board_web.accounts.models import User
+from board_web.pages import board
+from board_web.pages.forms import Form, WholeField
+from board_web.pages.upstream import Refused
+from board_web.pages.views.answers import form_page, see_other
+from board_web.pages.views.signed_in import for_staff
+
+# As the article service has them.
+NAME_MAX = SLUG_MAX = 50
+SLUG = r"^[A-Za-z0-9]+(-[A-Za-z0-9]+)*\Z"
+SAVED = "/mod/boards?saved=1"
+
+
+class BoardForm(Form):
+    """One name is enough: it stands for both languages."""
+
+    name_ko = WholeField(label=_("Name in Korean"), max_length=NAME_MAX, required=False)
+    name_en = WholeField(label=_("Name in English"), max_length=NAME_MAX, required=False, help_text=_("One name is enough."))
+    staff_only = forms.BooleanField(label=_("Only staff write posts here"), required=False)
+    listed = forms.BooleanField(label=_("Show in the menu"), required=False, initial=True)
+
+    def clean(self) -> dict[str, Any]:
+        given = self.cleaned_data
+        korean, english = given.get("name_ko"), given.get("name_en")
+        if korean == english == "":
+            self.add_error("name_ko", gettext("Enter the board's name."))
+        return given | {"name_ko": korean or english, "name_en": english or korean}
+
+
+class NewBoardForm(BoardForm):
+    slug = forms.RegexField(
+        SLUG,
+        label=_("Address"),
+        max_length=SLUG_MAX,
+        strip=True,
+        help_text=_("The end of its address, such as book-club in /b/book-club. It cannot be changed later."),
+        error_messages={"invalid": _("Use only a-z and digits, with single hyphens between them.")},
+        widget=forms.TextInput({"autocapitalize": "none", "spellcheck": "false"}),
+    )
+
+    def clean_slug(self) -> str:
+        slug: str = self.cleaned_data["slug"].lower()
+        if slug in board.MACHINES or board.boards.by_slug(slug) is not None:
+            raise forms.ValidationError(gettext("This address is taken. Please choose another one."))
+        return slug
+
+
+class MoveForm(Form):
+    position = forms.IntegerField()
+
+
+@require_http_methods(["GET", "HEAD", "POST"])
+@for_staff
+def show_all(request: HttpRequest, user: User) -> HttpResponse:
+    board.boards.reload()
+    form = NewBoardForm(request.POST or None)
+    if form.is_valid():
+        try:
+            board.board_create(user, form.cleaned_data)
+        except (Refused, Unavailable) as error:
+            form.add_refusal(error)
+        else:
+            return see_other(SAVED)
+    return form_page(request, "moderation/boards.html", form, rows=_rows())
+
+
+def _rows() -> list[tuple[board.Json, int | None, int | None]]:
+    """Each board with the positions of its neighbours on the page, between which there may be boards of machines."""
+    shown = [(at, one) for at, one in enumerate(board.boards.all(), 1) if one["slug"] not in board.MACHINES]
+    positions = [None, *(at for at, _one in shown), None]
+    return [(one, positions[index], positions[index + 2]) for index, (_at, one) in enumerate(shown)]
+
+
+@require_http_methods(["GET", "HEAD", "POST"])
+@for_staff
+def edit(request: HttpRequest, user: User, slug: str) -> HttpResponse:
+    shown = _find(slug)
+    form = BoardForm(request.POST or None, initial=shown)
+    if form.is_valid():
+        try:
+            board.board_change(user, shown["id"], form.cleaned_data)
+        except (Refused, Unavailable) as error:
+            form.add_refusal(error)
+        else:
+            return see_other(SAVED)
+    return form_page(request, "moderation/edit_board.html", form, shown=shown)
+
+
+@require_POST
+@for_staff
+def move(request: HttpRequest, user: User, slug: str) -> HttpResponse:
+    form = MoveForm(request.POST)
+    if not form.is_valid():
+        raise Http404
+    board.board_change(user, _find(slug)["id"], form.cleaned_data)
+    return see_other(f"/mod/boards#board-{slug}")
+
+
+def _find(slug: str) -> board.Json:
+    """As it is now: a form would otherwise undo what was changed through the REST API."""
+    board.boards.reload()
+    found = board.boards.by_slug(slug)
+    if found is None:
+        raise Http404
+    return found

@@ -1,0 +1,70 @@
+"""Staff create boards, change them and put them in order; lists and menus follow at once."""
+
+import re
+from collections.abc import Callable, Iterator
+
+import pytest
+from board_services import BoardServices
+from board_web.live.heard import heard
+from page_visitor import Visitor
+
+Join = Callable[..., Visitor]
+
+
+@pytest.fixture(autouse=True)
+def _guests_share_lists() -> Iterator[None]:
+    heard.more()
+    yield
+    heard.no_more()
+
+
+def menu(visitor: Visitor) -> list[str]:
+    return re.findall(r'href="/(?:b/)?([\w-]+)"', visitor.get("/").html.partition("<nav")[2].partition("</nav>")[0])
+
+
+def test_a_new_board_is_in_every_menu_before_all_else(join: Join, guest: Visitor) -> None:
+    before = menu(guest)
+    assert join("olga", is_staff=True).post("/mod/boards", slug=" Hikes ", name_ko="산행", listed="on").status == 303
+    assert menu(guest) == [*before[:-3], "hikes", "popular", "console", "learn"]
+    assert "산행" in Visitor("en").get("/b/hikes").text
+
+
+def test_a_board_is_renamed_closed_and_taken_out_of_the_menu(join: Join, guest: Visitor) -> None:
+    staff, member = join("olga", is_staff=True), join("mina")
+    assert 'value="자유"' in staff.get("/mod/boards/free").html and "수다" not in guest.get("/b/free").text
+    assert staff.post("/mod/boards/free", name_ko="수다", name_en="Chat", staff_only="on").status == 303
+    assert "수다" in guest.get("/b/free").text and "free" not in menu(guest)
+    assert "/b/free/new" not in member.get("/b/free").html and "메뉴에 없음" in staff.get("/mod/boards").text
+
+
+def test_a_board_moves_past_its_neighbour_on_the_page(join: Join, guest: Visitor, services: BoardServices) -> None:
+    services.boards.insert(1, services.boards[0] | {"id": "99", "slug": "load"})
+    staff, (first, second, *others) = join("olga", is_staff=True), menu(guest)
+    (down,) = re.findall(r'name="position" value="(\d+)"', staff.get("/mod/boards").html.partition("</li>")[0])
+    assert staff.post(f"/mod/boards/{first}/position", "/mod/boards", position=down).status == 303
+    assert menu(guest) == [second, first, *others]
+
+
+@pytest.mark.parametrize(
+    ("slug", "name", "field"),
+    [("free", "산행", "slug"), ("load", "산행", "slug"), ("산 행", "산행", "slug"), ("hikes", " ", "name_ko")],
+)
+def test_a_refused_form_says_why(join: Join, services: BoardServices, slug: str, name: str, field: str) -> None:
+    count = len(services.boards)
+    page = join("olga", is_staff=True).post("/mod/boards", slug=slug, name_ko=name)
+    assert page.status == 422 and re.findall(r'id="id_(\w+)_error"', page.html) == [field] and f'value="{slug}"' in page.html
+    assert len(services.boards) == count
+
+
+def test_the_form_is_kept_while_the_service_is_down(join: Join, services: BoardServices) -> None:
+    staff = join("olga", is_staff=True)
+    services.down.add("article")
+    page = staff.post("/mod/boards", "/rules", slug="hikes", name_ko="산행")
+    assert page.status == 422 and 'value="산행"' in page.html
+
+
+def test_members_change_nothing(join: Join, services: BoardServices) -> None:
+    member = join("mina")
+    for path in ("/mod/boards", "/mod/boards/free", "/mod/boards/free/position"):
+        assert member.post(path, "/rules", slug="hikes", name_ko="산행", position="2").status == 403
+    assert [one for one in services.asked if "boards" in one[2]] == []

@@ -1,0 +1,132 @@
+"""What BOARD_PUBLIC_URL changes: settings, links, and what members see of Kafka."""
+
+import asyncio
+import json
+import runpy
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+from board_web import deployment
+from board_web.live.feed import Feed
+from django.test import RequestFactory
+from page_visitor import Visitor
+
+URL = "https://board.example.org"
+Join = Callable[..., Visitor]
+Read = Callable[..., dict[str, Any]]
+ABOUT_KAFKA = (
+    "/console",
+    "/console/topics",
+    "/console/journey/1",
+    "/console/drills",
+    "/console/drills/one-post",
+    "/learn",
+    "/learn/1",
+)
+
+
+@pytest.fixture
+def read(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Read:
+    """The settings that some variables give, in a container whose gateway is 172.18.0.1."""
+    gateway = f"{int.from_bytes(bytes([172, 18, 0, 1]), sys.byteorder):08X}"
+    routes = tmp_path / "route"
+    routes.write_text(f"Iface\tDestination\tGateway\tFlags\neth0\t00000000\t{gateway}\t0003\neth0\t000012AC\t00000000\t0001\n")
+    monkeypatch.setattr(deployment, "ROUTES", routes)
+    monkeypatch.delenv("BOARD_CONSOLE")
+
+    def read(**variables: str) -> dict[str, Any]:
+        with monkeypatch.context() as patch:
+            for name, value in {"BOARD_CONTROL_URL": "http://127.0.0.1:1", "BOARD_CONTROL_TOKEN_FILE": "-", **variables}.items():
+                patch.setenv(name, value)
+            # Imported anew, and afterwards as it was.
+            patch.delitem(sys.modules, "servicekit.settings")
+            patch.setattr("servicekit.settings", sys.modules["servicekit"].settings)
+            return runpy.run_path(str(Path(deployment.__file__).with_name("settings.py")))
+
+    return read
+
+
+def test_one_setting_gives_all(read: Read) -> None:
+    found = read(BOARD_PUBLIC_URL="https://Board.example.org:8443/")
+    assert {"board.example.org", "127.0.0.1"} <= set(found["ALLOWED_HOSTS"]) and found["CSRF_TRUSTED_ORIGINS"] == [f"{URL}:8443"]
+    assert found["SESSION_COOKIE_SECURE"] and found["CSRF_COOKIE_SECURE"] and found["KAFKA_IS_FOR_STAFF"]
+    assert not found["FIRST_IS_STAFF"] and read()["FIRST_IS_STAFF"]
+    assert not read(BOARD_PUBLIC_URL=URL, BOARD_CONSOLE="everybody")["KAFKA_IS_FOR_STAFF"]
+
+
+def test_plain_http_in_a_private_network_is_public_with_plain_cookies(read: Read) -> None:
+    found = read(BOARD_PUBLIC_URL="http://192.168.0.5", BOARD_PROXY="192.168.0.1")
+    assert "SESSION_COOKIE_SECURE" not in found and "SECURE_SSL_REDIRECT" not in found
+    assert found["KAFKA_IS_FOR_STAFF"] and not found["FIRST_IS_STAFF"]
+
+
+@pytest.mark.parametrize(
+    ("variables", "proxies"),
+    [
+        ({"BOARD_COMPOSE_ADDRESS": "127.0.0.1"}, []),
+        ({"BOARD_PROXY": "10.0.0.2"}, ["10.0.0.2"]),
+        ({"BOARD_PUBLIC_URL": URL}, ["127.0.0.1", "::1"]),
+        ({"BOARD_PUBLIC_URL": URL, "BOARD_PROXY": "10.0.0.2"}, ["10.0.0.2", "127.0.0.1", "::1"]),
+        ({"BOARD_PUBLIC_URL": URL, "BOARD_COMPOSE_ADDRESS": "127.0.0.1"}, ["127.0.0.1", "::1", "172.18.0.1"]),
+        ({"BOARD_PUBLIC_URL": URL, "BOARD_COMPOSE_ADDRESS": "0.0.0.0"}, ["127.0.0.1", "::1"]),
+    ],
+)
+def test_whose_word_is_taken(read: Read, variables: dict[str, str], proxies: list[str]) -> None:
+    found = read(**variables)
+    assert (found["PROXIES"], found["CONSOLE_IS_PUBLIC"]) == (proxies, not proxies)
+
+
+@pytest.fixture
+def public(read: Read, settings: Any) -> None:
+    found = read(BOARD_PUBLIC_URL=URL)
+    for name in ("PUBLIC_URL", "CSRF_TRUSTED_ORIGINS", "PROXIES", "CONSOLE_IS_PUBLIC", "KAFKA_IS_FOR_STAFF"):
+        setattr(settings, name, found[name])
+
+
+def test_links_have_the_public_address_whatever_the_request_says(settings: Any) -> None:
+    request, settings.LOCAL_URL = RequestFactory().get("/", headers={"Host": "localhost:81"}), "http://127.0.0.1:81"
+    assert deployment.absolute(request, "/a?b=c") == "http://localhost:81/a?b=c"
+    assert deployment.absolute(None, "/u/미") == "http://127.0.0.1:81/u/%EB%AF%B8"
+    settings.PUBLIC_URL = URL
+    assert deployment.absolute(request, "/a?b=c") == deployment.absolute(None, "/a?b=c") == f"{URL}/a?b=c"
+
+
+@pytest.mark.usefixtures("public")
+def test_a_proxy_that_is_not_trusted_is_named(settings: Any) -> None:
+    settings.SECURE_SSL_REDIRECT = True
+    client = Visitor().client
+    answer = client.get("/", REMOTE_ADDR="10.0.0.2", headers={"X-Forwarded-Proto": "https"})
+    assert answer.status_code == 400 and "set BOARD_PROXY=10.0.0.2" in answer.content.decode()
+    assert client.get("/").status_code == 301
+
+
+@pytest.mark.usefixtures("public")
+def test_members_find_nothing_about_kafka(join: Join, guest: Visitor) -> None:
+    member, staff = join("mina"), join("olga", is_staff=True)
+    assert "./board" not in guest.get("/").text
+    post = member.post("/b/free/new", board="free", title="제목", content="본문").location
+    for path in ("/", "/b/free", post, "/settings", "/nowhere"):
+        for html in (guest.get(path).html, member.get(path).html):
+            assert not [
+                word for word in ("/console", "/learn", "brokers", "article-topic", 'name="events"', "콘솔") if word in html
+            ]
+    assert {one.get(path).status for one in (guest, member) for path in ABOUT_KAFKA} == {404}
+    assert member.post("/learn/1", "/", answer="0").status == 404
+    for_staff = staff.get(post).html
+    assert staff.get("/learn").status == 200 and "/console/journey" in for_staff and "article-topic" in for_staff
+
+
+@pytest.mark.parametrize(("is_hidden", "brokers"), [(False, {"1": True}), (True, {})])
+def test_nor_in_the_stream(settings: Any, is_hidden: bool, brokers: dict[str, bool]) -> None:
+    settings.KAFKA_IS_FOR_STAFF = is_hidden
+
+    async def first_message() -> Any:
+        feed = Feed(1)
+        feed._hear(b'{"brokers": {"1": true}}')
+        with feed.viewer(0) as viewer:
+            return json.loads((await viewer.next()).removeprefix(b"data: "))
+
+    assert asyncio.run(first_message())["brokers"] == brokers

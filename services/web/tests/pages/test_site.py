@@ -1,0 +1,62 @@
+"""A board has its own name, tagline and rules, and staff write them."""
+
+from collections.abc import Callable, Iterator
+
+import pytest
+from board_web.live.heard import heard
+from board_web.site.current import current
+from board_web.site.models import RULES_MAX, Site
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
+from page_visitor import Visitor
+
+Join = Callable[..., Visitor]
+GIVEN = {
+    "site_name": "등산 <모임>",
+    "tagline": "토요일마다 산에 갑니다",
+    "content": "1. **광고** 금지\r\n2. <script>예의</script>",
+}
+
+
+@pytest.fixture(autouse=True)
+def _forget_the_site() -> Iterator[None]:
+    yield
+    current.site = Site()
+    heard.no_more()
+
+
+def test_staff_name_the_board_and_every_page_follows_at_once(join: Join, guest: Visitor) -> None:
+    heard.more()  # lists are kept for guests
+    assert "<title>board</title>" in guest.get("/").html and "규칙이 없습니다" in guest.get("/rules").text
+    staff = join("olga", is_staff=True)
+    assert staff.post("/mod/site", **GIVEN).status == 303
+    home = guest.get("/")
+    assert "<title>등산 &lt;모임&gt;</title>" in home.html and GIVEN["tagline"] in home.text
+    for path in ("/rules", "/signup"):
+        with CaptureQueriesContext(connection) as queries:
+            page = guest.get(path)
+        assert "<strong>광고</strong>" in page.html and "&lt;script&gt;" in page.html
+        assert not [query for query in queries if '"site"' in query["sql"]]
+    assert "등산 &lt;모임&gt;" in guest.client.post("/login", "{}", content_type="application/json").content.decode()
+    assert guest.client.get("/v1/site").json()["name"] == GIVEN["site_name"]
+    assert GIVEN["tagline"] in staff.get("/mod/site").html
+
+
+@pytest.mark.usefixtures("database")
+def test_another_process_finds_what_was_saved() -> None:
+    Site.objects.create(name="Hikers")
+    assert (current.site.name, current.load().name, current.site.name) == ("board", "Hikers", "Hikers")
+
+
+def test_members_change_nothing(join: Join, guest: Visitor) -> None:
+    member = join("mina")
+    assert guest.get("/mod/site").location.startswith("/login")
+    assert (member.get("/mod/site").status, member.post("/mod/site", "/rules", **GIVEN).status) == (403, 403)
+    assert not Site.objects.exists()
+
+
+@pytest.mark.parametrize("change", [{"site_name": " "}, {"site_name": "가" * 41}, {"content": "x" * (RULES_MAX + 1)}])
+def test_a_refused_form_keeps_its_text(join: Join, change: dict[str, str]) -> None:
+    page = join("olga", is_staff=True).post("/mod/site", **GIVEN | change)
+    assert page.status == 422 and GIVEN["tagline"] in page.html and f'id="id_{next(iter(change))}_error"' in page.html
+    assert not Site.objects.exists()
