@@ -53,10 +53,18 @@ def open_chromium() -> Iterator[Browser]:
 
 
 class Visitor:
-    """`script`: whether JavaScript runs. `theme` is what the system prefers."""
+    """`script`: whether JavaScript runs. `theme` is what the system prefers. `any_certificate`: also a test's own."""
 
     def __init__(
-        self, chromium: Browser, url: str, *, script: bool = True, width: int = 1280, theme: Theme = "light", language: str = "ko"
+        self,
+        chromium: Browser,
+        url: str,
+        *,
+        script: bool = True,
+        width: int = 1280,
+        theme: Theme = "light",
+        language: str = "ko",
+        any_certificate: bool = False,
     ) -> None:
         self.name = ""
         self._context = chromium.new_context(
@@ -66,6 +74,7 @@ class Visitor:
             color_scheme=theme,
             locale=language,
             reduced_motion="reduce",
+            ignore_https_errors=any_certificate,
         )
         self._context.set_default_timeout(TIMEOUT_MS)
         self.page: Page = self._context.new_page()
