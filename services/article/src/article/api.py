@@ -253,6 +253,16 @@ class ArticleView(APIView):
         return Response(status=status.HTTP_204_NO_CONTENT)
 
 
+class TextView(APIView):
+    """The title and the content of an article."""
+
+    @extend_schema(responses={204: None})
+    def delete(self, request: Request, article_id: int) -> Response:
+        """Leave an empty article with the title `[deleted]`, whose comments stay readable. For its author."""
+        services.article_empty(article_id=article_id, by=caller_of(request))
+        return Response(status=status.HTTP_204_NO_CONTENT)
+
+
 class LikesView(APIView):
     """How many like an article."""
 

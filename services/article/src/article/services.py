@@ -16,6 +16,9 @@ from article import events
 from article.models import Article, Board, Like
 from article.selectors import article_find
 
+# Events need a title.
+EMPTY_TITLE = "[deleted]"
+
 
 class VersionChanged(Exception):
     """The caller has changed an article that somebody else changed meanwhile."""
@@ -106,6 +109,26 @@ def article_delete(*, article_id: int, by: Caller, reason: str = "") -> None:
         erase(article)
         if article.writer_id != by.id:
             decision_record(decision)
+
+
+def article_empty(*, article_id: int, by: Caller) -> None:
+    """Delete an article's title and content but not its thread, by its author; also while it is locked or hidden.
+
+    It loses its pin. Doing it twice changes nothing. NotFound, PermissionDenied.
+    """
+    with unit_of_work():
+        article = article_for_update(article_id)
+        if article.writer_id != by.id:
+            raise PermissionDenied("only its author may empty an article")
+        if (article.title, article.content) != (EMPTY_TITLE, ""):
+            article.title, article.content, article.modified_at = EMPTY_TITLE, "", now()
+            article.version += 1
+            publish(events.updated(article), time=article.modified_at)
+        if article.pinned:
+            article.pinned = False
+            article.moderation_version += 1
+            publish(events.moderated(article), time=now())
+        article.save()
 
 
 def like_set(*, article_id: int, user_id: int, liked: bool) -> Article:

@@ -16,6 +16,7 @@ urlpatterns = [
     path("v1/articles/states", api.StatesView.as_view()),
     path("v1/articles/access", api.AccessView.as_view()),
     path("v1/articles/<id:article_id>", api.ArticleView.as_view()),
+    path("v1/articles/<id:article_id>/text", api.TextView.as_view()),
     path("v1/articles/<id:article_id>/hidden", moderation_api.HiddenView.as_view()),
     path("v1/articles/<id:article_id>/locked", moderation_api.LockedView.as_view()),
     path("v1/articles/<id:article_id>/pinned", moderation_api.PinnedView.as_view()),

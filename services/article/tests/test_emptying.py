@@ -1,0 +1,30 @@
+"""An article without its title and content, whose thread stays."""
+
+from typing import Any
+
+from article.models import Article
+from service_suite import client_of
+from servicekit.envelope import decode
+from servicekit.outbox.models import OutboxEvent
+
+JSON = "application/json"
+
+
+def test_its_author_alone_empties_an_article_once(database: Any) -> None:
+    author, staff = client_of(5), client_of(6, staff=True)
+    written = author.post("/v1/articles", {"board_id": "1", "title": "제목", "content": "본문"}, JSON).json()
+    path = f"/v1/articles/{written['id']}"
+    for decision in ("locked", "pinned"):
+        assert staff.put(f"{path}/{decision}", {}, JSON).status_code == 200
+    OutboxEvent.objects.all().delete()
+    assert [one.delete(f"{path}/text").status_code for one in (client_of(7), staff, author, author)] == [403, 403, 204, 204]
+    assert Article.objects.values_list("title", "content", "version", "locked", "pinned").get() == (
+        "[deleted]",
+        "",
+        2,
+        True,
+        False,
+    )
+    updated, moderated = (decode(bytes(row.value)).data for row in OutboxEvent.objects.order_by("id"))
+    assert (updated["title"], updated["content"], updated["version"], moderated["pinned"]) == ("[deleted]", "", 2, False)
+    assert author.delete("/v1/articles/1/text").status_code == 404
