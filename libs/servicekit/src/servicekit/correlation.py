@@ -16,6 +16,7 @@ HEADER = "X-Correlation-Id"
 _SHAPE = re.compile(r"[A-Za-z0-9._-]{1,64}")
 # Requests that change nothing are many; they are logged at DEBUG level.
 _READING = frozenset({"GET", "HEAD", "OPTIONS"})
+_PARAMETER = re.compile(r"<(?:\w+:)?(\w+)>")
 _current: ContextVar[str | None] = ContextVar("correlation_id", default=None)
 
 
@@ -39,6 +40,15 @@ def correlated(correlation_id: str) -> Iterator[None]:
         _current.reset(token)
 
 
+def logged_path(request: HttpRequest) -> str:
+    """The path with its ids, and without its words: they may be somebody's name, or a secret."""
+    match = request.resolver_match
+    if match is None:
+        return "/<unknown>"
+    ids = {name: str(value) for name, value in match.kwargs.items() if isinstance(value, int)}
+    return "/" + _PARAMETER.sub(lambda found: ids.get(found[1], f"<{found[1]}>"), match.route)
+
+
 class CorrelationMiddleware:
     """Takes the id from the request, or generates one, and returns it in the response; logs request and status."""
 
@@ -53,6 +63,6 @@ class CorrelationMiddleware:
             response = self._get_response(request)
             level = logging.DEBUG if request.method in _READING else logging.INFO
             took_ms = (time.monotonic() - started) * 1000
-            log.log(level, "%s %s answered %d in %.1f ms", request.method, request.path, response.status_code, took_ms)
+            log.log(level, "%s %s answered %d in %.1f ms", request.method, logged_path(request), response.status_code, took_ms)
         response[HEADER] = correlation_id
         return response

@@ -4,7 +4,9 @@ import json
 import logging
 from datetime import UTC, datetime
 
-from servicekit.correlation import current_id
+from django.http import HttpRequest
+
+from servicekit.correlation import current_id, logged_path
 
 
 class JsonFormatter(logging.Formatter):
@@ -15,9 +17,17 @@ class JsonFormatter(logging.Formatter):
             "time": datetime.fromtimestamp(record.created, UTC).isoformat(timespec="milliseconds"),
             "level": record.levelname,
             "logger": record.name,
-            "message": record.getMessage(),
+            "message": _message(record),
             "correlation_id": current_id(),
         }
         if record.exc_info:
             fields["exception"] = self.formatException(record.exc_info)
         return json.dumps(fields, ensure_ascii=False)
+
+
+def _message(record: logging.LogRecord) -> str:
+    """Django's own lines about a request end with its path, escaped."""
+    message, request = record.getMessage(), getattr(record, "request", None)
+    if isinstance(request, HttpRequest) and message.endswith(path := request.path.encode("unicode_escape").decode()):
+        return message.removesuffix(path) + logged_path(request)
+    return message

@@ -20,7 +20,7 @@ PUBLIC_URL = public_url.read()
 ALLOWED_HOSTS += public_url.hosts(PUBLIC_URL)
 ROOT_URLCONF = "servicekit.urls"
 
-COMMON_APPS = ["rest_framework", "drf_spectacular", "servicekit"]
+COMMON_APPS = ["rest_framework", "drf_spectacular", "servicekit", "servicekit.erasing"]
 MIDDLEWARE = [
     "servicekit.correlation.CorrelationMiddleware",
     "django.middleware.security.SecurityMiddleware",

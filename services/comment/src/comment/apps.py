@@ -5,3 +5,4 @@ from django.apps import AppConfig
 
 class CommentConfig(AppConfig):
     name = "comment"
+    before_purge = ("comment.erasing.delete_orphans",)

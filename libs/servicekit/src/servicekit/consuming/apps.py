@@ -11,3 +11,4 @@ class ConsumingConfig(AppConfig):
         "servicekit.consuming.rebuild.make_renewal",
         "servicekit.consuming.topic_watch.make_topic_watch",
     )
+    after_purge = ("servicekit.consuming.erasing.clear_generations",)

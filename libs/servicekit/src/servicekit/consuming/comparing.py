@@ -97,6 +97,9 @@ class Difference:
 
 
 def _short(value: Any) -> str:
+    """For the log: numbers and ids, without what people have written."""
+    if isinstance(value, dict):
+        value = {name: "…" if isinstance(one, str) and not name.endswith(("_id", "_at")) else one for name, one in value.items()}
     text = json.dumps(value, ensure_ascii=False)
     return text if len(text) <= TEXT_MAX else f"{text[:TEXT_MAX]}…"
 

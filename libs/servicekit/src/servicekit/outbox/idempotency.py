@@ -53,6 +53,6 @@ def claim(key: str | None, *, caller_id: int, new_id: int, given: tuple[Any, ...
         # The object was deleted since; the key now refers to the new one.
         known.digest, known.created_id = digest, new_id
         known.save()
-    elif known.digest != digest:
+    elif known.digest not in (digest, ""):  # a purge empties it
         raise FieldConflict(IDEMPOTENCY_HEADER, "this key was sent with another request; use a new one", "reused")
     return before

@@ -7,3 +7,4 @@ class ConsoleConfig(AppConfig):
     name = "board_web.console"
     label = "console"
     worker_components = ("board_web.console.sampler.make_sampler",)
+    after_purge = ("board_web.console.erasing.forget_decisions",)

@@ -174,4 +174,4 @@ def _decide(letter: Letter, user: User, action: Decision.Action) -> None:
         offset=letter.offset,
         defaults={"topic": letter.topic, "action": action, "by": user},
     )
-    log.info("%s of the letter %s-%d@%d by %s", action, letter.topic, letter.partition, letter.offset, user.name)
+    log.info("%s of the letter %s-%d@%d by account %d", action, letter.topic, letter.partition, letter.offset, user.id)

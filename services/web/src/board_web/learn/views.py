@@ -119,7 +119,7 @@ def _start(request: HttpRequest, shown: Drill, answer: int, name: str) -> str:
     known = found.latest(shown.name)
     # Else the page shows the run of somebody else, or one that belongs to an earlier prediction.
     if run is not None and (known is None or known.run != run.id):
-        log.info("%s started the drill %s (%s)", name, shown.name, run.id)
+        log.info("account %s started the drill %s (%s)", request.user.pk, shown.name, run.id)
         found.began(run, answer)
     return ""
 

@@ -1,0 +1,56 @@
+"""`manage.py purge before|after --began TIME`: this service's part of `./board purge`, before and after the log is cut.
+
+Each runs the functions that the installed apps name in `before_purge` or `after_purge`, with the time at which the purge began.
+`before` completes deletions that are under way. `after` removes rows that are copies, then what the database keeps of deleted
+rows, and prints a line for each thing that remains.
+"""
+
+import sqlite3
+from datetime import datetime
+from pathlib import Path
+from typing import Any
+
+from django.apps import apps
+from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.db import Error, connection
+from django.utils.module_loading import import_string
+
+from servicekit.erasing import postgresql, sqlite
+from servicekit.erasing.waiting import NotErased
+
+# They come last, because the others may publish.
+OF_OUTBOX = {"before": "servicekit.erasing.outbox.wait_until_sent", "after": "servicekit.erasing.outbox.forget"}
+
+
+def moment(text: str) -> datetime:
+    """argparse type: ISO 8601; without a zone it is local time."""
+    return datetime.fromisoformat(text).astimezone()
+
+
+class Command(BaseCommand):
+    help = "This service's part of a purge. `./board purge` runs it."
+    requires_system_checks: list[str] = []  # noqa: RUF012 - Django's own shape
+
+    def add_arguments(self, parser: CommandParser) -> None:
+        parser.add_argument("step", choices=("before", "after"), help="before or after the log is cut")
+        parser.add_argument("--began", type=moment, required=True, metavar="TIME", help="when the purge began, in ISO 8601")
+
+    def handle(self, *args: Any, **options: Any) -> None:
+        paths = [path for app in apps.get_app_configs() for path in getattr(app, f"{options['step']}_purge", ())]
+        if apps.is_installed("servicekit.outbox"):
+            paths.append(OF_OUTBOX[options["step"]])
+        try:
+            for path in paths:
+                import_string(path)(options["began"])
+            if options["step"] == "after" and connection.vendor in ("sqlite", "postgresql"):
+                self._scrub()
+        except (NotErased, Error, sqlite3.Error, OSError) as error:
+            raise CommandError(" ".join(str(error).split())) from error
+
+    def _scrub(self) -> None:
+        if connection.vendor == "sqlite":
+            connection.close()
+            sqlite.scrub(Path(connection.settings_dict["NAME"]))
+        else:
+            for line in postgresql.scrub():
+                self.stdout.write(line)

@@ -1,0 +1,38 @@
+"""The outbox in a purge: its rows are copies of events, and its idempotency keys have hashes of texts."""
+
+from datetime import datetime
+
+from django.utils import timezone
+
+from servicekit.erasing.batches import batches
+from servicekit.erasing.waiting import NotErased, wait_until
+from servicekit.outbox import refusals
+from servicekit.outbox.models import IdempotencyKey, OutboxEvent
+from servicekit.sqlite_turns import turn
+
+# For each further batch of the relay.
+SEND_SECONDS = 60.0
+
+
+def wait_until_sent(began: datetime) -> None:
+    """An event that reached the log after the cut would bring its text back. NotErased."""
+    unsent = OutboxEvent.objects.filter(sent_at__isnull=True, created_at__lte=timezone.now())
+    while count := unsent.count():
+        if refused := refusals.summary():
+            raise NotErased(f"events wait in the outbox, {refused[0]}; see `manage.py outbox`")
+        wait_until(
+            lambda: unsent.count() < count,
+            SEND_SECONDS,
+            f"{count} events wait in the outbox, and none was sent for {SEND_SECONDS:.0f} s; does the worker run?",
+        )
+
+
+def forget(began: datetime) -> None:
+    """The keys stay, so that a repeated request still creates nothing. A short text could be guessed from its hash."""
+    sent = OutboxEvent.objects.filter(sent_at__isnull=False, created_at__lt=began)
+    for events in batches(sent):
+        with turn():
+            events.delete()
+    for keys in batches(IdempotencyKey.objects.filter(created_at__lt=began).exclude(digest="")):
+        with turn():
+            keys.update(digest="")

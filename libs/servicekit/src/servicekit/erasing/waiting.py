@@ -1,0 +1,22 @@
+"""How the steps of a purge wait for others, and how they give up."""
+
+import time
+from collections.abc import Callable
+
+POLL_SECONDS = 0.2
+# A backup reads a database in one transaction, for up to minutes.
+READERS_SECONDS = 600.0
+READERS = f"a transaction, such as that of a backup, has been reading the database for {READERS_SECONDS:.0f} s; end it"
+
+
+class NotErased(Exception):
+    """A step of the purge was not completed; the message has the cause and its remedy. The step can be run again."""
+
+
+def wait_until(is_done: Callable[[], bool], seconds: float, otherwise: str) -> None:
+    """NotErased with `otherwise` when the time is over."""
+    deadline = time.monotonic() + seconds
+    while not is_done():
+        if time.monotonic() > deadline:
+            raise NotErased(otherwise)
+        time.sleep(POLL_SECONDS)

@@ -1,0 +1,53 @@
+"""Before a purge: deletes the comments of deleted articles, which nobody can read, and so their writers cannot delete."""
+
+from contextlib import suppress
+from datetime import datetime
+
+from django.conf import settings
+from servicekit.erasing.waiting import NotErased
+from servicekit.identity import Caller
+from servicekit.neighbours import Neighbours
+from servicekit.pagination import SHORT
+from servicekit.problems import NotFound, Unavailable
+
+from comment.models import Comment, Thread
+from comment.services import comment_delete
+
+PAGE_SIZE = 100
+TIMEOUT_SECONDS = 20.0
+
+
+def delete_orphans(began: datetime) -> None:
+    """NotErased when a service does not answer."""
+    neighbours, last = Neighbours(1, TIMEOUT_SECONDS), -1
+    threads = Thread.objects.order_by("article_id").values_list("article_id", flat=True)
+    while ids := list(threads.filter(article_id__gt=last)[:PAGE_SIZE]):
+        last = ids[-1]
+        try:
+            deleted = _deleted(neighbours, ids)
+        except Unavailable as error:
+            raise NotErased(f"it is not known which articles are deleted: {error}") from error
+        for article_id in deleted:
+            _delete_thread(article_id)
+
+
+def _deleted(neighbours: Neighbours, ids: list[int]) -> list[int]:
+    """Both have to agree: the article service also lacks what was never written, and read-view calls a hidden article deleted."""
+    url = f"{settings.ARTICLE_URL}/v1/articles/access"
+    answer = neighbours.get(url, ids=",".join(map(str, ids)))
+    if answer is None:
+        raise Unavailable(f"404 at {url}")
+    missing = set(ids) - {int(item["id"]) for item in answer["items"]}
+    if not missing:
+        return []
+    view = neighbours.get(f"{settings.READ_VIEW_URL}/v1/articles", ids=",".join(map(str, sorted(missing))), view=SHORT)
+    return sorted(missing & set(map(int, view["deleted"]))) if view is not None else []
+
+
+def _delete_thread(article_id: int) -> None:
+    """With their events, so that the log agrees. Replies go first, and leave no tombstones."""
+    living = Comment.objects.filter(article_id=article_id, deleted=False).order_by("-path").values_list("id", "writer_id")
+    while comments := list(living[:PAGE_SIZE]):
+        for comment_id, writer_id in comments:
+            with suppress(NotFound):
+                comment_delete(comment_id=comment_id, by=Caller(writer_id, "", is_staff=False))

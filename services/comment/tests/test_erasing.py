@@ -1,0 +1,61 @@
+"""A purge deletes the comments of deleted articles, and no others."""
+
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+from board_services import BoardServices
+from comment import erasing
+from comment.models import Comment
+from comment.services import comment_create
+from django.core.management import CommandError, call_command
+from django.utils import timezone
+from outbox_events import outbox_events
+
+pytestmark = [pytest.mark.usefixtures("database"), pytest.mark.parametrize("database", ["sqlite"], indirect=True)]
+NEVER_WRITTEN = 5
+
+
+@pytest.fixture
+def others(settings: Any) -> Iterator[BoardServices]:
+    found = BoardServices()
+    for name, value in found.settings.items():
+        setattr(settings, name, value)
+    yield found
+    found.stop()
+
+
+def thread(article_id: int) -> None:
+    first = comment_create(article_id=article_id, parent_id=None, content="first", writer_id=7)
+    comment_create(article_id=article_id, parent_id=first.id, content="reply", writer_id=8)
+
+
+def deleted_article(others: BoardServices) -> int:
+    article_id = others.article(writer_id=7)["id"]
+    del others.now.articles[article_id]
+    others.now.deleted.add(article_id)
+    return int(article_id)
+
+
+def test_only_those_of_deleted_articles_go(others: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(erasing, "PAGE_SIZE", 1)
+    public, hidden, deleted = others.article(writer_id=7), others.article(writer_id=7), deleted_article(others)
+    hidden["hidden_reason"] = "spam"
+    kept = {int(public["id"]), int(hidden["id"]), NEVER_WRITTEN}
+    for article_id in (*kept, deleted):
+        thread(article_id)
+    erasing.delete_orphans(timezone.now())
+    assert sorted(Comment.objects.values_list("article_id", flat=True)) == sorted([*kept, *kept])
+    assert [(one.subject, one.data["comment_count"]) for one in outbox_events() if one.type == "comment.deleted"] == [
+        (str(deleted), 1),
+        (str(deleted), 0),
+    ]
+
+
+@pytest.mark.parametrize("silent", ["ARTICLE_URL", "READ_VIEW_URL"])
+def test_none_goes_while_a_service_does_not_answer(others: BoardServices, settings: Any, silent: str) -> None:
+    thread(deleted_article(others))
+    setattr(settings, silent, "http://127.0.0.1:1")
+    with pytest.raises(CommandError, match="it is not known which articles are deleted"):
+        call_command("purge", "before", "--began", timezone.now().isoformat())
+    assert Comment.objects.count() == 2

@@ -1,0 +1,16 @@
+"""Before a purge: the posts and comments of deleted accounts are deleted as well."""
+
+from datetime import datetime
+
+from servicekit.erasing.waiting import wait_until
+
+from board_web.accounts.models import Departure
+
+WAIT_SECONDS = 300.0
+
+
+def wait_for_departures(began: datetime) -> None:
+    """NotErased."""
+    waiting = Departure.objects.filter(is_done=False, left_at__lte=began)
+    why = f"the posts of a deleted account were not removed within {WAIT_SECONDS:.0f} s; see the log of web's worker"
+    wait_until(lambda: not waiting.exists(), WAIT_SECONDS, why)

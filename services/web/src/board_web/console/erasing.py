@@ -1,0 +1,14 @@
+"""After a purge has cut the topics of dead letters: the decisions about them go as well."""
+
+from datetime import datetime
+
+from servicekit.erasing.batches import batches
+from servicekit.sqlite_turns import turn
+
+from board_web.console.models import Decision
+
+
+def forget_decisions(began: datetime) -> None:
+    for batch in batches(Decision.objects.filter(at__lt=began)):
+        with turn():
+            batch.delete()

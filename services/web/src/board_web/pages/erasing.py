@@ -1,0 +1,37 @@
+"""After a purge has cut the log: sessions forget what their visitors wrote before it. They are compressed, not encrypted."""
+
+from datetime import datetime
+from typing import Any
+
+from django.contrib.sessions.backends.db import SessionStore
+from django.contrib.sessions.models import Session
+from servicekit.erasing.batches import batches
+from servicekit.sqlite_turns import turn
+
+from board_web.accounts.expiry import sweep
+from board_web.pages import own_writes
+
+
+def forget_writes(began: datetime) -> None:
+    """Nobody is logged out."""
+    sweep()
+    store = SessionStore()
+    for batch in batches(Session.objects.all()):
+        for key, stored in batch.values_list("session_key", "session_data"):
+            # What an earlier key has signed is read as empty, and still has its contents.
+            found = store.decode(stored)
+            kept = _without_writes_before(found, began.timestamp())
+            if kept != found or not found:
+                with turn():
+                    # Unless a request has stored it again meanwhile.
+                    Session.objects.filter(session_key=key, session_data=stored).update(session_data=store.encode(kept))
+
+
+def _without_writes_before(session: dict[str, Any], time: float) -> dict[str, Any]:
+    """Writes have titles, and the last comment is remembered by a hash, from which a short text could be guessed."""
+    kept = dict(session)
+    if own_writes.KEY in kept:
+        kept[own_writes.KEY] = {article_id: write for article_id, write in kept[own_writes.KEY].items() if write["at"] >= time}
+    if own_writes.COMMENT in kept and kept[own_writes.COMMENT]["at"] < time:
+        del kept[own_writes.COMMENT]
+    return kept

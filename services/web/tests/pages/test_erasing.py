@@ -1,0 +1,57 @@
+"""What the web service keeps of texts and names besides accounts: in sessions, attempts to log in, and its log."""
+
+import logging
+from collections.abc import Callable
+from datetime import timedelta
+from typing import Any
+
+import pytest
+from board_web.accounts.models import Attempts
+from django.contrib.sessions.models import Session
+from django.core.management import call_command
+from django.utils import timezone
+from page_visitor import Visitor
+from servicekit.logs import JsonFormatter
+
+
+def purge(ago: timedelta = timedelta()) -> None:
+    call_command("purge", "after", "--began", (timezone.now() - ago).isoformat())
+
+
+def sessions() -> str:
+    return repr([one.get_decoded() for one in Session.objects.all()])
+
+
+def test_sessions_forget_what_was_written_before_the_purge(join: Callable[..., Visitor]) -> None:
+    mina = join("mina")
+    post = mina.post("/b/free/new", board="free", key="a" * 32, title="010-5555-0123", content="text").location.partition("?")[0]
+    assert mina.post(f"{post}/comments", post, key="b" * 32, content="a comment").status == 303
+    purge(timedelta(minutes=1))
+    assert "010-5555-0123" in sessions() and "'comment'" in sessions()
+    purge()
+    assert "010-5555-0123" not in sessions() and "'comment'" not in sessions()
+    assert mina.get("/settings").status == 200
+
+
+def test_expired_sessions_and_those_of_an_earlier_key_lose_their_contents(database: Any) -> None:
+    for key, days in (("expired", -1), ("of another key", 1)):
+        Session.objects.create(session_key=key, session_data="secret:1:2", expire_date=timezone.now() + timedelta(days=days))
+    purge()
+    assert [(one.session_key, "secret" in one.session_data) for one in Session.objects.all()] == [("of another key", False)]
+
+
+def test_attempts_to_log_in_have_no_name(guest: Visitor) -> None:
+    guest.post("/login", name="mina", password="a wrong one")
+    assert Attempts.objects.exists() and not Attempts.objects.filter(subject__contains="mina").exists()
+
+
+def test_the_log_has_no_name(join: Callable[..., Visitor], settings: Any, caplog: pytest.LogCaptureFixture) -> None:
+    settings.FIRST_IS_STAFF = True
+    with caplog.at_level(logging.DEBUG):
+        visitor = join("민아mina")
+        for path in ("/u/민아mina", "/u/민아mina/comments", "/u/민아mina/nowhere"):
+            visitor.get(path)
+            visitor.client.post(path)
+    lines = "\n".join(JsonFormatter().format(record) for record in caplog.records)
+    assert "GET /u/<name>/comments answered" in lines and "Forbidden" in lines
+    assert "mina" not in lines
