@@ -8,6 +8,7 @@ import contextlib
 import importlib
 import os
 import sys
+from collections.abc import Callable
 from pathlib import Path
 
 from lessons.drills import DRILLS
@@ -96,12 +97,7 @@ def build_parser() -> argparse.ArgumentParser:
         "Show per group, topic and partition: committed offset, log end offset, lag in records and in seconds, member, host.",
     )
     add("jobs", "Run the periodic jobs now: compare the projections with their origins, and repair what differs.")
-    token = add("token", "Print a token for the shell; a person without an account gets one without a password.")
-    token.add_argument("name", metavar="NAME", help="whose")
-    token.add_argument("--staff", action="store_true", help="make them staff, who may delete posts of others")
-    token.add_argument("--existing", action="store_true", help="with --staff: also an account that was signed up with a password")
-    staff = add("staff", "Make somebody who has signed up staff: they may delete posts of others, and start drills from afar.")
-    staff.add_argument("name", metavar="NAME", help="whose")
+    _add_accounts(add)
     seed = add("seed", "Add a sample board: 60 people, 400 posts of the last ten days, in Korean and English.")
     seed.add_argument("--small", action="store_true", help="30 posts only")
     load = add("load", "Send mixed reads and writes; print rate, errors and event-to-view delay.")
@@ -135,6 +131,28 @@ def build_parser() -> argparse.ArgumentParser:
         commands.add_parser(name, help=help_text + needs, description=help_text, add_help=name == "check")
     commands.add_parser("broker", help=f"The broker's own command line ({PROGRAM} broker --help).")
     return parser
+
+
+def _add_accounts(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
+    token = add("token", "Print a token for the shell; a person without an account gets one without a password.")
+    token.add_argument("name", metavar="NAME", help="whose")
+    token.add_argument("--staff", action="store_true", help="make them staff, who may delete posts of others")
+    token.add_argument("--existing", action="store_true", help="with --staff: also an account that was signed up with a password")
+    staff = add("staff", "Make somebody who has signed up staff: they moderate, and start drills from afar.")
+    staff.add_argument("name", metavar="NAME", help="whose")
+    staff.add_argument("--revoke", action="store_true", help="make them an ordinary member again")
+    suspend = add("suspend", "Suspend an account: its sessions end at once, its tokens within 10 seconds.")
+    suspend.add_argument("name", metavar="NAME", help="whose")
+    suspend.add_argument("--reason", default="", metavar="TEXT", help="for the person and the public log; needed to suspend")
+    length = suspend.add_mutually_exclusive_group()
+    length.add_argument("--days", type=int, metavar="N", help="for how long (default: for good)")
+    length.add_argument("--lift", action="store_true", help="end the suspension")
+    signup = add("signup", "Choose who may sign up. Without a mode: say which it is.")
+    signup.add_argument("mode", choices=("open", "invitation", "closed"), nargs="?", help="everybody, with a link, or nobody")
+    invite = add("invite", "Print a link with which one person can sign up.")
+    invite.add_argument("--days", type=int, default=7, metavar="N", help="how long it is valid (default 7)")
+    invite.add_argument("--note", default="", metavar="TEXT", help="for the list of invitations at /mod/sign-up")
+    invite.add_argument("--staff", action="store_true", help="the person becomes staff; works on a closed board too")
 
 
 def _complete_drill(drill: argparse.ArgumentParser) -> None:

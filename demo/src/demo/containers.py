@@ -18,7 +18,7 @@ MARK = "BOARD_IN_COMPOSE"
 # Has a directory for each service with a database.
 PASSWORDS = "/passwords"
 # The others need the supervisor or a checkout.
-COMMANDS = ("seed", "groups", "verify", "load", "jobs", "token", "staff", "backup", "restore")
+COMMANDS = ("seed", "groups", "verify", "load", "jobs", "token", "staff", "suspend", "signup", "invite", "backup", "restore")
 
 
 @dataclass(frozen=True)

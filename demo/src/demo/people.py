@@ -20,13 +20,19 @@ STAFF = "board-staff"
 
 
 def log_in(
-    layout: Layout, *names: str, staff: bool = False, existing: bool = False, minutes: int = MINUTES_DEFAULT
+    layout: Layout,
+    *names: str,
+    staff: bool = False,
+    existing: bool = False,
+    suspended: bool = True,
+    minutes: int = MINUTES_DEFAULT,
 ) -> dict[str, str]:
     """User id -> token, in the order of the names. Missing accounts are created without a password. DemoError.
 
-    With `staff` they become staff; accounts that have a password only with `existing` as well.
+    With `staff` they become staff; accounts that have a password only with `existing` as well. `suspended`: such accounts too,
+    so that trying moderation on the sample people stops no seed, load or drill.
     """
-    options = [*(["--staff"] if staff else []), *(["--existing"] if existing else [])]
+    options = [*(["--staff"] if staff else []), *(["--existing"] if existing else []), *(["--suspended"] if suspended else [])]
     return _tokens(layout, *names, *options, "--minutes", str(minutes))
 
 
@@ -52,14 +58,19 @@ def ensure_board(layout: Layout, slug: str, name_ko: str, name_en: str) -> str:
 
 def make_staff(layout: Layout, name: str) -> None:
     """Let a person who has signed up do what staff may. DemoError when nobody has this name."""
-    _manage(layout, "staff", name)
+    manage(layout, "staff", name)
+
+
+def revoke_staff(layout: Layout, name: str) -> None:
+    """Make a member of staff an ordinary member, and end their tokens. DemoError when nobody has this name."""
+    manage(layout, "staff", "--revoke", "--", name)
 
 
 def _tokens(layout: Layout, *arguments: str) -> dict[str, str]:
-    return {person["id"]: person["token"] for person in json.loads(_manage(layout, "tokens", *arguments)).values()}
+    return {person["id"]: person["token"] for person in json.loads(manage(layout, "tokens", *arguments)).values()}
 
 
-def _manage(layout: Layout, command: str, *arguments: str) -> str:
+def manage(layout: Layout, command: str, *arguments: str) -> str:
     """The output of a command of the service that has the accounts. DemoError."""
     service = next(service for service in SERVICES.values() if service.keys)
     try:

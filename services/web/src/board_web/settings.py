@@ -80,6 +80,9 @@ AUTH_PASSWORD_VALIDATORS = [
     {"NAME": "django.contrib.auth.password_validation.CommonPasswordValidator"},
 ]
 LOGIN_URL = "/login"
+# Who may sign up, from the first start with this value until somebody chooses otherwise. Empty: as it was.
+_SIGN_UP_MODES = ("OPEN", "INVITATION", "CLOSED")
+SIGN_UP = environment.choice("BOARD_SIGN_UP", _SIGN_UP_MODES, "").lower() if os.environ.get("BOARD_SIGN_UP") else ""
 # Browsers send the cookies of one port to all ports of a machine: to another board there, or to what a reader builds.
 # A copy of a board has the key of its original, and so needs a suffix.
 _place = hashlib.sha256((SECRET_KEY + os.environ.get("BOARD_COOKIE_SUFFIX", "")).encode()).hexdigest()[:8]

@@ -35,6 +35,9 @@ class LogInInput(serializers.Serializer[Any]):
 
 class SignUpInput(LogInInput):
     password = StringField(min_length=8, max_length=services.PASSWORD_MAX, trim_whitespace=False)
+    invitation = StringField(
+        required=False, allow_blank=True, max_length=1000, help_text="The link of an invitation, or the code at its end."
+    )
 
 
 class TokenOutput(serializers.Serializer[Any]):
@@ -52,7 +55,11 @@ class AccountsView(APIView):
 
     @extend_schema(request=SignUpInput, responses={201: TokenOutput})
     def post(self, request: Request) -> Response:
-        """Sign up. The answer holds a token."""
+        """Sign up. The answer holds a token.
+
+        403 with the code `sign_up_closed`, `invitation_required` or `invitation_invalid` in `errors` when the board does not
+        take this visitor.
+        """
         given = SignUpInput(data=request.data)
         given.is_valid(raise_exception=True)
         try:

@@ -1,6 +1,7 @@
 """The Django app."""
 
 from django.apps import AppConfig
+from django.db.models.signals import post_migrate
 
 
 class AccountsConfig(AppConfig):
@@ -8,3 +9,8 @@ class AccountsConfig(AppConfig):
     label = "accounts"
     before_purge = ("board_web.accounts.erasing.wait_for_departures",)
     worker_components = ("board_web.accounts.expiry.make_sweeper", "board_web.accounts.revoking.make_announcer")
+
+    def ready(self) -> None:
+        from board_web.accounts import admission  # noqa: PLC0415 - it needs the models
+
+        post_migrate.connect(admission.take_variable, sender=self)

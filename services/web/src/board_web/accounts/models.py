@@ -7,6 +7,7 @@ from django.db import models
 from django.utils import timezone
 from django.utils.crypto import salted_hmac
 from servicekit.decisions.models import REASON_MAX
+from servicekit.envelope import format_time
 
 from board_web.accounts.names import NAME_MAX, fold
 
@@ -62,6 +63,11 @@ class User(AbstractBaseUser):
         """Django takes the sessions of others for those of guests."""
         return not self.is_suspended
 
+    def suspension(self) -> str:
+        """Of a suspended account, for programs and the shell."""
+        end = "for good" if self.suspended_until is None else f"until {format_time(self.suspended_until)}"
+        return f"suspended {end}: {self.suspended_reason}"
+
     def get_session_auth_hash(self) -> str:
         """Django ends a session when this has changed: with the password, and here with each suspension."""
         of_password = super().get_session_auth_hash()
@@ -100,6 +106,8 @@ class SignUpMode(models.Model):
 
     only = models.PositiveSmallIntegerField(primary_key=True, default=1)
     mode = models.CharField(max_length=20)
+    # BOARD_SIGN_UP at the last start.
+    variable = models.CharField(max_length=20, default="")
 
     class Meta:
         db_table = "account_sign_up_mode"

@@ -8,13 +8,12 @@ from django.contrib.auth.hashers import UNUSABLE_PASSWORD_PREFIX
 from django.contrib.auth.password_validation import validate_password
 from django.core.exceptions import ValidationError
 from django.db import IntegrityError
-from servicekit.envelope import format_time
 from servicekit.ids.generator import next_id
 from servicekit.outbox.publishing import now, publish, unit_of_work
 from servicekit.problems import FieldConflict, FieldForbidden
 
-from board_web.accounts import events, limits, standing
-from board_web.accounts.models import FirstStaff, User
+from board_web.accounts import admission, events, limits, standing
+from board_web.accounts.models import FirstStaff, Invitation, User
 from board_web.accounts.names import fold, is_reserved, parse_name, skeleton
 
 log = logging.getLogger(__name__)
@@ -31,8 +30,7 @@ class Suspended(WrongPassword):
 
     def __init__(self, user: User) -> None:
         self.reason, self.until = user.suspended_reason, user.suspended_until
-        end = "for good" if self.until is None else f"until {format_time(self.until)}"
-        super().__init__(f"the account is suspended {end}: {self.reason}")
+        super().__init__(f"the account is {user.suspension()}")
 
 
 def check_new_name(name: str) -> None:
@@ -52,12 +50,15 @@ def _free_name(name: str) -> str:
     return shown
 
 
-def sign_up(*, name: str, password: str, address: str, first_is_staff: bool = False) -> User:
-    """A new person who came by themselves. BadInput, ValidationError for the password, limits.TooMany."""
+def sign_up(*, name: str, password: str, address: str, first_is_staff: bool = False, invitation: str = "") -> User:
+    """A new person who came by themselves. admission.NotAdmitted, BadInput, ValidationError for the password, limits.TooMany."""
+    invited = admission.admit(invitation)
     check_new_name(name)
     limits.count_sign_up(address)
-    user = account_create(name=name, password=password)
-    if first_is_staff:
+    user = account_create(name=name, password=password, invitation=invited)
+    if invited is not None and invited.makes_staff:
+        standing.set_staff(user, True, by=None)
+    elif first_is_staff:
         _make_staff_if_first(user)
     return user
 
@@ -73,7 +74,7 @@ def _make_staff_if_first(user: User) -> None:
         log.info("user %d signed up first, and is staff", user.id)
 
 
-def account_create(*, name: str, password: str | None, is_staff: bool = False) -> User:
+def account_create(*, name: str, password: str | None, is_staff: bool = False, invitation: Invitation | None = None) -> User:
     """A new person; without a password nobody can log in as them. BadInput, ValidationError for the password."""
     shown = _free_name(name)
     user = User(id=next_id(), name=shown, folded_name=fold(shown), skeleton=skeleton(shown), is_staff=is_staff, created_at=now())
@@ -82,6 +83,8 @@ def account_create(*, name: str, password: str | None, is_staff: bool = False) -
     user.set_password(password)
     try:
         with unit_of_work():
+            if invitation is not None:
+                admission.use_up(invitation)
             user.save(force_insert=True)
             publish(events.created(user), time=user.created_at)
     except IntegrityError as error:

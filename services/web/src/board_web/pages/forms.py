@@ -4,6 +4,7 @@ import uuid
 from typing import Any
 
 from django import forms
+from django.utils.timezone import localtime
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 from servicekit.decisions.models import REASON_MAX
@@ -31,6 +32,9 @@ TOO_LONG = _("At most %(limit_value)d characters are allowed; this has %(show_va
 class Form(forms.Form):
     """A form that can show what a service refused."""
 
+    # Seconds until the person may post again, when that is why the form was refused.
+    retry_after: int | None = None
+
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
         for name, field in self.fields.items():
@@ -44,10 +48,23 @@ class Form(forms.Form):
         if isinstance(refusal, Unavailable):
             self.add_error(None, gettext("Your text cannot be saved right now. It has been kept; please try again in a moment."))
             return
+        if refusal.retry_after is not None:
+            self.retry_after = refusal.retry_after
+            text = gettext("You have posted a lot in a short time. Your text has been kept; you can post it in %(time)s.")
+            self.add_error(None, text % {"time": _waiting_time(refusal.retry_after)})
+            return
         errors = refusal.problem.get("errors") or [{"code": refusal.problem.get("code", "")}]
         for error in errors:
             field = error.get("field")
             self.add_error(field if field in self.fields else None, explain(error.get("code", ""), error.get("problem", "")))
+
+    def add_suspension(self, error: services.Suspended) -> None:
+        if error.until is None:
+            text = gettext("This account has been suspended permanently. Reason: %(reason)s")
+        else:
+            text = gettext("This account is suspended until %(time)s. Reason: %(reason)s")
+        time = error.until and f"{localtime(error.until):%Y-%m-%d %H:%M %Z}"
+        self.add_error(None, text % {"time": time, "reason": error.reason})
 
     def add_too_many(self, error: TooMany) -> None:
         minutes = -(-error.seconds // 60)
@@ -57,6 +74,14 @@ class Form(forms.Form):
             minutes,
         )
         self.add_error(None, text % {"count": minutes})
+
+
+def _waiting_time(seconds: int) -> str:
+    """Rounded up, so that who waits for so long is not refused again."""
+    minutes, hours = -(-seconds // 60), -(-seconds // 3600)
+    if minutes < 120:
+        return ngettext("%(count)d minute", "%(count)d minutes", minutes) % {"count": minutes}
+    return ngettext("%(count)d hour", "%(count)d hours", hours) % {"count": hours}
 
 
 def explain(code: str, problem: str = "") -> str:
@@ -138,6 +163,7 @@ class SignUpForm(Form):
         help_text=_("At least 8 characters."),
         widget=forms.PasswordInput({"autocomplete": "new-password"}),
     )
+    invitation = forms.CharField(required=False, widget=forms.HiddenInput)
 
     def clean_name(self) -> str:
         name: str = self.cleaned_data["name"]

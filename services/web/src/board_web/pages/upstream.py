@@ -11,6 +11,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextvars import copy_context
 from dataclasses import dataclass
 from datetime import timedelta
+from http import HTTPStatus
 from typing import Any, TypeVar
 from urllib.parse import urlencode
 
@@ -41,12 +42,13 @@ _threads = ThreadPoolExecutor(CONNECTIONS, thread_name_prefix="upstream")
 
 
 class Refused(Exception):
-    """A service answered that this cannot be done; `problem` is its problem+json."""
+    """A service answered that this cannot be done; `problem` is its problem+json. `retry_after`: seconds, of a 429."""
 
-    def __init__(self, status: int, problem: dict[str, Any]) -> None:
+    def __init__(self, status: int, problem: dict[str, Any], retry_after: int | None = None) -> None:
         super().__init__(f"{status}: {problem.get('title', 'no reason given')}")
         self.status = status
         self.problem = problem
+        self.retry_after = retry_after
 
     @property
     def fields(self) -> set[str]:
@@ -123,7 +125,8 @@ def ask(
     except ValueError as error:
         raise Unavailable(f"no JSON at {method} {url}") from error
     if answer.status in REFUSALS:
-        raise Refused(answer.status, found if isinstance(found, dict) else {})
+        wait = answer.headers.get("Retry-After", "") if answer.status == HTTPStatus.TOO_MANY_REQUESTS else ""
+        raise Refused(answer.status, found if isinstance(found, dict) else {}, int(wait) if wait.isdecimal() else None)
     if not 200 <= answer.status < 300:
         raise Unavailable(f"{answer.status} at {method} {url}")
     return Answer(found, answer.headers)

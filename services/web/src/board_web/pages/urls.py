@@ -2,7 +2,7 @@
 
 from django.urls import path
 
-from board_web.pages.views import accounts, articles, comments, lists, preferences
+from board_web.pages.views import accounts, admission, articles, comments, lists, preferences
 
 urlpatterns = [
     path("", lists.home),
@@ -25,6 +25,9 @@ urlpatterns = [
     path("c/<id:comment_id>/edit", comments.edit),
     path("c/<id:comment_id>/delete", comments.delete),
     path("signup", accounts.sign_up),
+    path("mod/sign-up", admission.show),
+    path("mod/sign-up/invitations", admission.invite),
+    path("mod/sign-up/invitations/<id:invitation_id>/revoke", admission.revoke),
     path("login", accounts.log_in),
     path("logout", accounts.log_out),
     path("settings", preferences.show),

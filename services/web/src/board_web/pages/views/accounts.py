@@ -3,11 +3,13 @@
 import logging
 import re
 from contextlib import suppress
+from http import HTTPStatus
 
 from django.conf import settings
 from django.contrib.auth import login, logout, update_session_auth_hash
 from django.core.exceptions import ValidationError
 from django.http import HttpRequest, HttpResponse
+from django.shortcuts import render
 from django.utils.http import url_has_allowed_host_and_scheme
 from django.utils.translation import gettext as _
 from django.utils.translation import gettext_lazy
@@ -15,7 +17,7 @@ from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_http_methods
 from servicekit.problems import BadInput, Unavailable
 
-from board_web.accounts import limits, services
+from board_web.accounts import admission, limits, services
 from board_web.accounts.models import User
 from board_web.pages import board
 from board_web.pages.forms import LogInForm, PasswordForm, SignUpForm, explain
@@ -64,12 +66,25 @@ def _go_on(request: HttpRequest, user: User) -> HttpResponse:
 def sign_up(request: HttpRequest) -> HttpResponse:
     if user_of(request) is not None:
         return see_other(safe_next(request))
-    form = SignUpForm(request.POST or None)
+    invitation = request.POST.get("invitation") or request.GET.get("invitation", "")
+    try:
+        admission.admit(invitation)
+        return _sign_up(request, SignUpForm(request.POST or None, initial={"invitation": invitation}))
+    except admission.NotAdmitted as error:
+        # Who only followed the link in the menu has asked for nothing that could be refused.
+        status = HTTPStatus.FORBIDDEN if invitation or request.method == "POST" else HTTPStatus.OK
+        return render(request, "pages/not_admitted.html", {"code": error.code, "next": safe_next(request)}, status=status)
+
+
+def _sign_up(request: HttpRequest, form: SignUpForm) -> HttpResponse:
+    """admission.NotAdmitted when somebody else has just used the invitation."""
     if form.is_valid():
         try:
             user = services.sign_up(
                 **form.cleaned_data, address=request.META["REMOTE_ADDR"], first_is_staff=settings.FIRST_IS_STAFF
             )
+        except admission.NotAdmitted:
+            raise
         except BadInput as error:
             form.add_error(error.field, explain(error.code, error.problem))
         except ValidationError as error:

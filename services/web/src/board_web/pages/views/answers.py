@@ -20,4 +20,7 @@ def see_other(address: str) -> HttpResponseRedirect:
 def form_page(request: HttpRequest, template: str, form: Form, **context: Any) -> HttpResponse:
     """The form, with the text and the errors when it was sent and refused."""
     status = HTTPStatus.UNPROCESSABLE_ENTITY if form.errors else HTTPStatus.OK
-    return render(request, template, {"form": form, **context}, status=status)
+    response = render(request, template, {"form": form, **context}, status=status)
+    if form.retry_after is not None:
+        response.status_code, response["Retry-After"] = HTTPStatus.TOO_MANY_REQUESTS, form.retry_after
+    return response

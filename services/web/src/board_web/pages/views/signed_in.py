@@ -30,6 +30,9 @@ def enter(request: HttpRequest, form: LogInForm) -> User | None:
         return None
     try:
         user = services.log_in(**form.cleaned_data, address=request.META["REMOTE_ADDR"])
+    except services.Suspended as error:
+        form.add_suspension(error)
+        return None
     except services.WrongPassword:
         form.add_error(None, _("The name or password is incorrect."))
         return None

@@ -1,10 +1,10 @@
-"""`manage.py staff NAME`: make a person who has signed up staff, for good."""
+"""`manage.py staff NAME`: make a person who has signed up staff; `--revoke` undoes it."""
 
 from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
-from board_web.accounts import selectors, services
+from board_web.accounts import selectors, standing
 
 
 class Command(BaseCommand):
@@ -13,9 +13,10 @@ class Command(BaseCommand):
 
     def add_arguments(self, parser: CommandParser) -> None:
         parser.add_argument("name", metavar="NAME")
+        parser.add_argument("--revoke", action="store_true", help="make them an ordinary member again")
 
     def handle(self, *args: Any, **options: Any) -> None:
         user = selectors.user_by_name(options["name"])
         if user is None:
             raise CommandError(f"nobody has signed up as {options['name']!r}")
-        services.account_ensure(name=user.name, is_staff=True, is_known=True)
+        standing.set_staff(user, not options["revoke"], by=None)

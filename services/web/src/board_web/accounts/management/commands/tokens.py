@@ -33,8 +33,9 @@ class Command(BaseCommand):
         parser.add_argument("names", nargs="+", metavar="NAME")
         parser.add_argument("--minutes", type=minutes, default=MINUTES_DEFAULT, help=f"lifetime, 1 to {MINUTES_MAX}")
         kinds = parser.add_mutually_exclusive_group()
-        kinds.add_argument("--staff", action="store_true", help="make them staff, for good")
+        kinds.add_argument("--staff", action="store_true", help="make them staff")
         parser.add_argument("--existing", action="store_true", help="with --staff: also people who signed up themselves")
+        parser.add_argument("--suspended", action="store_true", help="also people who are suspended")
         kinds.add_argument("--ids", action="store_true", help="the names are user ids; they need not have an account")
 
     def handle(self, *args: Any, **options: Any) -> None:
@@ -51,6 +52,8 @@ class Command(BaseCommand):
             except services.NotOurs as error:
                 text = f"{name!r} has a password, so a stranger may have signed up with this name; --existing makes them staff"
                 raise CommandError(text) from error
+            if user.is_suspended and not options["suspended"]:
+                raise CommandError(f"{name!r} is {user.suspension()}")
             found[name] = {"id": str(user.id), "token": keys.token_for(user, lifetime, is_limited=False)}
         self.stdout.write(json.dumps(found, ensure_ascii=False))
 

@@ -1,0 +1,110 @@
+"""Who may sign up: everybody, people with an invitation, or nobody.
+
+An invitation is a link that works once. The operator's invitation for a member of staff works on a closed board as well, so that
+a board can be closed from its first minute.
+"""
+
+import hashlib
+import re
+import secrets
+from datetime import timedelta
+from typing import Any
+
+from django.conf import settings
+from django.db.models import QuerySet
+from servicekit.outbox.publishing import now, unit_of_work
+from servicekit.problems import BadInput, FieldForbidden
+
+from board_web.accounts.models import NOTE_MAX, Invitation, SignUpMode, User
+
+OPEN, BY_INVITATION, CLOSED = MODES = ("open", "invitation", "closed")
+DAYS_DEFAULT = 7
+DAYS_MAX = 90
+INVITATIONS_MAX = 500
+CODE_BYTES = 16
+# Finds the code in a whole link as well, and before the full stop that a mail program took for a part of it.
+_CODE = re.compile(f"[0-9a-f]{{{2 * CODE_BYTES}}}")
+
+
+class NotAdmitted(FieldForbidden):
+    """`code`: sign_up_closed, invitation_required or invitation_invalid."""
+
+    def __init__(self, problem: str, code: str) -> None:
+        super().__init__("invitation", problem, code)
+
+
+def mode() -> str:
+    """One of MODES."""
+    return SignUpMode.objects.values_list("mode", flat=True).first() or OPEN
+
+
+def set_mode(chosen: str) -> None:
+    """BadInput."""
+    if chosen not in MODES:
+        raise BadInput("mode", f"one of {', '.join(MODES)} is needed")
+    with unit_of_work():
+        SignUpMode.objects.update_or_create(only=1, defaults={"mode": chosen})
+
+
+def take_variable(*, plan: Any = None, **signal: Any) -> None:
+    """After `migrate`, which every start runs: a new value of BOARD_SIGN_UP sets the mode. So the latest choice holds."""
+    if any(is_backwards for _, is_backwards in plan or ()):
+        return
+    if not settings.SIGN_UP:
+        SignUpMode.objects.update(variable="")
+    elif not SignUpMode.objects.filter(variable=settings.SIGN_UP).exists():
+        SignUpMode.objects.update_or_create(only=1, defaults={"mode": settings.SIGN_UP, "variable": settings.SIGN_UP})
+
+
+def invite(*, by: User | None, days: int = DAYS_DEFAULT, note: str = "", makes_staff: bool = False) -> str:
+    """The path of a new invitation; it cannot be read again. `by`: None for the operator. BadInput."""
+    if not 1 <= days <= DAYS_MAX:
+        raise BadInput("days", f"1 to {DAYS_MAX} days are allowed")
+    if len(note) > NOTE_MAX:
+        raise BadInput("note", f"at most {NOTE_MAX} characters are allowed")
+    # A shell may pass bytes that are no text.
+    note = note.encode(errors="replace").decode()
+    code, end = secrets.token_hex(CODE_BYTES), now() + timedelta(days=days)
+    with unit_of_work():
+        if unused().count() >= INVITATIONS_MAX:
+            raise BadInput("days", f"{INVITATIONS_MAX} invitations are unused; revoke some at /mod/sign-up", "too_many")
+        Invitation.objects.create(digest=_digest(code), note=note, makes_staff=makes_staff, created_by=by, expires_at=end)
+    return f"/signup?invitation={code}"
+
+
+def unused() -> QuerySet[Invitation]:
+    """The invitations that have not been used or revoked, and have not expired; newest first."""
+    return Invitation.objects.filter(expires_at__gt=now()).order_by("-id")
+
+
+def revoke(invitation_id: int) -> None:
+    with unit_of_work():
+        Invitation.objects.filter(id=invitation_id).delete()
+
+
+def admit(given: str) -> Invitation | None:
+    """The invitation with which this visitor may sign up; None when none is needed. It is not used up yet. NotAdmitted."""
+    code = _CODE.search(given.lower())
+    invitation = None if code is None else unused().filter(digest=_digest(code[0])).first()
+    current = mode()
+    if current == CLOSED and not (invitation is not None and invitation.makes_staff):
+        raise NotAdmitted("this board takes no new members", "sign_up_closed")
+    if current == BY_INVITATION and invitation is None:
+        raise _invalid() if given.strip() else NotAdmitted("an invitation is needed; ask the staff", "invitation_required")
+    return invitation
+
+
+def use_up(invitation: Invitation) -> None:
+    """In the transaction that makes the account: of two at the same time, one deletes the row. NotAdmitted."""
+    deleted, _ = Invitation.objects.filter(id=invitation.id).delete()
+    if not deleted:
+        raise _invalid()
+
+
+def _invalid() -> NotAdmitted:
+    return NotAdmitted("this invitation has been used, has expired or was revoked; ask for a new one", "invitation_invalid")
+
+
+def _digest(code: str) -> str:
+    """A fast hash is enough: nobody guesses 128 random bits."""
+    return hashlib.sha256(code.encode()).hexdigest()

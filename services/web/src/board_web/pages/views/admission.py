@@ -1,0 +1,87 @@
+"""The page on which staff choose who may sign up, and make and revoke invitations."""
+
+from typing import Any
+
+from django import forms
+from django.http import HttpRequest, HttpResponse
+from django.utils.translation import gettext
+from django.utils.translation import gettext_lazy as _
+from django.views.decorators.http import require_http_methods, require_POST
+from servicekit.problems import BadInput
+
+from board_web.accounts import admission
+from board_web.accounts.models import NOTE_MAX, User
+from board_web.deployment import absolute
+from board_web.pages.forms import Form
+from board_web.pages.views.answers import form_page, see_other
+from board_web.pages.views.signed_in import for_staff
+
+PAGE = "/mod/sign-up"
+MODES = {
+    admission.OPEN: _("Open: everybody can sign up"),
+    admission.BY_INVITATION: _("By invitation: only with a link from staff"),
+    admission.CLOSED: _("Closed: nobody can sign up"),
+}
+
+
+class InvitationForm(Form):
+    note = forms.CharField(
+        label=_("Note"),
+        required=False,
+        max_length=NOTE_MAX,
+        help_text=_("Optional, such as whom it is for. Only staff see it."),
+        widget=forms.TextInput({"autocomplete": "off", "dir": "auto"}),
+    )
+    days = forms.IntegerField(
+        label=_("Valid for (days)"), min_value=1, max_value=admission.DAYS_MAX, initial=admission.DAYS_DEFAULT
+    )
+
+
+def _page(request: HttpRequest, form: InvitationForm, **context: Any) -> HttpResponse:
+    invitations = admission.unused().select_related("created_by")
+    return form_page(
+        request,
+        "pages/admission.html",
+        form,
+        modes=MODES,
+        mode=admission.mode(),
+        invitations=invitations,
+        section="mod",
+        **context,
+    )
+
+
+@require_http_methods(["GET", "HEAD", "POST"])
+@for_staff
+def show(request: HttpRequest, user: User) -> HttpResponse:
+    """A POST chooses the mode."""
+    if request.POST.get("mode") in MODES:
+        admission.set_mode(request.POST["mode"])
+        return see_other(f"{PAGE}?saved=1")
+    return _page(request, InvitationForm())
+
+
+@require_http_methods(["GET", "HEAD", "POST"])
+@for_staff
+def invite(request: HttpRequest, user: User) -> HttpResponse:
+    """The link is in this answer alone: a redirect would have to store it."""
+    if request.method != "POST":
+        return see_other(PAGE)
+    form = InvitationForm(request.POST)
+    if not form.is_valid():
+        return _page(request, form)
+    try:
+        path = admission.invite(by=user, **form.cleaned_data)
+    except BadInput:
+        form.add_error(None, gettext("There are too many unused invitations. Revoke some first."))
+        return _page(request, form)
+    response = _page(request, InvitationForm(), link=absolute(request, path))
+    response["Cache-Control"] = "no-store"
+    return response
+
+
+@require_POST
+@for_staff
+def revoke(request: HttpRequest, user: User, invitation_id: int) -> HttpResponse:
+    admission.revoke(invitation_id)
+    return see_other(f"{PAGE}?saved=1")

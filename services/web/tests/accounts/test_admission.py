@@ -1,0 +1,103 @@
+"""Who may sign up over the REST API, and how the operator decides it."""
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+import pytest
+from at_once import at_once
+from board_web.accounts import admission, standing
+from board_web.accounts.models import Invitation, User
+from board_web.accounts.services import account_create
+from django.core.management import CommandError, call_command
+from django.core.management.sql import emit_post_migrate_signal
+from django.test import Client
+from servicekit.outbox.publishing import now
+
+PASSWORD = "outbox before broker"
+pytestmark = pytest.mark.usefixtures("database")
+
+
+def sign_up(name: str, password: str = PASSWORD, **more: str) -> str:
+    """The code of the refusal, or `made`."""
+    answer = Client().post("/v1/accounts", {"name": name, "password": password, **more}, content_type="application/json")
+    return "made" if answer.status_code == 201 else str(answer.json()["errors"][0]["code"])
+
+
+@pytest.fixture
+def shell(capsys: pytest.CaptureFixture[str]) -> Callable[..., str]:
+    def run(*words: str) -> str:
+        call_command(*words)
+        return capsys.readouterr().out.strip()
+
+    return run
+
+
+def test_an_invitation_works_once_and_no_refusal_uses_it_up(shell: Callable[..., str]) -> None:
+    assert sign_up("early") == "made"
+    assert shell("signup", "invitation") == shell("signup") == "sign-up is by invitation"
+    link = shell("invite")
+    code = link.rpartition("=")[2]
+    assert link.startswith("http") and code not in str(list(Invitation.objects.values()))
+    assert sign_up("mina") == "invitation_required"
+    assert sign_up("mina", invitation="0" * 32) == "invitation_invalid"
+    assert sign_up("early", invitation=code) == "name_taken"
+    assert sign_up("mina", "password", invitation=code) == "password_too_common"
+    assert sign_up("mina", invitation=f" {link}.") == "made"
+    assert sign_up("sora", invitation=code) == "invitation_invalid"
+    assert not User.objects.filter(is_staff=True).exists()
+
+
+def test_of_several_at_once_one_gets_in() -> None:
+    admission.set_mode("invitation")
+    link, answers = admission.invite(by=None), list[str]()
+    at_once([partial(lambda name: answers.append(sign_up(name, invitation=link)), name) for name in ("aa", "bb", "cc", "dd")])
+    assert sorted(answers) == [*["invitation_invalid"] * 3, "made"] and User.objects.count() == 1
+
+
+def test_an_invitation_ends_with_its_time_and_with_its_author_s_rights() -> None:
+    admission.set_mode("invitation")
+    expired = admission.invite(by=None)
+    Invitation.objects.update(expires_at=now())
+    mina = account_create(name="mina", password=PASSWORD, is_staff=True)
+    orphaned = admission.invite(by=mina)
+    standing.set_staff(mina, False, by=None)
+    assert {sign_up("sora", invitation=link) for link in (expired, orphaned)} == {"invitation_invalid"}
+
+
+def test_a_closed_board_takes_only_the_staff_whom_the_operator_invites(shell: Callable[..., str]) -> None:
+    earlier = shell("invite")
+    shell("signup", "closed")
+    assert sign_up("sora") == sign_up("sora", invitation=earlier) == "sign_up_closed"
+    with pytest.raises(CommandError, match="sign-up is closed"):
+        shell("invite")
+    with pytest.raises(CommandError, match="--days: 1 to 90"):
+        shell("invite", "--staff", "--days=0")
+    assert sign_up("mina", invitation=shell("invite", "--staff")) == "made"
+    assert User.objects.get().is_staff
+
+
+def test_the_latest_choice_holds_be_it_the_variable_or_a_person_s(settings: Any) -> None:
+    def start_with(value: str) -> str:
+        settings.SIGN_UP = value
+        emit_post_migrate_signal(0, False, "default")
+        return admission.mode()
+
+    assert start_with("") == "open"
+    assert start_with("closed") == start_with("") == start_with("closed") == "closed"
+    admission.set_mode("open")
+    assert start_with("closed") == "open"
+    assert start_with("invitation") == "invitation"
+
+
+def test_the_shell_suspends_lifts_and_takes_staff_status_away(shell: Callable[..., str]) -> None:
+    account_create(name="mina", password=PASSWORD, is_staff=True)
+    with pytest.raises(CommandError, match="--reason: a reason is needed"):
+        shell("suspend", "mina")
+    assert shell("suspend", "Mina", "--reason=spam") == "mina is suspended for good: spam"
+    assert shell("suspend", "mina", "--reason=spam", "--days=2").startswith("mina is suspended until 20")
+    with pytest.raises(CommandError, match="'mina' is suspended until"):
+        shell("tokens", "mina")
+    assert shell("suspend", "mina", "--lift") == "mina is not suspended"
+    shell("staff", "mina", "--revoke")
+    assert not User.objects.get().is_staff
