@@ -28,7 +28,7 @@ def test_it_has_every_path_and_method(document: Any) -> None:
         if view is not None and issubclass(view, APIView) and "openapi" not in str(pattern.pattern):
             path = "/" + str(pattern.pattern).replace("<id:", "{").replace(">", "}")
             served |= {(path, method) for method in ("get", "post", "put", "patch", "delete") if hasattr(view, method)}
-    assert len(served) == 30
+    assert len(served) == 31
     assert {(path, method) for path, operations in document["paths"].items() for method in operations} == served
 
 
@@ -48,6 +48,7 @@ def test_it_says_how_each_answers(document: Any) -> None:
         ("/v1/articles/{article_id}", "get"): ["200"],
         ("/v1/articles/{article_id}", "patch"): ["200"],
         ("/v1/articles/{article_id}", "delete"): ["204"],
+        ("/v1/articles/{article_id}/text", "delete"): ["204"],
         ("/v1/articles/{article_id}/hidden", "put"): ["200"],
         ("/v1/articles/{article_id}/hidden", "delete"): ["200"],
         ("/v1/articles/access", "get"): ["200"],
