@@ -101,7 +101,7 @@ def bad_request(request: HttpRequest, exception: Exception) -> HttpResponse:
     """Django's handler400. The request itself may be unreadable, so nothing here looks at it again."""
     text = _("Please go back and try again.")
     if isinstance(exception, DisallowedHost):
-        text = _("%(host)s is not an allowed host name. Add it to ALLOWED_HOSTS.")
+        text = _("%(host)s is not an allowed host name. Set BOARD_PUBLIC_URL, or ALLOWED_HOSTS for a service run by hand.")
         text %= {"host": request.META.get("HTTP_HOST", "")}
     if isinstance(exception, TooManyFieldsSent):
         text = _("A form or an address may have at most %(count)s fields.") % {"count": settings.DATA_UPLOAD_MAX_NUMBER_FIELDS}
