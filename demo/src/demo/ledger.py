@@ -28,6 +28,8 @@ class Entry:
     version: int = 0
     user_id: str = ""
     comment_id: str = ""
+    # Who wrote the article or comment. Older ledgers do not say it.
+    writer_id: str = ""
 
 
 class Ledger:

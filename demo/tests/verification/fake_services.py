@@ -15,7 +15,7 @@ NOW = datetime.now(ZONE).isoformat()
 
 def article(article_id: str, board_id: str = "1", version: int = 1) -> Json:
     texts = {"title": f"title {article_id}", "content": f"text {article_id}"}
-    return {"id": article_id, "board_id": board_id, **texts, "version": version, "created_at": NOW}
+    return {"id": article_id, "board_id": board_id, **texts, "version": version, "created_at": NOW, "pinned": False}
 
 
 class FakeBoard(Board):
@@ -40,6 +40,7 @@ class FakeBoard(Board):
         self.silent = False
         # Articles that staff have hidden.
         self.hidden: set[str] = set()
+        self.decisions: list[Json] = []
 
     def log(self) -> LogView:
         """The events that made all this."""
@@ -80,6 +81,10 @@ class FakeBoard(Board):
         ids = query.get("ids", "").split(",")
         assert len(ids) <= 100
         match service, path:
+            case "article", ["boards"]:
+                return {"items": [{"id": "1", "slug": "free"}, {"id": "2", "slug": "qna"}]}
+            case _, ["decisions"]:
+                return page(self.decisions, query)
             case "article", ["articles", "states"]:
                 shown = sorted(self.articles.keys() - self.hidden, key=int, reverse=True)
                 return page([{**self.articles[one], "like_count": len(self.likes.get(one, ()))} for one in shown], query)
@@ -98,7 +103,8 @@ class FakeBoard(Board):
                 return {"items": [self.views[one] for one in ids if one in self.views]}
             case "read-view", ["articles"]:
                 listed = self.view_lists.get(query["board_id"], [])
-                return page([self.views[one] for one in listed if self.source[one] == "projection" and one in self.views], query)
+                views = [self.views[one] for one in listed if self.source[one] == "projection" and one in self.views]
+                return page(views, query) | {"total": len(views), "pinned": [view for view in views if view["pinned"]]}
             case "popular", ["popular"]:
                 today = query["date"] == datetime.now(ZONE).date().isoformat()
                 return {"items": self.popular if today else []}

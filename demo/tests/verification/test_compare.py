@@ -51,6 +51,24 @@ def test_what_staff_have_hidden_is_neither_lost_nor_shown() -> None:
     assert differences_of(board, [*PROMISES, Entry("create", "1", version=1)], hide) == []
 
 
+@pytest.mark.parametrize(
+    ("entry", "decision"),
+    [
+        (Entry("create", "5", version=1, writer_id="6"), ("delete", "article", "5")),
+        (Entry("update", "5", version=2, writer_id="6"), ("remove_articles", "user", "6")),
+        (Entry("comment", "3", comment_id="92", writer_id="6"), ("delete", "comment", "92")),
+        (Entry("comment", "3", comment_id="92", writer_id="6"), ("remove_comments", "user", "6")),
+        (Entry("like", "3", user_id="6"), ("remove_likes", "user", "6")),
+    ],
+)
+def test_what_staff_have_removed_is_not_lost(entry: Entry, decision: tuple[str, str, str]) -> None:
+    board, (action, kind, subject_id) = FakeBoard(), decision
+    board.decisions = [{"action": action, "kind": kind, "subject_id": "77"}]
+    assert len(differences_of(board, [entry])) == 1
+    board.decisions.append({"action": action, "kind": kind, "subject_id": subject_id})
+    assert differences_of(board, [entry]) == []
+
+
 # What is changed behind the back of everybody else -> what is said of it.
 PLANTED: list[tuple[str, Callable[[FakeBoard], object], str]] = [
     ("like count", lambda b: b.views["3"].update(like_count=5), "read-view, article 3, like_count: expected 2, found 5"),
@@ -71,6 +89,8 @@ PLANTED: list[tuple[str, Callable[[FakeBoard], object], str]] = [
     ("missing view", lambda b: b.views.pop("1"), "read-view, article 1, X-Source: expected 'projection', found None"),
     ("list order", lambda b: b.view_lists.update({"1": ["2", "3", "1"]}), "read-view, list of board 1"),
     ("list gap", lambda b: b.view_lists.update({"1": ["3", "1"]}), "read-view, list of board 1"),
+    ("left on a board", lambda b: b.view_lists.update({"2": ["1"]}), "list of board 2 by liked, total: expected 0, found 1"),
+    ("pin lost", lambda b: b.articles["2"].update(pinned=True), "list of board 1 by active, pinned: expected ['2'], found []"),
     ("popular score", lambda b: b.popular[0].update(score=7), "expected [('3', 13)], found [('3', 7)]"),
     ("popular like count", lambda b: b.popular[0].update(like_count=77), "article 3, like_count: expected 2, found 77"),
     ("popular view count", lambda b: b.popular[0].update(view_count=4), "article 3, view_count: expected 5, found 4"),
@@ -114,7 +134,7 @@ def test_articles_are_asked_for_by_the_hundred() -> None:
         board.view_lists["1"].insert(0, number)
     board.views["500"]["title"] = "x"
     assert differences_of(board, []) == ["read-view, article 500, title: expected 'title 500', found 'x'"]
-    assert board.requests < 50
+    assert board.requests < 60
 
 
 def test_an_update_that_was_promised_is_at_its_origin() -> None:

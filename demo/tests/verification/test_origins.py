@@ -17,7 +17,7 @@ def test_everything_the_log_the_lists_and_the_ledger_name_is_read() -> None:
         origins = Origins.read(board, log, [Entry("create", "5")], progress)
     assert origins.articles == {one: {**board.articles[one], "like_count": 2 * (one == "3")} for one in "1236"}
     assert origins.deleted == {"5"}
-    assert origins.boards == {"1": ["6", "3", "2", "1"]}
+    assert origins.boards == {"1": ["6", "3", "2", "1"], "2": []}
     assert origins.like_counts == {"1": 0, "2": 0, "3": 2, "6": 0}
     assert origins.comment_counts == {"1": 0, "2": 0, "3": 1, "6": 0}
 

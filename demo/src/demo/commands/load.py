@@ -214,7 +214,7 @@ class Worker:
         # Without a response there is no id to record: the article may exist, but nothing was promised.
         made = self.board.create_article(self.board_id, f"글 {number} post", f"부하 시험 load {number}", self.writer_id)
         article = Article(made["id"], int(made["version"]))
-        self._promised(Entry("create", article.article_id, version=article.version))
+        self._promised(Entry("create", article.article_id, version=article.version, writer_id=self.writer_id))
         if len(self.articles) < ARTICLES_PER_THREAD_MAX:
             self.articles.append(article)
         self._sample(article, lambda view: int(view["version"]) >= article.version, lambda: self._newest(article))
@@ -225,7 +225,7 @@ class Worker:
         entry = Entry("update", article.article_id)
         made = self._write(article, entry, lambda: self.board.update_article(article.article_id, changes, self.writer_id))
         article.version = int(made["version"])
-        self._promised(Entry("update", article.article_id, version=article.version))
+        self._promised(Entry("update", article.article_id, version=article.version, writer_id=self.writer_id))
         self._sample(article, lambda view: int(view["version"]) >= article.version)
 
     def _delete(self) -> None:
@@ -260,7 +260,7 @@ class Worker:
             article, None, lambda: self.board.create_comment(article.article_id, f"댓글 {self.rng.random():.6f}", self.writer_id)
         )
         article.comments.append(made["id"])
-        self._promised(Entry("comment", article.article_id, comment_id=made["id"]))
+        self._promised(Entry("comment", article.article_id, comment_id=made["id"], writer_id=self.writer_id))
         self._sample(article, lambda view: int(view["comment_count"]) == len(article.comments))
 
     def _uncomment(self) -> None:

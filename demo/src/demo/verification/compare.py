@@ -11,6 +11,7 @@ from demo.api import Board, Json
 from demo.ledger import Entry
 from demo.verification.log_view import ZONE, LogView
 from demo.verification.origins import Origins
+from demo.verification.removals import Removals
 
 POPULAR_SIZE = 10
 POPULAR_DAYS = 7
@@ -19,6 +20,7 @@ TEXTS_KEPT = 10_000
 # Of the articles that are in no list, this many are asked for one by one, to say whether the projection has them at all.
 UNLISTED_ASKED_MAX = 100
 IDS_NAMED_MAX = 5
+OTHER_SORTS = ("active", "liked")
 # An excerpt covers at least this many characters of its text.
 EXCERPT_MIN = 150
 
@@ -37,7 +39,7 @@ class Differences:
 
 
 def compare_ledger(board: Board, ledger: Iterable[Entry], origins: Origins, differences: Differences, progress: Progress) -> None:
-    """The origins have every acknowledged write. A write without a response may or may not have taken effect."""
+    """The origins have every acknowledged write that staff have not removed. One without a response may have taken effect."""
     last: dict[tuple[str, ...], Entry] = {}
     doubtful: set[tuple[str, ...]] = set()
     for entry in ledger:
@@ -48,8 +50,9 @@ def compare_ledger(board: Board, ledger: Iterable[Entry], origins: Origins, diff
         else:
             doubtful.add(subject)
     gone = {subject[1] for subject in doubtful if subject[0] == "article"} | origins.deleted
+    removals = Removals.read(board) if last else Removals()
     for subject, entry in progress.track(list(last.items()), description="checking the ledger"):
-        if subject in doubtful and entry.operation not in ("create", "update"):
+        if removals.cover(entry) or (subject in doubtful and entry.operation not in ("create", "update")):
             continue
         _check_promise(board, entry, origins, differences, doubtful=subject in doubtful, article_gone=entry.article_id in gone)
 
@@ -99,6 +102,7 @@ def compare_views(board: Board, origins: Origins, log: LogView, differences: Dif
                     _compare_view(origins, view, differences)
             progress.advance(task, len(views))
         _compare_list(f"read-view, list of board {board_id}", article_ids, shown, differences)
+        _compare_other_lists(board, origins, board_id, differences)
     for article_id in list(unseen)[:UNLISTED_ASKED_MAX]:
         found = board.find("read-view", f"articles/{article_id}")
         source = found.headers.get("X-Source") if found is not None else None
@@ -123,6 +127,17 @@ def _compare_view(origins: Origins, view: Json, differences: Differences) -> Non
     expected.pop("hidden_reason", None)
     for name, value in expected.items():
         differences.expect(f"read-view, article {article_id}, {name}", value, view.get(name))
+
+
+def _compare_other_lists(board: Board, origins: Origins, board_id: str, differences: Differences) -> None:
+    """A board has as many articles in every order, and the same pinned ones."""
+    article_ids = origins.boards[board_id]
+    pinned = [one for one in article_ids if origins.articles[one]["pinned"]]
+    for sort in OTHER_SORTS:
+        page = board.call("read-view", "GET", "articles", board_id=board_id, sort=sort, view="short", page_size="1").json()
+        name = f"read-view, list of board {board_id} by {sort}"
+        differences.expect(f"{name}, total", len(article_ids), page["total"])
+        differences.expect(f"{name}, pinned", pinned, [view["id"] for view in page["pinned"]])
 
 
 def _compare_list(what: str, expected: list[str], shown: list[str], differences: Differences) -> None:

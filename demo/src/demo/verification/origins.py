@@ -30,7 +30,7 @@ class Origins:
         origins = cls()
         named = {article_id for article_id, article in log.articles.items() if article.version > 0}
         named |= {entry.article_id for entry in ledger}
-        origins.boards = {article.board_id: [] for article in log.articles.values() if article.board_id}
+        origins.boards = {board_id: [] for board_id in board.boards().values()}
         for article in progress.track(board.pages("article", "articles/states"), len(named), description="reading the origins"):
             origins.articles[article["id"]] = article
             origins.like_counts[article["id"]] = int(article["like_count"])

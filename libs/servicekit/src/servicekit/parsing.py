@@ -38,7 +38,9 @@ def body_of(request: Request, serializer: type[Serializer[Any]]) -> Mapping[str,
 
 @lru_cache(REMEMBERED)
 def _read(text: str, serializer: type[Serializer[Any]]) -> Mapping[str, Any]:
-    return MappingProxyType(_reader(serializer).run_validation(QueryDict(text).dict()))
+    # WSGI hands the bytes over as Latin-1 (PEP 3333), and a text may have been sent in UTF-8 without escapes.
+    query = QueryDict(text.encode("latin-1", "replace"))
+    return MappingProxyType(_reader(serializer).run_validation(query.dict()))
 
 
 @cache

@@ -40,15 +40,18 @@ def articles_remove(*, writer_id: int, by: Caller, reason: str) -> tuple[int, in
     return len(batch), written.count()
 
 
-def likes_remove(*, writer_id: int, by: Caller) -> tuple[int, int]:
+def likes_remove(*, writer_id: int, by: Caller, reason: str) -> tuple[int, int]:
     """Take a batch of likes back, those of hidden articles too. Returns how many were removed, and how many remain."""
     _require_access(writer_id, by)
+    decision = log.draft("remove_likes", log.USER, writer_id, staff_id=by.id, reason=reason)
     likes = Like.objects.filter(user_id=writer_id)
     with unit_of_work():
         article_ids = list(likes.order_by("-article_id").values_list("article_id", flat=True)[:BATCH])
         # Locked in the same order as above, so that two removals cannot wait for each other.
         batch = Article.objects.select_for_update().filter(id__in=article_ids).order_by("-id")
         removed = sum(like_store(article, writer_id, liked=False) for article in batch)
+        if removed and by.id != writer_id and not log.is_repeated(decision):
+            decision_record(decision)
     return removed, likes.count()
 
 

@@ -62,8 +62,8 @@ class LikesView(APIView):
         found = writers.likes_by(writer_id=writer_id, by=caller_of(request), before_id=query["cursor"], limit=size + 1)
         return Response(LikeListOutput(listed(*page(found, size, lambda like: str(like.article_id)))).data)
 
-    @extend_schema(responses={200: RemovalOutput})
+    @extend_schema(parameters=[ReasonInput], responses={200: RemovalOutput})
     def delete(self, request: Request, writer_id: int) -> Response:
         """Take a batch of a person's likes back. For that person and staff."""
-        removed, remaining = writers.likes_remove(writer_id=writer_id, by=caller_of(request))
+        removed, remaining = writers.likes_remove(writer_id=writer_id, by=caller_of(request), **query_of(request, ReasonInput))
         return Response({"removed": removed, "remaining": remaining})

@@ -1,7 +1,7 @@
 """What of a record may be read, and by whom.
 
 The log keeps what people have deleted, so only staff read all of it. Everybody else reads an event of the board when each text in
-it can be read on the board right now: its post is neither deleted nor hidden, its comment is not deleted, and neither has been
+it can be read on the board right now: its post and its comment are neither deleted nor hidden, and neither has been
 edited since. What everybody may read is listed here by type and field; what is not listed, such as accounts, dead letters,
 queues, headers, and who likes a post, is for staff. While a service cannot be asked, its events are for staff.
 """
@@ -37,6 +37,7 @@ _COUNTS = ("comment_count", "comment_version")
 PUBLIC: Mapping[str, tuple[str, ...]] = {
     article_types.CREATED: _ARTICLE,
     article_types.UPDATED: _ARTICLE,
+    article_types.MODERATED: ("article_id", "locked", "pinned", "moderation_version"),
     article_types.LIKED: _LIKES,
     article_types.UNLIKED: _LIKES,
     article_types.VIEWED: ("article_id", "view_count", "view_version"),

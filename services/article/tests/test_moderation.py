@@ -1,0 +1,171 @@
+"""Staff lock, pin, move and delete; each decision is one row of the public log and an event."""
+
+import contextlib
+from functools import partial
+from typing import Any
+
+import pytest
+from article import moderation, services
+from article.models import PINNED_MAX, Article
+from at_once import at_once
+from django.test import Client
+from outbox_events import outbox_events
+from service_suite import client_of
+from servicekit.decisions.models import Decision
+from servicekit.identity import Caller
+from servicekit.problems import FieldConflict, NotFound
+
+pytestmark = pytest.mark.usefixtures("database")
+on_sqlite = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+AUTHOR, STAFF = Caller(7, "author"), Caller(9, "staff", is_staff=True)
+JSON = "application/json"
+
+
+@pytest.fixture
+def staff() -> Client:
+    return client_of(STAFF.id, staff=True)
+
+
+def make(board_id: int = 1, by: Caller = AUTHOR) -> str:
+    return str(services.article_create(board_id=board_id, title="t", content="c", by=by).id)
+
+
+def put(client: Client, article_id: str, what: str, **body: Any) -> Any:
+    return client.put(f"/v1/articles/{article_id}/{what}", {"reason": "왜냐하면", **body}, JSON)
+
+
+def edit(client: Client, article_id: str, **more: Any) -> Any:
+    return client.patch(f"/v1/articles/{article_id}", {"title": "edited", **more}, JSON)
+
+
+def listed(board_id: int, part: str = "items") -> list[str]:
+    return [item["id"] for item in Client().get(f"/v1/articles?board_id={board_id}").json()[part]]
+
+
+def decisions() -> list[dict[str, Any]]:
+    """Oldest first."""
+    return list(reversed(Client().get("/v1/decisions").json()["items"]))
+
+
+def test_each_decision_is_one_row_and_one_event_however_often_it_is_sent(staff: Client) -> None:
+    post = make()
+    for what in ("hidden", "locked", "pinned"):
+        assert [put(staff, post, what).status_code for _ in range(2)] == [200, 200]
+        assert [staff.delete(f"/v1/articles/{post}/{what}?reason=왜냐하면").status_code for _ in range(2)] == [200, 200]
+    assert [put(staff, post, "board", board_id="2").status_code for _ in range(2)] == [200, 200]
+    assert [staff.delete(f"/v1/articles/{post}?reason=왜냐하면").status_code for _ in range(2)] == [204, 404]
+    rows = decisions()
+    assert [row["action"] for row in rows] == ["hide", "restore", "lock", "unlock", "pin", "unpin", "move", "delete"]
+    same = {"kind": "article", "subject_id": post, "article_id": post, "staff_id": "9", "reason": "왜냐하면"}
+    assert all(row.items() >= same.items() for row in rows)
+    told = [event.data for event in outbox_events() if event.type == "article.decided"]
+    assert told == [{"decision_id": row.pop("id"), **row} for row in rows]
+    # A reader that skips the new types misses no version.
+    own = [(event.type, event.aggregateversion) for event in outbox_events() if event.aggregate == "article"]
+    kinds = ["created", "hidden", "updated", "updated", "deleted"]
+    assert own == [(f"article.{kind}", version) for version, kind in enumerate(kinds, start=1)]
+    flags = [(one.data["locked"], one.data["pinned"]) for one in outbox_events() if one.type == "article.moderated"]
+    assert flags == [(True, False), (False, False), (False, True), (False, False)]
+
+
+@on_sqlite
+def test_members_decide_nothing_and_deleting_ones_own_is_no_decision(staff: Client) -> None:
+    post, author = make(), client_of(AUTHOR.id)
+    for what in ("locked", "pinned", "board"):
+        assert [put(client, post, what, board_id="2").status_code for client in (Client(), author)] == [401, 403]
+        assert put(staff, "5", what, board_id="2").status_code == 404
+    assert {author.delete(f"/v1/articles/{post}/{what}").status_code for what in ("locked", "pinned")} == {403}
+    assert author.delete(f"/v1/articles/{post}").status_code == 204
+    assert staff.delete(f"/v1/articles/{make(by=STAFF)}").status_code == 204
+    assert decisions() == []
+
+
+@on_sqlite
+def test_nothing_is_decided_when_the_decision_cannot_be_logged(staff: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    post = make()
+    monkeypatch.setattr(Decision, "save", lambda *_, **__: 1 / 0)
+    assert {put(staff, post, what, board_id="2").status_code for what in ("hidden", "locked", "pinned", "board")} == {500}
+    assert staff.delete(f"/v1/articles/{post}").status_code == 500
+    assert (listed(1), len(outbox_events())) == ([post], 1)
+
+
+@on_sqlite
+def test_a_locked_article_is_edited_by_no_member_and_can_still_be_liked_and_deleted(staff: Client) -> None:
+    post, notice, author = make(), make(by=STAFF), client_of(AUTHOR.id)
+    put(staff, post, "locked"), put(staff, notice, "locked")
+    refusal = edit(author, post)
+    assert (refusal.status_code, refusal.json()["code"]) == (403, "article_locked")
+    assert edit(staff, notice).status_code == 200
+    assert Client().get(f"/v1/articles/access?ids={post}").json()["items"][0]["locked"] is True
+    assert author.put(f"/v1/articles/{post}/likes/me").status_code == 200
+    assert author.delete(f"/v1/articles/{post}").status_code == 204
+
+
+@on_sqlite
+def test_an_edit_undoes_no_decision_and_a_pin_spoils_no_edit(staff: Client) -> None:
+    post, author = make(), client_of(AUTHOR.id)
+    put(staff, post, "pinned")
+    assert edit(author, post, version=1).status_code == 200
+    put(staff, post, "board", board_id="2"), put(staff, post, "hidden")
+    found = edit(author, post, board_id="1", pinned=False, hidden_reason="").json()
+    assert (found["board_id"], found["pinned"], found["hidden_reason"]) == ("2", True, "왜냐하면")
+
+
+def test_lists_follow_pins_and_moves(staff: Client) -> None:
+    old, new = make(), make()
+    put(staff, old, "pinned")
+    assert (listed(1), listed(1, "pinned")) == ([new, old], [old])
+    assert "pinned" not in Client().get(f"/v1/articles?board_id=1&cursor={new}").json()
+    moved = put(staff, old, "board", board_id="2").json()
+    assert moved["modified_at"] == moved["created_at"]
+    assert (listed(1), listed(1, "pinned"), listed(2), listed(2, "pinned")) == ([new], [], [old], [old])
+    put(staff, old, "hidden")
+    assert listed(2, "pinned") == []
+    assert put(staff, new, "board", board_id="99").json()["errors"][0]["code"] == "does_not_exist"
+
+
+def test_a_board_has_a_bounded_number_of_pins_even_when_they_come_at_once(staff: Client) -> None:
+    def pin(article_id: str) -> None:
+        with contextlib.suppress(FieldConflict):
+            moderation.article_pin(article_id=int(article_id), by=STAFF, pinned=True, reason="")
+
+    at_once([partial(pin, make()) for _ in range(PINNED_MAX + 3)])
+    assert len(listed(1, "pinned")) == len(decisions()) == PINNED_MAX
+    other = make(2)
+    put(staff, other, "pinned"), put(staff, hidden := listed(1, "pinned")[0], "hidden")
+    for refusal in (put(staff, make(), "pinned"), put(staff, other, "board", board_id="1")):
+        [error] = refusal.json()["errors"]
+        assert (refusal.status_code, error["code"]) == (409, "too_many_pinned")
+        assert hidden in error["problem"]
+
+
+def test_hiding_editing_moving_and_deleting_at_once() -> None:
+    """In whatever order: no version is missing, no event after the hiding has the text, and the deletion is the last."""
+
+    def attempt(step: Any, article_id: int, **given: Any) -> None:
+        with contextlib.suppress(NotFound):
+            step(article_id=article_id, **given)
+
+    kept, deleted = posts = [int(make()) for _ in range(2)]
+    steps = [partial(attempt, services.article_delete, deleted, by=AUTHOR)]
+    for post in posts:
+        steps += [partial(attempt, services.article_update, post, by=AUTHOR, title="edited")] * 2
+        steps += [partial(attempt, moderation.article_hide, post, by=STAFF, hidden=True, reason="spam")]
+        steps += [partial(attempt, moderation.article_move, post, by=STAFF, board_id=2, reason="")]
+    at_once(steps)
+    found = Article.objects.get()
+    assert (found.id, found.title, found.hidden_reason, found.board_id, found.version) == (kept, "edited", "spam", 2, 5)
+    for post in posts:
+        events = [event for event in outbox_events() if event.subject == str(post)]
+        assert [event.aggregateversion for event in events] == list(range(1, len(events) + 1))
+        order = ["article.created", "article.updated", "article.hidden", "article.deleted"]
+        assert events == sorted(events, key=lambda event: order.index(event.type))
+
+
+@on_sqlite
+def test_the_log_has_pages(staff: Client) -> None:
+    for _ in range(3):
+        put(staff, make(), "locked", reason="")
+    first = Client().get("/v1/decisions?page_size=2").json()
+    second = Client().get(f"/v1/decisions?page_size=2&cursor={first['next_cursor']}").json()
+    assert (first["items"] + second["items"], second["next_cursor"]) == (decisions()[::-1], None)

@@ -1,0 +1,52 @@
+"""Everything of one person: for that person and staff to read, and to remove in batches."""
+
+from typing import Any
+
+import pytest
+from article import moderation, services, writers
+from article.models import Article
+from django.test import Client
+from outbox_events import outbox_events
+from service_suite import client_of
+from servicekit.identity import Caller
+
+pytestmark = pytest.mark.usefixtures("database")
+WRITER, OTHER, STAFF = Caller(7, "writer"), Caller(8, "other"), Caller(9, "staff", is_staff=True)
+
+
+@pytest.fixture
+def posts(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """Three of the writer, who likes them; newest first, and that one is hidden. Somebody else has one too. A batch is two."""
+    monkeypatch.setattr(writers, "BATCH", 2)
+    made = [services.article_create(board_id=1, title="t", content="c", by=by).id for by in (OTHER, WRITER, WRITER, WRITER)]
+    for article_id in made:
+        services.like_set(article_id=article_id, user_id=OTHER.id if article_id == made[0] else WRITER.id, liked=True)
+    moderation.article_hide(article_id=made[-1], by=STAFF, hidden=True, reason="spam")
+    return [str(one) for one in made[:0:-1]]
+
+
+def removals() -> list[tuple[Any, ...]]:
+    rows = Client().get("/v1/decisions").json()["items"]
+    return [(row["action"], row["subject_id"], row["staff_id"], row["reason"]) for row in rows if row["kind"] == "user"]
+
+
+@pytest.mark.parametrize(("what", "key"), [("articles", "id"), ("likes", "article_id")])
+def test_the_person_and_staff_read_all_of_it(posts: list[str], what: str, key: str) -> None:
+    path = f"/v1/writers/7/{what}"
+    for client in (client_of(WRITER.id), client_of(STAFF.id, staff=True)):
+        first = client.get(f"{path}?page_size=2").json()
+        second = client.get(f"{path}?page_size=2&cursor={first['next_cursor']}").json()
+        assert ([item[key] for item in first["items"] + second["items"]], second["next_cursor"]) == (posts, None)
+    for client, status in ((Client(), 401), (client_of(OTHER.id), 403)):
+        assert client.get(path).status_code == client.delete(path).status_code == status
+
+
+@pytest.mark.parametrize("by", [WRITER, STAFF], ids=["own", "staff"])
+def test_it_is_removed_in_batches_and_staff_log_one_decision(posts: list[str], by: Caller) -> None:
+    client = client_of(by.id, staff=by.is_staff)
+    for what, event_type in (("likes", "article.unliked"), ("articles", "article.deleted")):
+        answers = [client.delete(f"/v1/writers/7/{what}?reason=spam").json() for _ in range(3)]
+        assert [(one["removed"], one["remaining"]) for one in answers] == [(2, 1), (1, 0), (0, 0)]
+        assert [event.subject for event in outbox_events() if event.type == event_type] == posts
+    assert list(Article.objects.values_list("writer_id", "like_count")) == [(OTHER.id, 1)]
+    assert removals() == [(action, "7", "9", "spam") for action in ("remove_articles", "remove_likes") if by.is_staff]

@@ -1,0 +1,155 @@
+"""Staff hide and delete comments, lock their article, and remove all of one person; each decision is a row and an event."""
+
+import contextlib
+from collections.abc import Iterator
+from functools import partial
+from typing import Any
+
+import pytest
+from at_once import at_once
+from board_services import BoardServices
+from comment import api, articles, moderation, services, writers_api
+from comment.models import Comment, Thread
+from django.test import Client
+from outbox_events import outbox_events
+from service_suite import client_of
+from servicekit.identity import Caller
+from servicekit.problems import NotFound
+
+pytestmark = pytest.mark.usefixtures("database", "others")
+on_sqlite = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+WRITER, OTHER, STAFF = Caller(7, "writer"), Caller(8, "other"), Caller(9, "staff", is_staff=True)
+JSON = "application/json"
+
+
+@pytest.fixture
+def others(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[BoardServices]:
+    found, fresh = BoardServices(), articles.Articles()
+    for name, value in found.settings.items():
+        setattr(settings, name, value)
+    for module in (api, writers_api):
+        monkeypatch.setattr(module, "articles", fresh)
+    yield found
+    found.stop()
+
+
+def client(by: Caller) -> Client:
+    return client_of(by.id, staff=by.is_staff)
+
+
+def write(by: Caller = WRITER, article_id: str = "5", **more: str) -> Any:
+    return client(by).post("/v1/comments", {"article_id": article_id, "content": "secret", **more}, JSON)
+
+
+def edit(by: Caller, comment_id: str) -> Any:
+    return client(by).patch(f"/v1/comments/{comment_id}", {"content": "secret, edited"}, JSON)
+
+
+def hide(comment_id: str, by: Caller = STAFF, reason: str = "욕설") -> Any:
+    return client(by).put(f"/v1/comments/{comment_id}/hidden", {"reason": reason}, JSON)
+
+
+def told() -> list[tuple[str, int]]:
+    """Type and count of each event of the thread; their versions have no gap."""
+    events = [event for event in outbox_events() if event.aggregate == "article-comments"]
+    assert [event.aggregateversion for event in events] == list(range(1, len(events) + 1))
+    return [(event.type.removeprefix("comment."), event.data["comment_count"]) for event in events]
+
+
+def decisions() -> list[tuple[Any, ...]]:
+    """Oldest first; each has its event."""
+    rows = Client().get("/v1/decisions").json()["items"][::-1]
+    assert [event.subject for event in outbox_events() if event.type == "comment.decided"] == [row["id"] for row in rows]
+    return [(row["action"], row["kind"], row["subject_id"], row["article_id"], row["reason"]) for row in rows]
+
+
+@on_sqlite
+def test_a_hidden_text_is_for_its_author_and_staff_and_the_thread_stays() -> None:
+    one = write().json()["id"]
+    write(OTHER, parent_id=one, content="a reply")
+    hide(one)
+    paths = [f"comments/{one}", "comments?article_id=5", f"comments/states?ids={one}", "writers/7/comments"]
+    for reader, reads in ((Client(), False), (client(OTHER), False), (client(WRITER), True), (client(STAFF), True)):
+        assert [b"secret" in reader.get(f"/v1/{path}").content for path in paths] == [reads] * len(paths)
+    thread = Client().get("/v1/comments?article_id=5").json()
+    assert [(item["content"], item["hidden_reason"]) for item in thread["items"]] == [("", "욕설"), ("a reply", "")]
+    assert thread["comment_count"] == 1
+    assert Client().get("/v1/writers/7/comments").json()["items"] == []
+    assert write(OTHER, parent_id=one).json()["errors"][0]["code"] == "hidden"
+
+
+def test_counts_and_events_follow_and_an_edit_restores_nothing() -> None:
+    one = write().json()["id"]
+    assert [hide(one, WRITER).status_code, hide(one, reason=" ").status_code, hide("1").status_code] == [403, 400, 404]
+    hide(one), hide(one), hide(one, reason="광고")
+    assert edit(WRITER, one).json()["hidden_reason"] == "광고"
+    assert client(WRITER).delete(f"/v1/comments/{one}/hidden").status_code == 403
+    for _ in range(2):
+        assert client(STAFF).delete(f"/v1/comments/{one}/hidden").json()["hidden_reason"] == ""
+    hide(one)
+    assert client(STAFF).delete(f"/v1/comments/{one}?reason=끝").status_code == 204
+    assert told() == [("created", 1), *[("deleted", 0)] * 3, ("created", 1), *[("deleted", 0)] * 2]
+    assert [event.data["content"] for event in outbox_events() if "content" in event.data] == ["secret", "secret, edited"]
+    made = [("hide", "욕설"), ("hide", "광고"), ("restore", ""), ("hide", "욕설"), ("delete", "끝")]
+    assert decisions() == [(action, "comment", one, "5", reason) for action, reason in made]
+
+
+@on_sqlite
+@pytest.mark.parametrize("down", [set(), {"article"}])
+def test_below_a_locked_article_only_staff_write(others: BoardServices, down: set[str]) -> None:
+    post = others.article()
+    one = write(article_id=post["id"]).json()["id"]
+    post["locked"], others.down = True, down
+    for refusal in (write(article_id=post["id"]), write(article_id=post["id"], parent_id=one), edit(WRITER, one)):
+        assert (refusal.status_code, refusal.json()["code"]) == (403, "article_locked")
+    assert edit(STAFF, write(STAFF, post["id"]).json()["id"]).status_code == 200
+    assert Client().get(f"/v1/comments?article_id={post['id']}").json()["comment_count"] == 2
+    assert client(WRITER).delete(f"/v1/comments/{one}").status_code == 204
+    post["locked"], others.down = False, set()
+    assert write(article_id=post["id"]).status_code == 201
+    assert decisions() == []
+
+
+@on_sqlite
+def test_all_of_a_person_is_for_that_person_and_staff(others: BoardServices) -> None:
+    post = others.article()
+    one = write(article_id=post["id"]).json()["id"]
+    post["hidden_reason"] = "spam"
+    path = "/v1/writers/7/comments?scope=all"
+    assert [[item["id"] for item in client(by).get(path).json()["items"]] for by in (WRITER, STAFF)] == [[one], [one]]
+    for stranger, status in ((Client(), 401), (client(OTHER), 403)):
+        assert stranger.get(path).status_code == stranger.delete(path).status_code == status
+
+
+@pytest.mark.parametrize("by", [WRITER, STAFF], ids=["own", "staff"])
+def test_all_of_a_person_is_removed_in_batches_and_replies_stay(by: Caller, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(moderation, "BATCH", 3)
+    answered, parent = write().json()["id"], write().json()["id"]
+    write(OTHER, parent_id=answered, content="a reply"), write(parent_id=parent), write(parent_id=answered)
+    hide(answered)
+    answers = [client(by).delete("/v1/writers/7/comments?reason=spam").json() for _ in range(3)]
+    assert [(one["removed"], one["remaining"]) for one in answers] == [(3, 1), (1, 0), (0, 0)]
+    items = client(STAFF).get("/v1/comments?article_id=5").json()["items"]
+    assert [(item["deleted"], item["content"], item["hidden_reason"]) for item in items] == [
+        (True, "", ""),
+        (False, "a reply", ""),
+    ]
+    assert told()[-1] == ("deleted", 1)
+    assert decisions()[1:] == ([("remove_comments", "user", "7", None, "spam")] if by.is_staff else [])
+
+
+def test_hiding_editing_deleting_and_removing_at_once_count_each_comment_once() -> None:
+    def attempt(step: Any, **given: Any) -> None:
+        with contextlib.suppress(NotFound):
+            step(**given)
+
+    steps = [partial(moderation.comments_remove, writer_id=WRITER.id, by=STAFF, reason="")] * 2
+    for by in (WRITER, WRITER, OTHER):
+        one = int(write(by).json()["id"])
+        steps += [partial(attempt, services.comment_update, comment_id=one, by=by, content="edited")]
+        steps += [partial(attempt, moderation.comment_hide, comment_id=one, by=STAFF, hidden=True, reason="spam")]
+        steps += [partial(attempt, services.comment_delete, comment_id=one, by=by)] if by == WRITER else []
+    write(OTHER, content="stays")
+    at_once(steps)
+    assert list(Comment.objects.order_by("id").values_list("content", "hidden_reason")) == [("edited", "spam"), ("stays", "")]
+    assert told()[-1][1] == Thread.objects.get().comment_count == 1
