@@ -370,7 +370,7 @@ class BoardServices:
     def _access(self, article: Json, caller: Any) -> Json:
         is_hidden = bool(article.get("hidden_reason"))
         is_theirs = caller is not None and (caller.is_staff or str(caller.id) == article["writer_id"])
-        return {"id": article["id"], "hidden": is_hidden, "readable": is_theirs or not is_hidden}
+        return {"id": article["id"], "hidden": is_hidden, "locked": article["locked"], "readable": is_theirs or not is_hidden}
 
     def _articles(self, asked: Question) -> Any:
         parts = asked.path.split("/")[3:]
@@ -474,11 +474,8 @@ class BoardServices:
         comment_id = asked.path.rpartition("/")[2]
         if comment_id == "states":
             ids = asked.query["ids"].split(",")
-            return {
-                "items": [
-                    one for thread in self.now.comments.values() for one in thread if one["id"] in ids and not one["deleted"]
-                ]
-            }
+            found = [one for thread in self.now.comments.values() for one in thread if one["id"] in ids]
+            return {"items": [one for one in found if not one["deleted"] and not one.get("hidden_reason")]}
         if comment_id == "place":
             return self._place(asked.path.split("/")[3], int(asked.query["page_size"]))
         for thread in self.now.comments.values():

@@ -125,6 +125,15 @@ def test_a_deleted_comment(story: Callable[[], Story], newest: Callable[[str], s
     assert said not in newest("comment-topic")
 
 
+def test_a_hidden_comment(story: Callable[[], Story], newest: Callable[[str], set[str]], join: Callable[..., Any]) -> None:
+    comment = story().comment()
+    comment["hidden_reason"] = "욕설"
+    assert comment["content"] not in newest("comment-topic")
+    assert comment["content"] in found(join("cheolsu", is_staff=True).get("/console/topics/comment-topic/0"))
+    comment["hidden_reason"] = ""
+    assert comment["content"] in newest("comment-topic")
+
+
 def test_what_is_no_event_of_the_board(log: Any, newest: Callable[[str], set[str]], join: Callable[..., Any]) -> None:
     """Anything may be in keys, headers and values."""
     written = [secret() for _ in range(9)]
