@@ -1,6 +1,7 @@
 """`manage.py purge`: what a database has of a deleted text before and after it, by the bytes of its files."""
 
 import io
+import json
 import sqlite3
 from contextlib import closing
 from pathlib import Path
@@ -21,7 +22,7 @@ SECRET = b"call me at 010-5555-0123"
 def purge(step: str) -> str:
     said = io.StringIO()
     call_command("purge", step, "--began", timezone.now().isoformat(), stdout=said)
-    return said.getvalue()
+    return "".join(f"{line}\n" for line in json.loads(said.getvalue().splitlines()[-1])["remains"])
 
 
 def sql(statement: str) -> list[tuple[str, ...]]:

@@ -12,6 +12,7 @@ Source: https://www.sqlite.org/fileformat2.html#b_tree_pages
 import os
 import sqlite3
 import struct
+from collections.abc import Callable
 from contextlib import closing
 from functools import partial
 from pathlib import Path
@@ -28,14 +29,18 @@ HEADER_BYTES = {2: 12, 5: 12, 10: 8, 13: 8}
 PAGES_MAX = 1 << 25
 
 
-def scrub(path: Path) -> None:
-    """NotErased. No other connection of this process may be open: closing any descriptor of the file ends all their locks."""
+def scrub(path: Path, progress: Callable[[int, int], None] = lambda done, total: None) -> None:
+    """`progress` is told pages. NotErased.
+
+    No other connection of this process may be open: closing any descriptor of the file ends all their locks.
+    """
     with path.open("r+b") as file, closing(sqlite3.connect(path, timeout=BUSY_SECONDS, isolation_level=None)) as database:
         # With auto_vacuum there are pointer maps, which look like b-tree pages.
         if _pragma(database, "journal_mode") != "wal" or _pragma(database, "auto_vacuum") != "0":
             raise NotErased(f"{path} needs journal_mode=WAL and auto_vacuum=NONE")
         first = 1  # behind the schema, whose page has another header
-        while first < int(_pragma(database, "page_count")):
+        while first < (count := int(_pragma(database, "page_count"))):
+            progress(first, count)
             wait_until(partial(_scrub_batch, database, path, file.fileno(), first), READERS_SECONDS, READERS)
             first += BATCH_PAGES
 

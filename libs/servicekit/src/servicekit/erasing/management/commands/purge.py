@@ -2,9 +2,10 @@
 
 Each runs the functions that the installed apps name in `before_purge` or `after_purge`, with the time at which the purge began.
 `before` completes deletions that are under way. `after` removes rows that are copies, then what the database keeps of deleted
-rows, and prints a line for each thing that remains.
+rows. The output is lines of JSON: the progress, and at last what `remains`.
 """
 
+import json
 import sqlite3
 from datetime import datetime
 from pathlib import Path
@@ -42,15 +43,19 @@ class Command(BaseCommand):
         try:
             for path in paths:
                 import_string(path)(options["began"])
-            if options["step"] == "after" and connection.vendor in ("sqlite", "postgresql"):
-                self._scrub()
+            remains = self._scrub() if options["step"] == "after" else []
         except (NotErased, Error, sqlite3.Error, OSError) as error:
             raise CommandError(" ".join(str(error).split())) from error
+        self._say(remains=remains)
 
-    def _scrub(self) -> None:
+    def _scrub(self) -> list[str]:
+        if connection.vendor == "postgresql":
+            return postgresql.scrub()
         if connection.vendor == "sqlite":
             connection.close()
-            sqlite.scrub(Path(connection.settings_dict["NAME"]))
-        else:
-            for line in postgresql.scrub():
-                self.stdout.write(line)
+            sqlite.scrub(Path(connection.settings_dict["NAME"]), lambda done, total: self._say(done=done, total=total))
+        return []
+
+    def _say(self, **fields: object) -> None:
+        self.stdout.write(json.dumps(fields))
+        self.stdout.flush()
