@@ -98,6 +98,7 @@ def build_parser() -> argparse.ArgumentParser:
     )
     add("jobs", "Run the periodic jobs now: compare the projections with their origins, and repair what differs.")
     _add_accounts(add)
+    _add_personal(add)
     seed = add("seed", "Add a sample board: 60 people, 400 posts of the last ten days, in Korean and English.")
     seed.add_argument("--small", action="store_true", help="30 posts only")
     load = add("load", "Send mixed reads and writes; print rate, errors and event-to-view delay.")
@@ -155,6 +156,15 @@ def _add_accounts(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
     invite.add_argument("--staff", action="store_true", help="the person becomes staff; works on a closed board too")
 
 
+def _add_personal(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
+    link = add("reset-link", "Print a link with which somebody chooses a new password; it works once, for 24 hours.")
+    link.add_argument("name", metavar="NAME", help="whose")
+    delete = add("delete-account", "Delete an account with its posts, comments and likes; this cannot be undone.")
+    delete.add_argument("name", metavar="NAME", help="whose")
+    delete.add_argument("--reason", default="", help="for the public moderation log")
+    delete.add_argument("--yes", action="store_true", help="do not ask first in a terminal")
+
+
 def _complete_drill(drill: argparse.ArgumentParser) -> None:
     drill.add_argument("name", choices=DRILLS, nargs="?", metavar="NAME", help=", ".join(DRILLS))
     drill.add_argument(
@@ -203,7 +213,7 @@ def _run(words: list[str]) -> int:
     require_offered(arguments.command)
     if "data" in arguments:
         arguments.data = arguments.data.expanduser().resolve()
-    return int(importlib.import_module(f"demo.commands.{arguments.command}").run(arguments))
+    return int(importlib.import_module(f"demo.commands.{arguments.command.replace('-', '_')}").run(arguments))
 
 
 if __name__ == "__main__":

@@ -18,7 +18,10 @@ MARK = "BOARD_IN_COMPOSE"
 # Has a directory for each service with a database.
 PASSWORDS = "/passwords"
 # The others need the supervisor or a checkout.
-COMMANDS = ("seed", "groups", "verify", "load", "jobs", "token", "staff", "suspend", "signup", "invite", "backup", "restore")
+COMMANDS = (
+    *("seed", "groups", "verify", "load", "jobs", "backup", "restore"),
+    *("token", "staff", "suspend", "signup", "invite", "reset-link", "delete-account"),
+)
 
 
 @dataclass(frozen=True)

@@ -9,6 +9,7 @@ from pathlib import Path
 from servicekit import environment
 from servicekit.settings import *
 
+from board_web import smtp
 from board_web.deployment import control, is_published_on_loopback, proxies, proxies_on_this_machine, read_secret_key
 
 SERVICE = "board_web"
@@ -22,6 +23,7 @@ INSTALLED_APPS = [
     "board_web.counting",
     "board_web.site",
     "board_web.moderation",
+    "board_web.personal",
     "django.contrib.auth",
     "django.contrib.contenttypes",
     "django.contrib.sessions",
@@ -80,6 +82,9 @@ AUTH_PASSWORD_VALIDATORS = [
     {"NAME": "django.contrib.auth.password_validation.CommonPasswordValidator"},
 ]
 LOGIN_URL = "/login"
+# Pages and mails name this time.
+PASSWORD_RESET_TIMEOUT = 24 * 3600
+SMTP, DEFAULT_FROM_EMAIL = smtp.server(), smtp.sender()
 # Who may sign up, from the first start with this value until somebody chooses otherwise. Empty: as it was.
 _SIGN_UP_MODES = ("OPEN", "INVITATION", "CLOSED")
 SIGN_UP = environment.choice("BOARD_SIGN_UP", _SIGN_UP_MODES, "").lower() if os.environ.get("BOARD_SIGN_UP") else ""

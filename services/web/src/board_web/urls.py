@@ -10,6 +10,7 @@ urlpatterns = [
     path("", include("board_web.site.urls")),
     path("", include("board_web.pages.urls")),
     path("", include("board_web.moderation.urls")),
+    path("", include("board_web.personal.urls")),
     path("", include("board_web.learn.urls")),
     path("", include("board_web.console.urls")),
 ]

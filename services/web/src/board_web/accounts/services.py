@@ -50,12 +50,14 @@ def _free_name(name: str) -> str:
     return shown
 
 
-def sign_up(*, name: str, password: str, address: str, first_is_staff: bool = False, invitation: str = "") -> User:
+def sign_up(
+    *, name: str, password: str, address: str, first_is_staff: bool = False, invitation: str = "", email: str = ""
+) -> User:
     """A new person who came by themselves. admission.NotAdmitted, BadInput, ValidationError for the password, limits.TooMany."""
     invited = admission.admit(invitation)
     check_new_name(name)
     limits.count_sign_up(address)
-    user = account_create(name=name, password=password, invitation=invited)
+    user = account_create(name=name, password=password, invitation=invited, email=email)
     if invited is not None and invited.makes_staff:
         standing.set_staff(user, True, by=None)
     elif first_is_staff:
@@ -74,10 +76,13 @@ def _make_staff_if_first(user: User) -> None:
         log.info("user %d signed up first, and is staff", user.id)
 
 
-def account_create(*, name: str, password: str | None, is_staff: bool = False, invitation: Invitation | None = None) -> User:
+def account_create(
+    *, name: str, password: str | None, is_staff: bool = False, invitation: Invitation | None = None, email: str = ""
+) -> User:
     """A new person; without a password nobody can log in as them. BadInput, ValidationError for the password."""
     shown = _free_name(name)
     user = User(id=next_id(), name=shown, folded_name=fold(shown), skeleton=skeleton(shown), is_staff=is_staff, created_at=now())
+    user.email = email
     if password is not None:
         check_password_rules(password, user)
     user.set_password(password)

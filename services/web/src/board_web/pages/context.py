@@ -35,6 +35,7 @@ def page(request: HttpRequest) -> dict[str, Any]:
         "section": request.path.split("/")[1],
         "language": get_language(),
         "languages": settings.LANGUAGES,
+        "sends_mail": settings.SMTP is not None,
         "in_compose": bool(settings.COMPOSE_BROKERS),
         "chosen": choices_of(request),
         # Where a visitor comes back to after choosing a language or logging in. Some paths only take forms.

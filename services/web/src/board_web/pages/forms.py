@@ -4,6 +4,7 @@ import uuid
 from typing import Any
 
 from django import forms
+from django.conf import settings
 from django.utils.timezone import localtime
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
@@ -13,7 +14,7 @@ from servicekit.problems import BadInput, Unavailable
 
 from board_web.accounts import services
 from board_web.accounts.limits import TooMany
-from board_web.accounts.models import User
+from board_web.accounts.models import EMAIL_MAX, User
 from board_web.accounts.names import TYPED_MAX
 from board_web.pages.upstream import Refused
 from board_web.text_limits import COMMENT_MAX, CONTENT_MAX, TITLE_MAX
@@ -147,6 +148,20 @@ class LineField(WholeField):
         return " ".join(super().to_python(value).split())
 
 
+class EmailField(forms.EmailField):
+    """The optional address for a forgotten password."""
+
+    def __init__(self) -> None:
+        super().__init__(
+            label=_("E-mail address (optional)"),
+            required=False,
+            max_length=EMAIL_MAX,
+            help_text=_("Only for a link when you forget your password. Nobody else sees it."),
+            error_messages={"invalid": _("Enter an address such as name@example.org, or leave the field empty.")},
+            widget=forms.EmailInput({"autocomplete": "email"}),
+        )
+
+
 class SignUpForm(Form):
     """Looks at both fields, so that one try tells what is wrong with either."""
 
@@ -164,6 +179,12 @@ class SignUpForm(Form):
         widget=forms.PasswordInput({"autocomplete": "new-password"}),
     )
     invitation = forms.CharField(required=False, widget=forms.HiddenInput)
+
+    def __init__(self, *args: Any, **options: Any) -> None:
+        super().__init__(*args, **options)
+        # A board that sends no mail has no use for an address.
+        if settings.SMTP is not None:
+            self.fields["email"] = EmailField()
 
     def clean_name(self) -> str:
         name: str = self.cleaned_data["name"]

@@ -175,6 +175,7 @@ def _with_posts(comments: list[dict[str, Any]], own: OwnWrites) -> list[dict[str
     if found is None:
         return comments
     posts = {post["id"]: post for post in own.complete_items(found)}
+    people.add_names(posts.values())
     return [comment | {"post": posts[comment["article_id"]]} for comment in comments if comment["article_id"] in posts]
 
 

@@ -42,8 +42,9 @@ const unsaved = new Set();
 const saveAll = () => unsaved.forEach((save) => save());
 addEventListener("pagehide", saveAll);
 
-// Logging out leaves no text behind for the next person, and asks first when there is one.
-document.querySelector("form[action='/logout']")?.addEventListener("submit", (event) => {
+// Logging out or deleting the account leaves no text behind for the next person, and asks first when there is one.
+addEventListener("submit", (event) => {
+  if (!event.target.dataset.drafts) return;
   saveAll();
   const drafts = Object.keys(localStorage).filter((key) => key.startsWith(DRAFTS));
   if (drafts.length && !confirm(event.target.dataset.drafts)) event.preventDefault();

@@ -1,0 +1,1 @@
+"""A person's own data: a forgotten password, the e-mail address, the download, and deleting the account."""

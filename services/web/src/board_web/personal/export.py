@@ -1,0 +1,106 @@
+"""A person's data as one JSON file that people and programs can read.
+
+It is written to a temporary file without a name, a page at a time, and sent only when it is complete.
+"""
+
+import json
+import tempfile
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack
+from itertools import chain
+from typing import IO
+
+from django.http import FileResponse
+from django.utils import timezone
+from servicekit.envelope import format_time
+from servicekit.outbox.publishing import now
+from servicekit.problems import Unavailable
+
+from board_web.accounts import limits
+from board_web.accounts.models import User
+from board_web.moderation.models import Block, Report
+from board_web.pages import board
+from board_web.pages.board import Json
+from board_web.pages.upstream import Refused
+from board_web.personal import writings
+
+POST = ("id", "board_id", "title", "content", "created_at", "modified_at", "like_count", "hidden_reason")
+COMMENT = ("id", "article_id", "parent_id", "content", "created_at", "modified_at", "hidden_reason")
+LIKE = ("article_id", "created_at")
+PIECE_BYTES = 1 << 16
+
+
+def download(user: User) -> FileResponse:
+    """Unavailable, limits.TooMany."""
+    limits.count_download(user)
+    with ExitStack() as until_complete:
+        file = until_complete.enter_context(tempfile.TemporaryFile())
+        try:
+            _write(user, file)
+        except Refused as refusal:
+            raise Unavailable(f"a service refused a part of the download: {refusal}") from refusal
+        file.seek(0)
+        until_complete.pop_all()
+    name = f"{user.name}-{timezone.localdate()}.json"
+    response = FileResponse(file, as_attachment=True, filename=name, headers={"Cache-Control": "no-store"})
+    response.block_size = PIECE_BYTES
+    return response
+
+
+def _write(user: User, file: IO[bytes]) -> None:
+    lists = {
+        "posts": (post | {"board": _slug(post["board_id"])} for post in _fields(writings.articles(user), POST)),
+        "comments": _fields(writings.comments(user), COMMENT),
+        "likes": _fields(writings.likes(user), LIKE),
+        "blocks": _blocks(user),
+        "reports": _reports(user),
+    }
+    file.write(f'{{\n  "exported_at": "{format_time(now())}",\n  "account": {_json(_account(user), depth=1)}'.encode())
+    for name, items in lists.items():
+        file.write(f',\n  "{name}": ['.encode())
+        comma = ""
+        for item in items:
+            file.write(f"{comma}\n    {_json(item, depth=2)}".encode())
+            comma = ","
+        file.write(b"\n  ]" if comma else b"]")
+    file.write(b"\n}\n")
+
+
+def _json(item: Json, *, depth: int) -> str:
+    return json.dumps(item, ensure_ascii=False, indent=2).replace("\n", "\n" + "  " * depth)
+
+
+def _fields(pages: Iterable[list[Json]], names: tuple[str, ...]) -> Iterator[Json]:
+    return ({name: item[name] for name in names} for item in chain.from_iterable(pages))
+
+
+def _slug(board_id: str) -> str | None:
+    return (board.boards.by_id(board_id) or {}).get("slug")
+
+
+def _account(user: User) -> Json:
+    return {
+        "id": str(user.id),
+        "name": user.name,
+        "email": user.email or None,
+        "is_staff": user.is_staff,
+        "created_at": format_time(user.created_at),
+    }
+
+
+def _blocks(user: User) -> Iterator[Json]:
+    for block in Block.objects.filter(user=user).select_related("blocked").order_by("id").iterator():
+        yield {"name": block.blocked.name, "created_at": format_time(block.created_at)}
+
+
+def _reports(user: User) -> Iterator[Json]:
+    """Those that the person made."""
+    for report in Report.objects.filter(reporter=user).order_by("id").iterator():
+        yield {
+            "kind": report.kind,
+            "subject_id": str(report.subject_id),
+            "reason": report.reason,
+            "note": report.note,
+            "is_open": report.is_open,
+            "created_at": format_time(report.created_at),
+        }

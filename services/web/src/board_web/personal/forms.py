@@ -1,0 +1,59 @@
+"""The forms of these pages."""
+
+from django import forms
+from django.utils.translation import gettext
+from django.utils.translation import gettext_lazy as _
+from servicekit.decisions.models import REASON_MAX
+
+from board_web.accounts import limits, services
+from board_web.accounts.models import EMAIL_MAX, User
+from board_web.pages.forms import EmailField, Form, PasswordForm
+
+
+class ForgotForm(Form):
+    name_or_email = forms.CharField(
+        label=_("Name or e-mail address"),
+        max_length=EMAIL_MAX,
+        error_messages={"required": _("Enter your name or your e-mail address.")},
+        widget=forms.TextInput({"autocomplete": "username", "autocapitalize": "none", "spellcheck": "false"}),
+    )
+
+
+class ResetForm(Form):
+    new_password = PasswordForm.base_fields["new_password"]
+
+
+class ConfirmForm(Form):
+    """For what must not be done by somebody who finds a browser logged in."""
+
+    password = forms.CharField(
+        label=_("Your password"),
+        strip=False,
+        max_length=services.PASSWORD_MAX,
+        widget=forms.PasswordInput({"autocomplete": "current-password"}),
+    )
+
+    def is_confirmed_by(self, user: User, address: str) -> bool:
+        """Whether the form is valid, and has this person's password; else it says why not."""
+        if not self.is_valid():
+            return False
+        try:
+            services.confirm_password(user, password=self.cleaned_data["password"], address=address)
+        except services.WrongPassword:
+            self.add_error("password", gettext("The current password is incorrect."))
+        except limits.TooMany as error:
+            self.add_too_many(error)
+        return not self.errors
+
+
+class EmailForm(ConfirmForm):
+    email = EmailField()
+
+
+class DeleteForForm(ConfirmForm):
+    reason = forms.CharField(
+        label=_("Reason"),
+        max_length=REASON_MAX,
+        help_text=_("Everybody can read it in the moderation log, for good. Do not write the name."),
+        error_messages={"required": _("Enter a reason.")},
+    )

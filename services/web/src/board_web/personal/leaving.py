@@ -1,0 +1,36 @@
+"""Deleting an account: one transaction that needs no other service. `clearing` then removes what the person wrote.
+
+Only the id stays, in a `Departure`. The name is free again, because keeping it from others would mean keeping it.
+"""
+
+from servicekit.outbox.publishing import now, publish
+from servicekit.problems import FieldForbidden
+
+from board_web.accounts import events, limits, selectors, standing
+from board_web.accounts.models import Departure, FirstStaff, User
+
+
+def account_delete(user: User, *, by: User | None, reason: str = "") -> None:
+    """`by`: the person, a member of staff, or None for the operator. What others do is in the log of decisions.
+
+    standing.LastStaff, BadInput for `reason`, PermissionDenied, NotFound.
+    """
+    user_id, is_own = user.id, by == user
+    decision = standing.draft("delete_account", user, by, reason)
+    with standing.deciding(user, None if is_own and not user.is_staff else by) as is_last_staff:
+        if is_last_staff:
+            raise standing.LastStaff(user)
+        if user.is_staff and by is not None and not is_own:
+            raise FieldForbidden("name", f"{user.name} is staff; take that away first", "is_staff")
+        if user.is_staff and user.has_usable_password():
+            # The board has had its first person: the next one to sign up is a member.
+            FirstStaff.objects.get_or_create(only=1)
+        if not is_own:
+            decision.save(force_insert=True)
+        standing.revoke_tokens(user)
+        limits.forget(user.name)
+        Departure.objects.create(user_id=user_id, left_at=now(), due_at=now())
+        publish(events.deleted(user_id, user.version + 1))
+        # Rows that name the person go with it.
+        User.objects.filter(id=user_id).delete()
+    selectors.forget_names()

@@ -1,0 +1,95 @@
+"""Pages for the e-mail address, the download, and deleting an account."""
+
+from contextlib import suppress
+from http import HTTPStatus
+
+from django.contrib.auth import logout
+from django.http import HttpRequest, HttpResponse
+from django.http.response import HttpResponseBase
+from django.utils.translation import gettext as _
+from django.views.decorators.debug import sensitive_post_parameters
+from django.views.decorators.http import require_http_methods, require_safe
+from servicekit.problems import NotFound, Unavailable
+
+from board_web.accounts import limits, standing
+from board_web.accounts.models import User
+from board_web.accounts.selectors import user_by_name
+from board_web.pages.views.answers import form_page, see_other
+from board_web.pages.views.errors import nobody
+from board_web.pages.views.signed_in import for_staff, signed_in
+from board_web.personal import export, leaving
+from board_web.personal.forms import ConfirmForm, DeleteForForm, EmailForm
+from board_web.personal.views.notices import notice
+
+
+@sensitive_post_parameters("password", "email")
+@require_http_methods(["GET", "HEAD", "POST"])
+@signed_in
+def change_email(request: HttpRequest, user: User) -> HttpResponse:
+    """An empty field removes the address."""
+    form = EmailForm(request.POST or None, initial={"email": user.email})
+    if form.is_confirmed_by(user, request.META["REMOTE_ADDR"]):
+        User.objects.filter(id=user.id).update(email=form.cleaned_data["email"])
+        return see_other("/settings#account")
+    return form_page(request, "personal/email.html", form)
+
+
+@require_http_methods(["GET", "HEAD", "POST"])
+@signed_in
+def download(request: HttpRequest, user: User) -> HttpResponseBase:
+    if request.method != "POST":
+        return see_other("/settings#account")
+    title, back = _("Your data cannot be downloaded right now."), ("/settings#account", _("Settings"))
+    try:
+        return export.download(user)
+    except Unavailable:
+        text = _("A part of the board is not responding, so the file would be incomplete. Please try again in a moment.")
+        return notice(request, title, text, back, HTTPStatus.SERVICE_UNAVAILABLE)
+    except limits.TooMany as error:
+        response = notice(request, title, _("You have asked too often. Please try again in an hour."), back, 429)
+        response["Retry-After"] = str(error.seconds)
+        return response
+
+
+@sensitive_post_parameters("password")
+@require_http_methods(["GET", "HEAD", "POST"])
+@signed_in
+def delete(request: HttpRequest, user: User) -> HttpResponse:
+    """Says what will happen, and asks for the password."""
+    form = ConfirmForm(request.POST or None)
+    if form.is_confirmed_by(user, request.META["REMOTE_ADDR"]):
+        try:
+            # A second click finds no account.
+            with suppress(NotFound):
+                leaving.account_delete(user, by=user)
+        except standing.LastStaff:
+            form.add_error(None, _("You are the last member of staff. Make somebody else staff first."))
+        else:
+            logout(request)
+            return see_other("/deleted")
+    return form_page(request, "personal/delete.html", form, person=user, is_own=True)
+
+
+@sensitive_post_parameters("password")
+@require_http_methods(["GET", "HEAD", "POST"])
+@for_staff
+def delete_for(request: HttpRequest, user: User, name: str) -> HttpResponse:
+    """For somebody who cannot log in, such as a suspended member who asks for it."""
+    person = user_by_name(name)
+    if person is None:
+        return nobody(request)
+    if person.is_staff:
+        text = _("Staff delete their own accounts in the settings. To do it for them, take their staff status away first.")
+        return notice(request, _("This account belongs to staff."), text, ("/settings#account", _("Settings")), 403)
+    form = DeleteForForm(request.POST or None)
+    if form.is_confirmed_by(user, request.META["REMOTE_ADDR"]):
+        with suppress(NotFound):
+            leaving.account_delete(person, by=user, reason=form.cleaned_data["reason"])
+        return see_other("/deleted")
+    return form_page(request, "personal/delete.html", form, person=person, is_own=False)
+
+
+@require_safe
+def deleted(request: HttpRequest) -> HttpResponse:
+    text = _("Its posts, comments and likes are being removed now.")
+    return notice(request, _("The account has been deleted."), text, ("/", _("See new posts")))

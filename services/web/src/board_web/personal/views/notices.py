@@ -1,0 +1,12 @@
+"""A page that only says something, and leads on."""
+
+from http import HTTPStatus
+
+from django.http import HttpRequest, HttpResponse
+from django.shortcuts import render
+
+
+def notice(request: HttpRequest, title: str, text: str, onward: tuple[str, str], status: int = HTTPStatus.OK) -> HttpResponse:
+    """`onward`: the address and the words of a link. Who logs in from here does not come back."""
+    context = {"title": title, "text": text, "onward": onward, "here": "/"}
+    return render(request, "personal/notice.html", context, status=status)

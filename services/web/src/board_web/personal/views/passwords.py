@@ -1,0 +1,108 @@
+"""Pages for a forgotten password: asking for a link, making one as staff, and using it."""
+
+from http import HTTPStatus
+
+from django.conf import settings
+from django.core.exceptions import ValidationError
+from django.http import HttpRequest, HttpResponse
+from django.shortcuts import render
+from django.utils.translation import get_language
+from django.utils.translation import gettext as _
+from django.views.decorators.cache import never_cache
+from django.views.decorators.debug import sensitive_post_parameters
+from django.views.decorators.http import require_http_methods, require_safe
+
+from board_web.accounts import limits
+from board_web.accounts.models import User
+from board_web.accounts.selectors import user_by_name
+from board_web.pages.views.answers import form_page, see_other
+from board_web.pages.views.errors import nobody
+from board_web.pages.views.signed_in import for_staff
+from board_web.personal import mail, resetting
+from board_web.personal.forms import ForgotForm, ResetForm
+from board_web.personal.views.notices import notice
+
+KEY = "reset_key"
+
+
+@require_http_methods(["GET", "HEAD", "POST"])
+def forgot(request: HttpRequest) -> HttpResponse:
+    """The same answer, whether or not there is such a person."""
+    form = ForgotForm(request.POST or None)
+    if settings.SMTP is not None and form.is_valid():
+        try:
+            limits.count_reset_request(request.META["REMOTE_ADDR"])
+        except limits.TooMany as error:
+            form.add_too_many(error)
+        else:
+            mail.sender.add(mail.Wish(form.cleaned_data["name_or_email"], get_language()))
+            return see_other("/forgot/sent")
+    return form_page(request, "personal/forgot.html", form, here="/")
+
+
+@require_safe
+def sent(request: HttpRequest) -> HttpResponse:
+    text = _(
+        "If this account exists and has an e-mail address, a link is on its way. "
+        "If nothing arrives within a few minutes, look in your spam folder, or ask the staff for a link."
+    )
+    return notice(request, _("Check your e-mail."), text, ("/login", _("Log in")))
+
+
+@sensitive_post_parameters("new_password")
+@never_cache
+@require_http_methods(["GET", "HEAD", "POST"])
+def reset(request: HttpRequest) -> HttpResponse:
+    """As in Django's PasswordResetConfirmView the key moves to the session, so that no Referer and no link of the page has it.
+
+    Opening a link does not use it up: mail programs open links to check them.
+    """
+    try:
+        if "key" in request.GET:
+            # Mail and chat programs may take a full stop or a bracket for a part of the link.
+            key = request.GET["key"].strip(" .,)>")
+            resetting.owner_of(key)
+            request.session[KEY] = key
+            return see_other(resetting.PATH)
+        return _choose_password(request, request.session.get(KEY, ""))
+    except resetting.LinkEnded:
+        return see_other("/reset/ended")
+
+
+def _choose_password(request: HttpRequest, key: str) -> HttpResponse:
+    """LinkEnded."""
+    person, form = resetting.owner_of(key), ResetForm(request.POST or None)
+    if form.is_valid():
+        try:
+            resetting.password_reset(key, **form.cleaned_data)
+        except ValidationError as error:
+            form.add_error("new_password", error)
+        else:
+            request.session.pop(KEY, None)
+            return see_other("/reset/done")
+    return form_page(request, "personal/reset.html", form, person=person, here="/")
+
+
+@require_safe
+def done(request: HttpRequest) -> HttpResponse:
+    text = _("You have been logged out everywhere. Log in with your new password.")
+    return notice(request, _("Your password has been changed."), text, ("/login", _("Log in")))
+
+
+@require_safe
+def ended(request: HttpRequest) -> HttpResponse:
+    text = _("A link works once, for 24 hours. If yours is new, check that you copied all of it.")
+    return notice(request, _("This link is no longer valid."), text, ("/forgot", _("Get a new link")), HTTPStatus.GONE)
+
+
+@never_cache
+@require_http_methods(["GET", "HEAD", "POST"])
+@for_staff
+def hand_out(request: HttpRequest, user: User, name: str) -> HttpResponse:
+    """Asks first. The link is in this answer and nowhere else."""
+    person = user_by_name(name)
+    if person is None:
+        return nobody(request)
+    link = resetting.link_hand_out(person, by=user) if request.method == "POST" and not person.is_staff else None
+    status = HTTPStatus.FORBIDDEN if person.is_staff else HTTPStatus.OK
+    return render(request, "personal/hand_out.html", {"person": person, "link": link}, status=status)

@@ -1,0 +1,286 @@
+"""A forgotten password: links from staff, from the operator, and by mail through a real SMTP server."""
+
+import email
+import email.policy
+import logging
+import re
+import socket
+import ssl
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from datetime import UTC, datetime, timedelta
+from io import StringIO
+from ipaddress import ip_address
+from pathlib import Path
+from typing import Any
+
+import pytest
+from aiosmtpd.controller import Controller
+from aiosmtpd.smtp import AuthResult
+from board_web import smtp
+from board_web.accounts import limits, standing
+from board_web.accounts.models import Revocation, User
+from board_web.personal import mail, resetting
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
+from django.core.management import CommandError, call_command
+from page_visitor import PASSWORD, Page, Visitor
+from servicekit.decisions.models import Decision
+from servicekit.outbox.models import OutboxEvent
+from tinykraft.testing.ports import free_ports
+
+Join = Callable[..., Visitor]
+SITE = "https://board.example.org"
+NEW = "a quite different one"
+SMTP_PASSWORD = "p@ss/word"
+
+
+@pytest.fixture(autouse=True)
+def _public(settings: Any) -> None:
+    settings.PUBLIC_URL, settings.DEFAULT_FROM_EMAIL = SITE, "독서 모임 <board@example.org>"
+
+
+def path_in(text: str) -> str:
+    (found,) = re.findall(rf"{SITE}(/reset\?key=[\w-]+)", text)
+    return str(found)
+
+
+def link_of(name: str) -> str:
+    output = StringIO()
+    call_command("reset_link", name, stdout=output)
+    return path_in(output.getvalue())
+
+
+def use(link: str, password: str = NEW) -> Page:
+    visitor = Visitor()
+    opened = visitor.get(link)
+    return visitor.post("/reset", new_password=password) if opened.location == "/reset" else opened
+
+
+def can_log_in(name: str, password: str) -> bool:
+    return Visitor().post("/login", name=name, password=password).status == 303
+
+
+def test_a_link_works_once_and_ends_sessions_tokens_and_limits(join: Join, caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level(logging.DEBUG)
+    minji, link, other_link = join("민지"), link_of("민지"), link_of("민지")
+    for _ in range(limits.PER_NAME_AND_NETWORK):
+        limits.begin_log_in("민지", "127.0.0.1")
+    assert not can_log_in("민지", PASSWORD)
+    assert use(link, "password").status == 422
+    assert use(f"{link}.").location == "/reset/done"
+    assert can_log_in("민지", NEW) and not can_log_in("민지", PASSWORD)
+    assert minji.get("/settings/email").status == 302
+    assert Revocation.objects.get().user_id == int(minji.id)
+    assert use(link).location == use(other_link).location == "/reset/ended"
+    assert "/reset" in caplog.text and link.rpartition("-")[2] not in caplog.text
+
+
+def test_a_link_expires_and_cannot_be_altered(join: Join, monkeypatch: pytest.MonkeyPatch) -> None:
+    minji, jun = join("minji"), join("jun")
+    link = link_of("minji")
+    for wrong in (link[:-1], link.replace(minji.id, jun.id), "/reset?key=", "/reset?key=1-%00-한", f"/reset?key={'9' * 30}-a-b"):
+        assert use(wrong).location == "/reset/ended"
+    assert Visitor().get("/reset").location == "/reset/ended"
+    now = resetting.Tokens()._now()
+    monkeypatch.setattr(resetting.Tokens, "_now", lambda _: now + timedelta(hours=24, seconds=2))
+    assert use(link).location == "/reset/ended"
+    with pytest.raises(CommandError, match="nobody has signed up as 'minjy'"):
+        link_of("minjy")
+
+
+def test_staff_make_links_for_members_alone(join: Join) -> None:
+    olga, minji = join("olga", is_staff=True), join("minji")
+    join("tom", is_staff=True)
+    assert minji.post("/mod/reset/minji").status == olga.post("/mod/reset/tom").status == 403
+    assert olga.get("/mod/reset/nobody").status == 404
+    assert "key=" not in olga.get("/mod/reset/minji").html and not Decision.objects.exists()
+    page = olga.post("/mod/reset/minji")
+    assert "no-store" in page.response["Cache-Control"]
+    assert list(Decision.objects.values_list("action", "subject_id", "staff_id")) == [("reset_link", int(minji.id), int(olga.id))]
+    assert Visitor().get(path_in(page.html)).location == "/reset"
+    standing.set_staff(User.objects.get(name="minji"), True, by=None)
+    assert use(path_in(page.html)).location == "/reset/ended"
+
+
+def test_a_new_password_lifts_no_suspension(join: Join) -> None:
+    join("minji")
+    standing.suspend(User.objects.get(), by=None, reason="광고")
+    assert use(link_of("minji")).location == "/reset/done"
+    assert User.objects.get().check_password(NEW) and not can_log_in("minji", NEW)
+
+
+def test_without_a_mail_server_people_are_sent_to_the_staff(guest: Visitor) -> None:
+    assert 'href="/forgot"' in guest.get("/login").html
+    assert "운영진에게 요청하면" in guest.get("/forgot").text
+    assert 'name="email"' not in guest.get("/signup").html
+
+
+class Mailbox:
+    """aiosmtpd's handler."""
+
+    def __init__(self) -> None:
+        self.received: list[Any] = []
+
+    async def handle_DATA(self, server: Any, session: Any, envelope: Any) -> str:
+        self.received.append(email.message_from_bytes(envelope.content, policy=email.policy.default))
+        return "250 OK"
+
+    def take(self) -> list[Any]:
+        mail.sender.waiting.join()
+        found, self.received = self.received, []
+        return found
+
+
+def certified(path: Path) -> ssl.SSLContext:
+    """A server's context, whose certificate for 127.0.0.1 is in this file."""
+    key, name = ec.generate_private_key(ec.SECP256R1()), x509.Name.from_rfc4514_string("CN=mail")
+    now = datetime.now(UTC)
+    builder = x509.CertificateBuilder(name, name, key.public_key(), 1, now - timedelta(days=1), now + timedelta(days=1))
+    builder = builder.add_extension(x509.SubjectAlternativeName([x509.IPAddress(ip_address("127.0.0.1"))]), critical=False)
+    pem = builder.sign(key, hashes.SHA256()).public_bytes(Encoding.PEM)
+    path.write_bytes(pem + key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(path)
+    return context
+
+
+@pytest.fixture
+def configure(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Callable[[str], None]:
+    def configure(url: str) -> None:
+        monkeypatch.setenv("BOARD_SMTP_URL", url)
+        settings.SMTP = smtp.server()
+
+    return configure
+
+
+@contextmanager
+def serving(**options: Any) -> Iterator[tuple[Mailbox, int]]:
+    mailbox, (port,) = Mailbox(), free_ports(1)
+    controller = Controller(mailbox, hostname="127.0.0.1", port=port, server_hostname="mail", **options)
+    controller.start()
+    try:
+        yield mailbox, port
+    finally:
+        controller.stop()
+
+
+@pytest.fixture
+def mailbox(configure: Callable[[str], None]) -> Iterator[Mailbox]:
+    with serving() as (found, port):
+        configure(f"smtp://127.0.0.1:{port}")
+        yield found
+
+
+def ask(text: str, language: str = "ko") -> Page:
+    visitor = Visitor(language)
+    visitor.client.defaults["HTTP_HOST"] = "localhost"
+    return visitor.post("/forgot", name_or_email=text)
+
+
+def test_who_gave_an_address_gets_a_link_in_their_language(guest: Visitor, mailbox: Mailbox) -> None:
+    assert guest.post("/signup", name="민지", password=PASSWORD, email="민지@example.org").status == 422
+    assert guest.post("/signup", name="민지", password=PASSWORD, email=" Minji@example.org ").status == 303
+    assert not any(b"example.org" in bytes(row.value) for row in OutboxEvent.objects.all())
+    assert "example.org" not in Visitor().get("/u/민지").html.replace(SITE, "")
+    ask("minji@EXAMPLE.org", "en")
+    ask("민지")
+    english, korean = mailbox.take()
+    assert (english["Subject"], korean["Subject"]) == ("A new password for 민지", "민지 님의 비밀번호 재설정")
+    assert (korean["From"], korean["To"]) == ("독서 모임 <board@example.org>", "Minji@example.org")
+    assert "한 번만" in korean.get_content()
+    assert use(path_in(korean.get_content())).location == "/reset/done" and can_log_in("민지", NEW)
+
+
+def test_changing_the_address_needs_the_password_and_ends_links(join: Join, mailbox: Mailbox) -> None:
+    minji = join("minji")
+    assert minji.post("/settings/email", email="a@example.org", password="wrong").status == 422
+    assert User.objects.get().email == ""
+    assert minji.post("/settings/email", email="a@example.org", password=PASSWORD).status == 303
+    assert "a@example.org" in minji.get("/settings").text
+    ask("minji")
+    (message,) = mailbox.take()
+    assert minji.post("/settings/email", email="", password=PASSWORD).status == 303
+    ask("minji")
+    assert mailbox.take() == [] and use(path_in(message.get_content())).location == "/reset/ended"
+
+
+def test_all_get_one_answer_and_mail_is_limited(join: Join, mailbox: Mailbox, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "RESET_REQUESTS_PER_NETWORK", 6)
+    monkeypatch.setattr(limits, "MAILS_PER_ADDRESS", 2)
+    User.objects.filter(id=join("minji").id).update(email="minji@example.org")
+    join("jun")
+    typed = ("minji", "jun", "nobody", "nobody@example.org", "minji@example.org", "MINJI")
+    assert {ask(text).location for text in typed} == {"/forgot/sent"}
+    assert len(mailbox.take()) == 2
+    assert "시도" in ask("nobody").text
+
+
+def test_no_answer_waits_for_a_silent_server(
+    join: Join, configure: Callable[[str], None], caplog: pytest.LogCaptureFixture
+) -> None:
+    User.objects.filter(id=join("minji").id).update(email="minji@example.org")
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        configure(f"smtp://127.0.0.1:{silent.getsockname()[1]}")
+        assert ask("minji").location == "/forgot/sent"
+        with silent.accept()[0]:
+            assert ask("nobody").location == "/forgot/sent" and "not sent" not in caplog.text
+    mail.sender.waiting.join()
+    assert "was not sent through BOARD_SMTP_URL" in caplog.text and "minji" not in caplog.text
+
+
+@pytest.mark.parametrize("scheme", ["smtp+starttls", "smtps"])
+def test_the_password_goes_to_a_trusted_server_alone_and_into_no_log(
+    scheme: str, request: pytest.FixtureRequest, join: Join
+) -> None:
+    configure, monkeypatch, caplog, tmp_path = map(request.getfixturevalue, ("configure", "monkeypatch", "caplog", "tmp_path"))
+    User.objects.filter(id=join("minji").id).update(email="minji@example.org")
+    context, tried = certified(tmp_path / "server.pem"), list[str]()
+
+    def check(server: Any, session: Any, envelope: Any, mechanism: str, given: Any) -> AuthResult:
+        tried.append(given.password.decode())
+        return AuthResult(success=tried[-1] == SMTP_PASSWORD, handled=False)
+
+    # aiosmtpd does not take a connection that began with TLS for an encrypted one.
+    tls = {"ssl_context": context, "auth_require_tls": False} if scheme == "smtps" else {"tls_context": context}
+    with serving(authenticator=check, **tls) as (mailbox, port):
+
+        def mails_with(password: str) -> int:
+            configure(f"{scheme}://me@example.org:{password}@127.0.0.1:{port}")
+            ask("minji")
+            return len(mailbox.take())
+
+        assert mails_with("p%40ss%2Fword") == 0 and not tried and "CERTIFICATE_VERIFY_FAILED" in caplog.text
+        monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "server.pem"))
+        assert mails_with("mistyped") == 0 and "refused user and password (535)" in caplog.text
+        assert mails_with("p%40ss%2Fword") == 1
+    ours = " ".join(one.getMessage() for one in caplog.records if one.name.startswith("board_web"))
+    assert "mistyped" not in ours and SMTP_PASSWORD not in ours
+
+
+@pytest.mark.parametrize(
+    ("url", "sender", "words"),
+    [
+        ("me:hunter2@mail.example.org", "a@example.org", "begins with smtp+starttls://"),
+        ("smtp://me:hunter2@mail.example.org", "a@example.org", "unencrypted; use smtp+starttls://"),
+        ("smtps://me:hunter2/x@mail.example.org", "a@example.org", "%2F"),
+        ("smtps://me:hunter2", "a@example.org", "begins with"),
+        ("smtps://me:hunter2한@mail.example.org", "a@example.org", "ASCII"),
+        ("smtps://me@mail.example.org", "a@example.org", "user and password, or neither"),
+        ("smtps://mail.example.org?password=hunter2", "a@example.org", "nothing follows"),
+        ("smtps://mail.example.org", "", "BOARD_MAIL_FROM=''"),
+        ("smtps://mail.example.org", "Our club", "such as board@example.org"),
+        ("smtps://mail.example.org", "게시판@example.org", "such as board@example.org"),
+    ],
+)
+def test_a_wrong_setting_is_refused_with_its_fix(
+    url: str, sender: str, words: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setenv("BOARD_SMTP_URL", url)
+    monkeypatch.setenv("BOARD_MAIL_FROM", sender)
+    with pytest.raises(SystemExit):
+        _ = smtp.server(), smtp.sender()
+    said = capsys.readouterr().err
+    assert words in said and "hunter2" not in said

@@ -1,0 +1,181 @@
+"""Downloading and removing what a person wrote, with the real article and comment services."""
+
+import json
+import os
+import subprocess
+import sys
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import Any
+
+import pytest
+from board_services import BoardServices
+from board_web.accounts import keys, limits, revoking
+from board_web.accounts.models import Departure, User
+from board_web.moderation.models import Block, Report
+from board_web.pages.upstream import ask
+from board_web.personal import clearing, leaving, writings
+from django.contrib.sessions.models import Session
+from page_visitor import Visitor
+from peers.valkey import ValkeyServer
+from service_suite import ROOT, ServiceProcess
+from servicekit.decisions.models import Decision
+from servicekit.outbox.publishing import now
+
+pytestmark = pytest.mark.full
+Json = dict[str, Any]
+
+
+@pytest.fixture(scope="module")
+def origins(tmp_path_factory: pytest.TempPathFactory, server: ValkeyServer) -> Iterator[dict[str, str]]:
+    """Their addresses, by the name of the setting."""
+    directory, urls = tmp_path_factory.mktemp("origins"), {"VALKEY_URL": server.url}
+    with ExitStack() as stack:
+        for name in ("article", "comment"):
+            manage = ROOT / "services" / name / "manage.py"
+            env = urls | {"DJANGO_SETTINGS_MODULE": f"{name}.settings", "DATABASE_URL": f"sqlite:///{directory / name}"}
+            subprocess.run([sys.executable, manage, "migrate"], env=os.environ | env, check=True, capture_output=True)
+            urls[f"{name.upper()}_URL"] = stack.enter_context(ServiceProcess(manage, "web", directory / f"{name}.log", **env)).url
+        yield urls
+
+
+@dataclass
+class Story:
+    """What minji and jun wrote, by names for this test."""
+
+    visitor: Visitor
+    minji: User
+    jun: User
+    olga: User
+    articles: str
+    comments: str
+    ids: dict[str, str]
+
+    def post(self, user: User, title: str) -> None:
+        body = {"board_id": "1", "title": title, "content": f'"{title}"의\n본문'}
+        self.ids[title] = ask("POST", self.articles, user=user, body=body).body["id"]
+
+    def comment(self, user: User, title: str, text: str, parent: str | None = None) -> None:
+        body = {"article_id": self.ids[title], "content": text} | ({"parent_id": self.ids[parent]} if parent else {})
+        self.ids[text] = ask("POST", self.comments, user=user, body=body).body["id"]
+
+    def put(self, user: User, title: str, what: str) -> None:
+        ask("PUT", f"{self.articles}/{self.ids[title]}/{what}", user=user, body={"reason": "광고"})
+
+    def left_of_minji(self) -> dict[str, list[Json]]:
+        lists = {"posts": writings.articles, "comments": writings.comments, "likes": writings.likes}
+        return {name: [item for page in pages(self.ghost()) for item in page] for name, pages in lists.items()}
+
+    def ghost(self) -> User:
+        return User(id=self.minji.id, name="-", token_generation=revoking.generation_of(self.minji.id))
+
+
+@pytest.fixture
+def story(join: Callable[..., Visitor], origins: dict[str, str], settings: Any, monkeypatch: pytest.MonkeyPatch) -> Story:
+    monkeypatch.setattr(writings, "ARTICLES_PAGE", 2)
+    monkeypatch.setattr(writings, "PAGE", 2)
+    token_for = keys.token_for
+    monkeypatch.setattr(keys, "token_for", lambda user, lifetime: token_for(user, lifetime, is_limited=False))
+    visitors = join("민지"), join("jun"), join("olga", is_staff=True)
+    for name, url in origins.items():
+        setattr(settings, name, url)
+    minji, jun, olga = (User.objects.get(id=one.id) for one in visitors)
+    told = Story(visitors[0], minji, jun, olga, f"{settings.ARTICLE_URL}/v1/articles", f"{settings.COMMENT_URL}/v1/comments", {})
+    for title in ("alone", "monologue", "discussed", "hidden", "hidden and discussed"):
+        told.post(minji, title)
+    for title in ("of jun", "gone"):
+        told.post(jun, title)
+    for title in ("discussed", "hidden and discussed"):
+        told.comment(jun, title, f"about {title}")
+    for title in ("monologue", "of jun", "gone"):
+        told.comment(minji, title, f"댓글 {title}")
+    told.comment(jun, "of jun", "an answer", parent="댓글 of jun")
+    told.put(minji, "of jun", "likes/me")
+    for title, what in (("hidden",) * 2, ("hidden and discussed", "hidden"), ("discussed", "pinned")):
+        told.put(olga, title, what)
+    for title in ("alone", "discussed", "of jun"):
+        told.put(olga, title, "locked")
+    ask("DELETE", f"{told.articles}/{told.ids['gone']}", user=jun)
+    return told
+
+
+def download(visitor: Visitor) -> Any:
+    visitor.client.handler.enforce_csrf_checks = False
+    return visitor.client.post("/settings/data")
+
+
+def test_the_download_has_everything_or_is_refused(story: Story, services: BoardServices, settings: Any) -> None:
+    User.objects.filter(id=story.minji.id).update(email="minji@example.org")
+    Block.objects.create(user=story.minji, blocked=story.jun, created_at=now())
+    Report.objects.create(reporter=story.minji, kind="article", subject_id=1, reason="spam", note="광고", created_at=now())
+    Report.objects.create(reporter=story.jun, kind="article", subject_id=2, writer=story.minji, reason="spam", created_at=now())
+    response = download(story.visitor)
+    text = response.getvalue().decode()
+    found = json.loads(text)
+    assert text == json.dumps(found, ensure_ascii=False, indent=2) + "\n"
+    assert response["Content-Disposition"].startswith("attachment") and response["Content-Type"] == "application/json"
+    assert (found["account"]["name"], found["account"]["email"]) == ("민지", "minji@example.org") and "argon2" not in text
+    assert [(one["title"], one["hidden_reason"]) for one in found["posts"]][1:3] == [("hidden", "광고"), ("discussed", "")]
+    assert len(found["posts"]) == 5 and (found["posts"][4]["content"], found["posts"][4]["board"]) == ('"alone"의\n본문', "free")
+    assert [one["content"] for one in found["comments"]] == ["댓글 gone", "댓글 of jun", "댓글 monologue"]
+    assert [one["article_id"] for one in found["likes"]] == [story.ids["of jun"]]
+    assert ([one["name"] for one in found["blocks"]], [one["note"] for one in found["reports"]]) == (["jun"], ["광고"])
+
+    headers = {"Authorization": f"Bearer {keys.token_for(story.minji, timedelta(minutes=1))}"}
+    assert json.loads(Visitor().client.get("/v1/accounts/me/data", headers=headers).getvalue())["posts"] == found["posts"]
+    assert Visitor().get("/v1/accounts/me/data").status == 401
+
+    settings.COMMENT_URL, services.down = services.settings["COMMENT_URL"], {"comment"}
+    statuses = [download(story.visitor).status_code for _ in range(limits.DOWNLOADS_PER_ACCOUNT - 1)]
+    assert statuses == [503] * (limits.DOWNLOADS_PER_ACCOUNT - 2) + [429]
+
+
+class StopsAfter(threading.Event):
+    """A worker that is ended after some steps."""
+
+    def __init__(self, steps: int) -> None:
+        super().__init__()
+        self._steps = steps
+
+    def is_set(self) -> bool:
+        self._steps -= 1
+        return self._steps <= 0
+
+
+def clear(clearer: clearing.Clearer, stop: threading.Event | None = None) -> Departure:
+    """The next round, without waiting for it."""
+    Departure.objects.update(due_at=now())
+    clearer.clear_due(stop or threading.Event())
+    return Departure.objects.get()
+
+
+def test_all_goes_but_the_threads_of_others_whatever_interrupts_it(story: Story, services: BoardServices, settings: Any) -> None:
+    leaving.account_delete(story.minji, by=story.minji)
+    Departure.objects.update(left_at=now() - 2 * clearing.PATIENCE)
+    clearer, comment_url = clearing.Clearer(), settings.COMMENT_URL
+    settings.COMMENT_URL, services.down = services.settings["COMMENT_URL"], {"comment"}
+    assert not clear(clearer).is_done and f"user {story.minji.id}" in str(clearer.warning())
+    settings.COMMENT_URL = comment_url
+    assert not clear(clearer, StopsAfter(2)).is_done and len(story.left_of_minji()["posts"]) == 4
+    assert clear(clearer).is_done and clearer.warning() is None
+
+    left = story.left_of_minji()
+    assert [(one["id"], one["title"], one["content"], one["pinned"], one["hidden_reason"]) for one in left["posts"]] == [
+        (story.ids["hidden and discussed"], "[deleted]", "", False, "광고"),
+        (story.ids["discussed"], "[deleted]", "", False, ""),
+    ]
+    assert left["comments"] == left["likes"] == []
+    assert ask("GET", f"{story.articles}/{story.ids['of jun']}").body["like_count"] == 0
+    for title, texts in (("of jun", ["", "an answer"]), ("discussed", ["about discussed"])):
+        thread = ask("GET", story.comments, query={"article_id": story.ids[title]}).body["items"]
+        assert [one["content"] for one in thread] == texts
+    assert Session.objects.count() == 2 and not Decision.objects.exists()
+
+    # A request that was on its way. The later rounds find it, and change nothing else.
+    story.post(story.ghost(), "late")
+    assert clear(clearer).due_at is not None and story.left_of_minji() == left
+    Departure.objects.update(left_at=now() - revoking.LIFETIME_MAX - timedelta(seconds=1))
+    assert clear(clearer).due_at is None
