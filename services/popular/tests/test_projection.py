@@ -151,6 +151,15 @@ def test_what_is_not_known_yet_has_no_place() -> None:
     assert projection.change(found).places == {}
 
 
+def test_an_article_that_is_restored_on_another_board_has_its_points_again() -> None:
+    history = History("100")
+    history.create(seoul(1, "10:00")), history.like(), history.hide(), history.move("2")
+    assert projection.change(document(history.events)).places == {"day:2026-03-01": None}
+    history.update(seoul(3, "10:00"))
+    found = document(history.events)
+    assert (projection.change(found).places, found["content"]["board_id"]) == ({"day:2026-03-01": 3}, "2")
+
+
 def test_another_handler_is_another_shape() -> None:
     """Its events were skipped until now, so the projection has to be built anew: raise SHAPE with every change here."""
     assert projection.SHAPE == 4
