@@ -54,6 +54,11 @@ x-private-keys: &private-keys
   TOKEN_PRIVATE_KEY_FILE: /keys/private/private.pem
   DJANGO_SECRET_KEY_FILE: /keys/private/secret
 
+# Of the one container that sends mail: the address has a password.
+x-mail: &mail
+  BOARD_SMTP_URL: ${BOARD_SMTP_URL:-}
+  BOARD_MAIL_FROM: ${BOARD_MAIL_FROM:-}
+
 # What a container waits for in another.
 x-states:
   healthy: &healthy { condition: service_healthy }
@@ -286,7 +291,8 @@ services:
   web:
     <<: *web
     image: board/web
-    environment: *web-environment
+    environment:
+      <<: [*web-environment, *mail]
     volumes: [public-keys:/keys/public, private-keys:/keys/private, web-password:/passwords/web:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, web-migrate: *completed }
     ports: ["${WEB_ADDRESS:-127.0.0.1}:${WEB_PORT:-8000}:8000"]

@@ -198,6 +198,8 @@ def _container(service: Service, kind: str, needs: dict[str, str], *, first: boo
         shared = "[*service-environment, *private-keys]" if service.keys else "*service-environment"
         lines += [f"    environment: &{name}-environment", f"      <<: {shared}"]
         lines += [f"      {variable}: {value}" for variable, value in database_env(service).items()]
+    elif service.keys and kind == "web":
+        lines += ["    environment:", f"      <<: [*{name}-environment, *mail]"]
     else:
         lines += [f"    environment: *{name}-environment"]
     volumes = ["public-keys:/keys/public", "private-keys:/keys/private"] if service.keys else ["public-keys:/keys/public:ro"]
