@@ -32,15 +32,14 @@ HEAD_START = timedelta(seconds=3)
 INTERVAL_SECONDS = 2.0
 
 
-def start(person: User, *, by: User, reason: str) -> Removal:
-    """Note it, so that it goes on whatever happens to this process, and take the first turn. For a suspended person."""
+def start(person: User, *, by: User, reason: str) -> bool:
+    """For a suspended person: note it, so that it outlasts this process, and take the first turn. Whether posts were removed."""
     now = timezone.now()
     removal = Removal(user=person, staff=by, reason=reason, started_at=now, watch_until=now + WATCH)
     removal.save()
     reports.close_about(person)
     take_turn(removal)
-    removal.refresh_from_db()
-    return removal
+    return Removal.objects.filter(user=person, articles__gt=0).exists()
 
 
 def take_turn(removal: Removal) -> bool:

@@ -71,7 +71,7 @@ def _suspend(request: HttpRequest, user: User, person: User, form: SuspendForm) 
         form.add_error(None, _("You cannot suspend yourself."))
         return
     standing.suspend(person, by=user, reason=form.cleaned_data["reason"], until=form.until())
-    if form.cleaned_data["remove"] and removals.start(person, by=user, reason=form.cleaned_data["reason"]).articles:
+    if form.cleaned_data["remove"] and removals.start(person, by=user, reason=form.cleaned_data["reason"]):
         OwnWrites(request.session).removed_all_of(person.id)
 
 

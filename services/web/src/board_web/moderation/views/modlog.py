@@ -39,6 +39,7 @@ ACTIONS = {
     (log.USER, "revoke_staff"): _("No longer staff"),
     (log.USER, "remove_articles"): _("All posts removed"),
     (log.USER, "remove_comments"): _("All comments removed"),
+    (log.USER, "remove_likes"): _("All likes removed"),
     (log.USER, "reset_link"): _("Link for a new password made"),
     (log.USER, "delete_account"): _("Account deleted"),
 }
