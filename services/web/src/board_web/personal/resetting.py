@@ -22,7 +22,7 @@ class LinkEnded(Exception):
 class Tokens(PasswordResetTokenGenerator):
     """Django's end with a change of password or address; these also when the person becomes staff."""
 
-    def _make_hash_value(self, user: User, timestamp: int) -> str:  # type: ignore[override]
+    def _make_hash_value(self, user: User, timestamp: int) -> str:
         return f"{super()._make_hash_value(user, timestamp)}{user.is_staff}"
 
 

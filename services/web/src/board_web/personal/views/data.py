@@ -5,7 +5,6 @@ from http import HTTPStatus
 
 from django.contrib.auth import logout
 from django.http import HttpRequest, HttpResponse
-from django.http.response import HttpResponseBase
 from django.utils.translation import gettext as _
 from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_http_methods, require_safe
@@ -36,12 +35,12 @@ def change_email(request: HttpRequest, user: User) -> HttpResponse:
 
 @require_http_methods(["GET", "HEAD", "POST"])
 @signed_in
-def download(request: HttpRequest, user: User) -> HttpResponseBase:
+def download(request: HttpRequest, user: User) -> HttpResponse:
     if request.method != "POST":
         return see_other("/settings#account")
     title, back = _("Your data cannot be downloaded right now."), ("/settings#account", _("Settings"))
     try:
-        return export.download(user)
+        return export.download(user)  # type: ignore[return-value]  # `signed_in` only passes it on
     except Unavailable:
         text = _("A part of the board is not responding, so the file would be incomplete. Please try again in a moment.")
         return notice(request, title, text, back, HTTPStatus.SERVICE_UNAVAILABLE)
