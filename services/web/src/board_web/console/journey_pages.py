@@ -116,8 +116,9 @@ def _steps(cluster: Cluster, partition: Partition | None, created: Json, found: 
     yield Step("written", is_done=True, at_ms=written_ms)
     if not found:
         if created.get("is_forgotten") or created["sent_at"]:
-            # It was sent: too long ago for the log to be looked through, unless nobody has answered.
-            yield Step("sent", is_done=None, why="no-answer" if found is None else "")
+            # It was sent: before a purge, or too long ago for the log to be looked through, unless nobody has answered.
+            is_cut = partition is not None and bool(partition.log_start)
+            yield Step("sent", is_done=None, why="no-answer" if found is None else "cut" if is_cut else "")
         else:
             yield Step("sent", is_done=False, why=_why_unsent(partition))
         return
