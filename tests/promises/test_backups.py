@@ -1,0 +1,212 @@
+"""Backups of real databases: of one moment, whole on SQLite and PostgreSQL, and restored by every later release.
+
+`testdata/backup-1.zip` is what `./board backup` wrote, in format 1, of the data directory in `format-2.tar.xz` with one upload.
+It is never changed: a later format adds its own.
+"""
+
+import itertools
+import json
+import os
+import sqlite3
+import subprocess
+import sys
+import threading
+import zipfile
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing, contextmanager
+from pathlib import Path
+from typing import Any
+
+import psycopg
+import pytest
+from demo.__main__ import main
+from demo.backups import archive
+from demo.layout import Layout
+from demo.preconditions import check_data_directory
+from demo.services import ROOT, SERVICES
+from peers.postgresql import PostgresMissing, postgresql
+from promises import stored
+from promises.stored import TESTDATA, Services
+from promises.test_data import check_account, check_answers, story_of, unpack
+from waiting import TIMEOUT_SECONDS, wait_until
+
+from demo import containers, origin
+
+pytestmark = pytest.mark.full
+FIXTURE = TESTDATA / "backup-1.zip"
+OWNERS = [name for name, service in SERVICES.items() if service.database]
+EVENT = "INSERT INTO outbox_event (topic, key, value, created_at) VALUES ('turns', '{}', {}, '2026-03-01 09:00:00')"
+BOARD = (sys.executable, "-P", "-m", "demo")
+
+
+def board(*words: object, given: bytes = b"") -> "subprocess.CompletedProcess[bytes]":
+    return subprocess.run([*BOARD, *map(str, words)], input=given, capture_output=True, timeout=TIMEOUT_SECONDS, check=False)
+
+
+def connect(data: Path, name: str) -> sqlite3.Connection:
+    return sqlite3.connect(data / name / "db.sqlite3", TIMEOUT_SECONDS, isolation_level=None, check_same_thread=False)
+
+
+def tables(data: Path) -> dict[str, list[Any]]:
+    """Everything that a backup has to keep, read without Django."""
+    found = {}
+    for name in OWNERS:
+        with closing(connect(data, name)) as database:
+            for (table,) in database.execute("SELECT name FROM sqlite_master WHERE type = 'table'").fetchall():
+                kept = " WHERE sent_at IS NULL" if table == "outbox_event" else ""
+                columns = ", ".join(sorted(f'"{one[1]}"' for one in database.execute(f"PRAGMA table_info({table})")))
+                columns = "app, name" if table == "django_migrations" else columns
+                if table not in ("sqlite_sequence", "relay_lease"):
+                    found[f"{name}.{table}"] = sorted(database.execute(f"SELECT {columns} FROM {table}{kept}"), key=repr)
+    return found
+
+
+def members(path: Path) -> dict[str, bytes]:
+    with zipfile.ZipFile(path) as found:
+        return {name: found.read(name) for name in found.namelist() if name != archive.MANIFEST}
+
+
+@contextmanager
+def writing_in_turns(execute: dict[str, Callable[[str], object]], value: str) -> Iterator[list[int]]:
+    """Event n goes into database n % 3, after n - 1 was committed: each moment has the events 0 to n. Those that are done."""
+    done, stop = list[int](), threading.Event()
+
+    def write() -> None:
+        for number, name in enumerate(itertools.cycle(OWNERS)):
+            execute[name](EVENT.format(number, value))
+            done.append(number)
+            if stop.wait(0.0005):
+                return
+
+    writer = threading.Thread(target=write)
+    writer.start()
+    try:
+        wait_until(lambda: len(done) > len(OWNERS), "the first writes")
+        yield done
+        assert writer.is_alive(), "a write was refused"
+    finally:
+        stop.set()
+        writer.join()
+
+
+def check_one_moment(path: Path, acknowledged: int) -> None:
+    lines = [line for name, content in members(path).items() if name.endswith(".jsonl") for line in content.splitlines()]
+    numbers = sorted(int(json.loads(line)[2]) for line in lines if b',"turns",' in line)
+    assert numbers == list(range(len(numbers))) and len(numbers) >= acknowledged
+
+
+def test_a_backup_of_format_1_is_restored_also_after_a_killed_attempt(tmp_path: Path) -> None:
+    layout, story = Layout(tmp_path / "새 게시판"), story_of("format-2", "board")
+    with subprocess.Popen([*BOARD, "restore", FIXTURE, "--data", layout.data]) as killed:
+        wait_until(layout.database_file(SERVICES["web"]).exists, "the first database")
+        killed.kill()
+    assert b"has not finished" in board("up", "--data", layout.data).stderr
+
+    done = board("restore", "-", "--data", layout.data, given=FIXTURE.read_bytes())
+    assert done.returncode == 0, done.stderr
+    unpack("format-2", tmp_path / "original")
+    assert tables(layout.data) == tables(tmp_path / "original")
+    assert (layout.data / "uploads/사진/첫 그림.png").read_bytes() == bytes(range(256))
+    assert layout.republish_marker.exists() and origin.copied_from(layout.data, layout.port_base)
+    check_data_directory(layout)
+    urls = {name: f"sqlite:///{layout.database_file(SERVICES[name])}" for name in OWNERS}
+    with Services(ROOT, Path(sys.executable), urls, layout.data / "keys").serving() as served:
+        check_answers(served, {"answers": {name: one for name, one in story["answers"].items() if name in OWNERS}})
+        check_account(served, story)
+
+
+def test_newer_migrations_are_refused_before_anything_changes(tmp_path: Path) -> None:
+    newer = members(FIXTURE)
+    newer["databases/comment.jsonl"] = newer["databases/comment.jsonl"].replace(b"0005_comment_version", b"0999_future")
+    with (tmp_path / "file").open("wb") as file:
+        archive.write(file.write, ((name, [content]) for name, content in newer.items()))
+    done = board("restore", tmp_path / "file", "--data", tmp_path / "new")
+    assert done.returncode == 1 and b"a newer release has written the data (migration comment.0999_future)" in done.stderr
+    assert os.listdir(tmp_path) == ["file"]
+
+
+def test_a_backup_of_sqlite_is_of_one_moment_and_has_no_sent_event(tmp_path: Path) -> None:
+    data, path = tmp_path / "data", tmp_path / "백업 1.zip"
+    unpack("format-2", data)
+    with ExitStack() as stack:
+        databases = {name: stack.enter_context(closing(connect(data, name))) for name in OWNERS}
+        assert databases["article"].execute("SELECT id FROM outbox_event WHERE sent_at IS NOT NULL").fetchall()
+        with writing_in_turns({name: one.execute for name, one in databases.items()}, "x'00ff'") as done:
+            acknowledged = len(done)
+            assert board("backup", path, "--data", data).returncode == 0
+    check_one_moment(path, acknowledged)
+    assert path.stat().st_mode & 0o777 == 0o600
+    events = members(path)["databases/article.jsonl"].partition(b'"outbox_event"')[2].partition(b'{"table"')[0].splitlines()[1:]
+    assert events and all(b',"turns",' in line for line in events)
+
+
+@pytest.mark.soak
+def test_a_long_transaction_in_one_database_delays_the_backup_and_not_the_writers_of_another(tmp_path: Path) -> None:
+    unpack("format-2", tmp_path / "data")
+    with closing(connect(tmp_path / "data", "comment")) as slow, closing(connect(tmp_path / "data", "article")) as other:
+
+        def is_held() -> bool:
+            try:
+                other.executescript("PRAGMA busy_timeout = 0; BEGIN IMMEDIATE; COMMIT")
+            except sqlite3.OperationalError:
+                return True
+            return False
+
+        slow.execute("BEGIN IMMEDIATE")
+        with subprocess.Popen([*BOARD, "backup", tmp_path / "file", "--data", tmp_path / "data"]) as backup:
+            wait_until(is_held, "the attempt at a snapshot")
+            wait_until(lambda: not is_held(), "the end of the hold", 10)
+            other.execute(EVENT.format(0, "x''"))
+            slow.execute(EVENT.format(1, "x''"))
+            slow.execute("COMMIT")
+    assert backup.returncode == 0
+    check_one_moment(tmp_path / "file", 2)
+
+
+@pytest.fixture
+def containers_on_postgresql(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[dict[str, str]]:
+    """This process as the container of the commands, with empty databases; service -> URL."""
+    with ExitStack() as stack:
+        try:
+            urls = stored.create_databases(stack.enter_context(postgresql("board")), OWNERS)
+        except PostgresMissing as missing:
+            pytest.skip(str(missing))
+        monkeypatch.setenv(containers.MARK, "1")
+        monkeypatch.setenv("WEB_URL", "http://127.0.0.1:1")
+        monkeypatch.setattr(containers, "database_env", lambda service: {"DATABASE_URL": urls[service.name]})
+        monkeypatch.setattr(os.path, "ismount", lambda path: path == tmp_path)
+        for variable, name in stored.KEY_FILES.items():
+            path = tmp_path / ("public" if "PUBLIC" in variable else "private") / name
+            path.parent.mkdir(exist_ok=True)
+            monkeypatch.setenv(variable, str(path))
+        yield urls
+
+
+def test_postgresql_takes_a_backup_of_sqlite_and_gives_one_of_one_moment(
+    containers_on_postgresql: dict[str, str], tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    data, path = tmp_path / "data", tmp_path / "again.zip"
+    with ExitStack() as stack:
+        urls = containers_on_postgresql
+        databases = {name: stack.enter_context(psycopg.connect(url, autocommit=True)) for name, url in urls.items()}
+        databases["comment"].execute("CREATE TABLE board (id int); CREATE TABLE comment (id int)")
+        assert main(["restore", str(FIXTURE), "--data", str(data)]) == 1
+        assert "the database of comment: the database is not empty" in capsys.readouterr().err and not data.exists()
+        # As after an interrupted restore.
+        data.mkdir()
+        Layout(data).restore_marker.touch()
+        assert main(["restore", str(FIXTURE), "--data", str(data)]) == 0
+        (highest,) = databases["article"].execute("SELECT max(id) FROM article_like").fetchone()
+        assert databases["article"].execute("SELECT nextval('article_like_id_seq')").fetchone() == (highest + 1,)
+
+        with writing_in_turns({name: one.execute for name, one in databases.items()}, r"'\x00ff'") as done:
+            acknowledged = len(done)
+            assert main(["backup", str(path), "--data", str(data)]) == 0
+    check_one_moment(path, acknowledged)
+
+    def comparable(content: bytes) -> set[bytes]:
+        """Without the first line, which counts the rows."""
+        return {line for line in content.splitlines() if b',"turns",' not in line and not line.startswith(b'{"migrations"')}
+
+    before, after = members(FIXTURE), members(path)
+    assert {name: comparable(one) for name, one in after.items()} == {name: comparable(one) for name, one in before.items()}
