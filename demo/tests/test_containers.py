@@ -40,7 +40,7 @@ def test_a_board_that_is_down_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
         require_running(Path("/data"))
 
 
-@pytest.mark.parametrize("command", ["up", "down", "status", "drill"])
+@pytest.mark.parametrize("command", ["up", "down", "drill"])
 def test_commands_that_need_the_supervisor_say_so(command: str, capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
     assert main([command, "--data", str(tmp_path)]) == 1
     assert f"{command} does not work under Docker Compose" in capsys.readouterr().err

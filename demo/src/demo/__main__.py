@@ -135,6 +135,10 @@ def build_parser() -> argparse.ArgumentParser:
 
 
 def _add_accounts(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
+    republish = add("republish", "Repair the log and the projections from the databases, after a store was lost or restored.")
+    republish.add_argument(
+        "--accept-loss", action="store_true", help="go on without a lost database: delete what only the log has"
+    )
     token = add("token", "Print a token for the shell; a person without an account gets one without a password.")
     token.add_argument("name", metavar="NAME", help="whose")
     token.add_argument("--staff", action="store_true", help="make them staff, who may delete posts of others")

@@ -19,7 +19,7 @@ MARK = "BOARD_IN_COMPOSE"
 PASSWORDS = "/passwords"
 # The others need the supervisor or a checkout.
 COMMANDS = (
-    *("seed", "groups", "verify", "load", "jobs", "backup", "restore"),
+    *("seed", "groups", "status", "verify", "republish", "load", "jobs", "backup", "restore"),
     *("token", "staff", "suspend", "signup", "invite", "reset-link", "delete-account"),
 )
 

@@ -12,7 +12,7 @@ import signal
 import time
 from collections.abc import Callable
 
-from demo import lock, origin, prepare
+from demo import lock, origin, prepare, republishing
 from demo.child import Child
 from demo.control import Control
 from demo.drills import journal, turn
@@ -115,6 +115,10 @@ class Supervisor:
                 prepare.create_topics(self.layout.bootstrap_servers, self.raise_if_stopped, self.say)
                 prepare.check_cluster(self.layout)
         prepare.spread_leaders(self.layout, self.raise_if_stopped)
+        if self.layout.republish_marker.exists():
+            # With `_tick`, a worker that dies meanwhile is started again.
+            republishing.repair(self.layout, self.say, check=self._tick)
+            self.layout.republish_marker.unlink(missing_ok=True)
 
     def _wait_ready(self) -> None:
         """Wait until all started children are ready; DemoError with the end of a log when one fails."""

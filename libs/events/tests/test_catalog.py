@@ -17,9 +17,9 @@ def test_every_type_that_a_service_names_is_in_the_catalog() -> None:
         value
         for module in (article, comment, user)
         for name, value in vars(module).items()
-        if name.isupper() and isinstance(value, str) and re.fullmatch(r"(article|comment|user)\.[a-z]+", value)
+        if name.isupper() and isinstance(value, str) and re.fullmatch(r"(article|comment|user)\.[a-z-]+", value)
     }
-    assert len(constants) == 16
+    assert len(constants) == 18
     assert constants == set(catalog.CATALOG)
 
 

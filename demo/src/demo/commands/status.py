@@ -1,38 +1,34 @@
-"""`./board status`: every process, whether it answers, the lag of every group, what the last comparisons have seen, and what the
-brokers' metrics show to be out of order.
+"""`./board status`: every process, whether it answers, the lag of every group, what the last comparisons have seen, whether
+log and databases agree, and what the brokers' metrics show to be out of order.
 
 Exit status 0 only when all is well; a broker that is only slow is named, and is well.
 """
 
 import argparse
+import contextlib
 
 import requests
 
+from demo import containers, republishing
 from demo.broker_figures import look
 from demo.drills import turn
 from demo.groups import BrokerSilent, group_positions
 from demo.layout import Layout, ProcessSpec
 from demo.loopback import probe
 from demo.services import SERVICES
-from demo.state import ProcessState, require_running
+from demo.state import ProcessState, State, require_running
 from demo.terminal import Terminal, plain_table
 
 PROBE_TIMEOUT_SECONDS = 3.0
+# The component of a worker that compares its database with the log, and the health of one that has found a fault.
+LOG_WATCH, NEEDS_REPAIR = "log watch", "needs repair"
 
 
 def run(arguments: argparse.Namespace) -> int:
     layout, state = require_running(arguments.data)
     specs = {spec.name: spec for spec in layout.processes()}
     terminal = Terminal()
-    table = plain_table("process", "pid", "port", "state", "restarts", "health")
-    healthy = state.phase == "ready"
-    for process in state.processes:
-        spec = specs[process.name]
-        health = _health(process, spec)
-        healthy &= health == "ok"
-        name = f"{process.name} ({spec.kind})" if spec.kind else process.name
-        table.add_row(name, str(process.pid or "-"), str(spec.port), process.status, str(process.restarts), health)
-    terminal.show(table)
+    healthy = _show_containers(terminal, layout) if containers.is_inside() else _show_processes(terminal, state, specs)
     run = turn.latest(layout)
     if run is not None and run.state == "running":
         terminal.say(f"drill: {run.name}, began {run.began}, started by {run.by or 'a shell'}")
@@ -50,15 +46,49 @@ def run(arguments: argparse.Namespace) -> int:
     return 0 if healthy else 1
 
 
+def _show_processes(terminal: Terminal, state: State, specs: dict[str, ProcessSpec]) -> bool:
+    """Whether all are well."""
+    table = plain_table("process", "pid", "port", "state", "restarts", "health")
+    healthy, faults = state.phase == "ready", []
+    for process in state.processes:
+        spec = specs[process.name]
+        health = _health(process, spec)
+        if health.startswith(NEEDS_REPAIR):
+            faults.append(f"{process.name.removesuffix(' worker')} {health}")
+            health = NEEDS_REPAIR
+        healthy &= health == "ok"
+        name = f"{process.name} ({spec.kind})" if spec.kind else process.name
+        table.add_row(name, str(process.pid or "-"), str(spec.port), process.status, str(process.restarts), health)
+    terminal.show(table)
+    for fault in faults:
+        terminal.say(fault)
+    return healthy
+
+
+def _show_containers(terminal: Terminal, layout: Layout) -> bool:
+    """Whether the services answer, and their databases agree with the log. `docker compose ps` shows the other containers."""
+    healths = {service.name: _readiness(f"{layout.url(service)}/readyz") for service in SERVICES.values()}
+    for name, health in healths.items():
+        terminal.say(f"{name}: {health}")
+    faults = [fault for service in republishing.publishers() if (fault := republishing.fault(layout, service))]
+    for line in faults or ["the log and the databases agree"]:
+        terminal.say(line)
+    return not faults and set(healths.values()) == {"ok"}
+
+
 def _health(process: ProcessState, spec: ProcessSpec) -> str:
     if process.status != "ready":
         return process.status
-    if spec.ready_url is None:
-        return "ok"
+    return "ok" if spec.ready_url is None else _readiness(spec.ready_url)
+
+
+def _readiness(url: str) -> str:
     try:
-        answer = probe(spec.ready_url, PROBE_TIMEOUT_SECONDS)
+        answer = probe(url, PROBE_TIMEOUT_SECONDS)
     except requests.RequestException as error:
         return f"no answer ({type(error).__name__})"
+    with contextlib.suppress(ValueError, LookupError, TypeError):
+        return f"{NEEDS_REPAIR}: {republishing.with_program(answer.json()['warnings'][LOG_WATCH])}"
     return "ok" if answer.ok else f"not ready: {answer.text[:120]}"
 
 

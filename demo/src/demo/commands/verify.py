@@ -3,8 +3,8 @@
 Four checks, all without the projections' own code:
 1. the origins have every acknowledged write of the ledger
 2. read-view shows the origins' data from the projection, article by article and list by list
-3. the counts in the log's newest events equal those of the origins
-4. the popular lists equal those computed from the log, read again from offset 0
+3. the log is complete, and the counts in its newest events equal those of the origins
+4. the popular lists equal those computed from the log, read again from its beginning
 """
 
 import argparse
@@ -80,6 +80,7 @@ def _compare(layout: Layout, terminal: Terminal, deadline: float) -> Findings:
     differences = Differences()
     with terminal.progress() as progress:
         log = read_log(layout.bootstrap_servers)
+        differences.texts += log.lacks()
         # After reading the log, so that the projections have applied everything in it.
         behind = wait_for_groups(layout.bootstrap_servers, GROUPS, max(0.0, deadline - time.monotonic()))
         if behind:

@@ -1,4 +1,4 @@
-"""The event log read again from offset 0: the newest state of each article, and its counts on each day in the board's zone."""
+"""The whole event log, read again: the newest state of each article, and its counts on each day in the board's zone."""
 
 import json
 import os
@@ -11,7 +11,9 @@ from zoneinfo import ZoneInfo
 from confluent_kafka import Consumer, KafkaException, Message, TopicPartition
 
 from demo.errors import DemoError
+from demo.installation import PROGRAM
 from demo.services import TOPICS
+from demo.verification.completeness import MARKS, Completeness
 
 TIMEOUT_SECONDS = 30.0
 BATCH = 1000
@@ -23,8 +25,8 @@ ZONE = ZoneInfo(os.environ.get("BOARD_ZONE", "Asia/Seoul"))
 # After these events an article is in no list; a newer article.updated restores a hidden one.
 GONE_TYPES = ("article.deleted", "article.hidden")
 ARTICLE_TYPES = ("article.created", "article.updated", *GONE_TYPES)
-LIKE_TYPES = ("article.liked", "article.unliked")
-COMMENT_TYPES = ("comment.created", "comment.updated", "comment.deleted")
+LIKE_TYPES = ("article.liked", "article.unliked", "article.likes-counted")
+COMMENT_TYPES = ("comment.created", "comment.updated", "comment.deleted", "comment.counted")
 VIEW_TYPES = ("article.viewed",)
 
 
@@ -84,12 +86,22 @@ class LogView:
     events: int = 0
     # Records that are not events.
     unreadable: int = 0
+    partitions: dict[tuple[str, int], Completeness] = field(default_factory=dict)
 
-    def add(self, value: bytes | None) -> None:
+    def lacks(self) -> list[str]:
+        """A sentence for each partition that does not have the whole state."""
+        found = ((topic, number, one.lack()) for (topic, number), one in self.partitions.items())
+        return [f"log, {topic}-{number} {lack}; run `{PROGRAM} republish`" for topic, number, lack in found if lack]
+
+    def add(self, value: bytes | None, partition: tuple[str, int] | None = None) -> None:
         """Apply one record. Other event types are ignored; an invalid event is a dead letter and counted."""
         self.events += 1
         try:
-            self._apply(json.loads(value or b""))
+            event = json.loads(value or b"")
+            if event["type"] in MARKS and partition is not None:
+                self.partitions[partition].take(event)
+            else:
+                self._apply(event)
         except (ValueError, KeyError, TypeError, AttributeError):
             self.unreadable += 1
 
@@ -133,20 +145,21 @@ def _day(time: str) -> date:
 
 
 def read_log(bootstrap_servers: str) -> LogView:
-    """Both topics from offset 0 to their present end; DemoError when they cannot be read."""
+    """All topics from their beginning to their present end; DemoError when they cannot be read."""
     view = LogView()
     # group.id is required by the client; nothing is committed, so no group appears.
     settings = {"bootstrap.servers": bootstrap_servers, "group.id": "board-verify", "enable.auto.commit": False, "log_level": 0}
-    consumer = Consumer(settings)
+    consumer = Consumer(settings | {"auto.offset.reset": "earliest"})
     try:
         metadata = consumer.list_topics(timeout=TIMEOUT_SECONDS)
         ends: dict[tuple[str, int], int] = {}
         for topic in TOPICS:
             for partition in metadata.topics[topic].partitions:
-                _, end = consumer.get_watermark_offsets(TopicPartition(topic, partition), timeout=TIMEOUT_SECONDS)
-                if end > 0:
+                start, end = consumer.get_watermark_offsets(TopicPartition(topic, partition), timeout=TIMEOUT_SECONDS)
+                view.partitions[topic, partition] = Completeness(topic, start)
+                if end > start:
                     ends[topic, partition] = end
-        consumer.assign([TopicPartition(topic, partition, 0) for topic, partition in ends])
+        consumer.assign([TopicPartition(*partition, view.partitions[partition].start) for partition in ends])
         progress_at = time.monotonic()
         while ends:
             for message in consumer.consume(BATCH, timeout=BATCH_SECONDS):
@@ -167,6 +180,6 @@ def _apply(view: LogView, message: Message, ends: dict[tuple[str, int], int]) ->
     if error is not None:
         raise KafkaException(error)
     assert topic is not None and partition is not None and offset is not None
-    view.add(value)
+    view.add(value, (topic, partition))
     if offset + 1 >= ends.get((topic, partition), 0):
         ends.pop((topic, partition), None)

@@ -19,3 +19,5 @@ DECISION, DECIDED = "decision", "article.decided"
 # Published by the web service, which counts them.
 VIEWED = "article.viewed"
 LIKED, UNLIKED = "article.liked", "article.unliked"
+# Published by a republish only: how many like the article, without who.
+LIKES_COUNTED = "article.likes-counted"

@@ -15,7 +15,7 @@ from typing import Any
 from jsonschema import Draft202012Validator, FormatChecker, ValidationError
 from jsonschema.protocols import Validator
 from jsonschema.validators import extend
-from servicekit.envelope import KINDS, Kind
+from servicekit.envelope import KINDS, SOURCES, Kind
 
 from events import article, comment, user
 from events.topics import ARTICLE_TOPIC, COMMENT_TOPIC, PARTITIONS, USER_TOPIC
@@ -62,10 +62,11 @@ _Strict = extend(  # type: ignore[no-untyped-call]
 CATALOG: dict[str, Kind] = {
     **_kinds(ARTICLE_TOPIC, "article", article.CREATED, article.UPDATED, article.DELETED, article.HIDDEN),
     **_kinds(ARTICLE_TOPIC, "article", article.LIKED, article.UNLIKED, article.VIEWED),
-    **_kinds(ARTICLE_TOPIC, "article", article.MODERATED),
+    **_kinds(ARTICLE_TOPIC, "article", article.MODERATED, article.LIKES_COUNTED),
     **_kinds(ARTICLE_TOPIC, "decision", article.DECIDED),
     **_kinds(COMMENT_TOPIC, "decision", comment.DECIDED),
-    **_kinds(COMMENT_TOPIC, "article", comment.CREATED, comment.UPDATED, comment.DELETED),
+    **_kinds(COMMENT_TOPIC, "article", comment.CREATED, comment.UPDATED, comment.DELETED, comment.COUNTED),
     **_kinds(USER_TOPIC, "user", user.CREATED, user.UPDATED, user.DELETED),
 }
 KINDS.update(CATALOG)
+SOURCES.update({ARTICLE_TOPIC: (article.SOURCE, user.SOURCE), COMMENT_TOPIC: (comment.SOURCE,), USER_TOPIC: (user.SOURCE,)})

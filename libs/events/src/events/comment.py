@@ -11,3 +11,5 @@ SOURCE = "board/comment"
 COMMENTS = "article-comments"
 CREATED, UPDATED, DELETED = "comment.created", "comment.updated", "comment.deleted"
 DECISION, DECIDED = "decision", "comment.decided"
+# Published by a republish only: how many comments there are, and when the newest was written, even if it is deleted.
+COUNTED = "comment.counted"

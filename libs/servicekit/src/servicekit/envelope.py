@@ -56,6 +56,8 @@ class Kind:
 
 
 KINDS: dict[str, Kind] = {}
+# The sources that publish on each described topic.
+SOURCES: dict[str, tuple[str, ...]] = {}
 
 
 def topic_of(event_type: str, topic: str | None) -> str:
@@ -95,6 +97,7 @@ class Envelope:
     """One event. `subject` is the id of its subject, and the record's key.
 
     `aggregate` and `aggregateversion`: the changed object and its new version. Only types in KINDS must have them.
+    `republished`: nothing has happened; the event states again what is, for the republish that began at this time.
     """
 
     id: str
@@ -108,6 +111,7 @@ class Envelope:
     correlationid: str
     data: dict[str, Any]
     causationid: str | None = None
+    republished: datetime | None = None
 
 
 def format_time(time: datetime) -> str:
@@ -132,6 +136,7 @@ def encode(envelope: Envelope) -> bytes:
         "aggregateversion": envelope.aggregateversion,
         "correlationid": envelope.correlationid,
         "causationid": envelope.causationid,
+        **({"republished": format_time(envelope.republished)} if envelope.republished is not None else {}),
         "data": envelope.data,
     }
     _check_frame(fields, kind)
@@ -157,7 +162,9 @@ def from_fields(fields: dict[str, Any], types: Container[str], defaults: Mapping
         fields = {**absent, "data": {}, **defaults, **{name: found for name, found in fields.items() if found is not None}}
     data = fields["data"] if kind is None else _described(kind, fields, fields.get("data"))
     frame: dict[str, Any] = {name: fields.get(name) for name in (*_TEXTS, *NUMBERS) if name not in ("specversion", "time")}
-    return Envelope(**frame, time=_time(fields["time"]), data=data)
+    # Other producers may have an attribute of this name.
+    republished = _time(str(fields["republished"]), "republished") if kind and fields.get("republished") else None
+    return Envelope(**frame, time=_time(fields["time"]), data=data, republished=republished)
 
 
 def _check_frame(fields: dict[str, Any], kind: Kind | None) -> None:
@@ -220,11 +227,11 @@ def _check_data(kind: Kind, version: int, data: Any) -> None:
         raise BadEvent(where, error.message)
 
 
-def _time(text: str) -> datetime:
+def _time(text: str, field: str = "time") -> datetime:
     try:
         found = datetime.fromisoformat(text.upper())
     except ValueError as error:
-        raise BadEvent("time", f"RFC 3339 is needed, found {text!r}") from error
+        raise BadEvent(field, f"RFC 3339 is needed, found {text!r}") from error
     if found.tzinfo is None:
-        raise BadEvent("time", f"a time zone is needed, found {text!r}")
+        raise BadEvent(field, f"a time zone is needed, found {text!r}")
     return found

@@ -6,7 +6,7 @@ from servicekit.decisions.models import Decision
 from servicekit.envelope import format_time
 from servicekit.outbox.publishing import NewEvent
 
-from article.models import Article
+from article.models import Article, Tombstone
 
 
 def created(article: Article) -> NewEvent:
@@ -34,12 +34,12 @@ def _content(event_type: str, article: Article) -> NewEvent:
     return NewEvent(event_type, article.id, data, source=types.SOURCE, aggregate=(types.ARTICLE, article.version))
 
 
-def deleted(article: Article) -> NewEvent:
+def deleted(article: Article | Tombstone) -> NewEvent:
     """`article.version` is already that of the deletion."""
     return _without_content(types.DELETED, article)
 
 
-def _without_content(event_type: str, article: Article, **more: str) -> NewEvent:
+def _without_content(event_type: str, article: Article | Tombstone, **more: str) -> NewEvent:
     data = {
         "article_id": str(article.id),
         "board_id": str(article.board_id),
@@ -59,6 +59,11 @@ def like_changed(article: Article, user_id: int, *, liked: bool) -> NewEvent:
     }
     event_type = types.LIKED if liked else types.UNLIKED
     return NewEvent(event_type, article.id, data, source=types.SOURCE, aggregate=(types.LIKES, article.like_version))
+
+
+def likes_counted(article_id: int, count: int, version: int) -> NewEvent:
+    data = {"article_id": str(article_id), "like_count": count, "like_version": version}
+    return NewEvent(types.LIKES_COUNTED, article_id, data, source=types.SOURCE, aggregate=(types.LIKES, version))
 
 
 def moderated(article: Article) -> NewEvent:

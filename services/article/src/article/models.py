@@ -76,3 +76,15 @@ class Like(models.Model):
         db_table = "article_like"
         constraints = [models.UniqueConstraint(fields=["article", "user_id"], name="one_like_each")]  # noqa: RUF012
         indexes = [models.Index(fields=["user_id", "-article"], name="like_user")]  # noqa: RUF012
+
+
+class Tombstone(models.Model):
+    """What stays of a deleted article, so that its deletion can be published again: no text, and no writer."""
+
+    id = models.BigIntegerField(primary_key=True)
+    board_id = models.BigIntegerField()
+    created_at = models.DateTimeField()
+    version = models.PositiveBigIntegerField()
+
+    class Meta:
+        db_table = "article_tombstone"

@@ -8,3 +8,6 @@ INSTALLED_APPS = [*COMMON_APPS, "servicekit.ids", "servicekit.outbox", "servicek
 DATABASES = {"default": environment.database()}
 # A topic that the broker creates by itself has too few partitions, and deletes old events.
 OUTBOX_CREATES_TOPICS = False
+REPUBLISH = "article.republishing.PUBLISHER"
+# A day begins at midnight here.
+BOARD_ZONE = environment.zone("BOARD_ZONE", "Asia/Seoul")

@@ -55,6 +55,16 @@ def deleted(comment: Comment, thread: Thread) -> NewEvent:
     return _event(types.DELETED, thread, data)
 
 
+def counted(thread: Thread) -> NewEvent:
+    data: dict[str, Any] = {
+        "article_id": str(thread.article_id),
+        "comment_count": thread.comment_count,
+        "comment_version": thread.comment_version,
+        "last_comment_at": format_time(thread.last_comment_at) if thread.last_comment_at is not None else None,
+    }
+    return _event(types.COUNTED, thread, data)
+
+
 def _event(event_type: str, thread: Thread, data: dict[str, Any]) -> NewEvent:
     aggregate = (types.COMMENTS, thread.comment_version)
     return NewEvent(event_type, thread.article_id, data, source=types.SOURCE, aggregate=aggregate)

@@ -8,5 +8,8 @@ INSTALLED_APPS = [*COMMON_APPS, "servicekit.ids", "servicekit.outbox", "servicek
 DATABASES = {"default": environment.database()}
 # A topic that the broker creates by itself has too few partitions, and deletes old events.
 OUTBOX_CREATES_TOPICS = False
+REPUBLISH = "comment.republishing.PUBLISHER"
+# A day begins at midnight here.
+BOARD_ZONE = environment.zone("BOARD_ZONE", "Asia/Seoul")
 ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")
 READ_VIEW_URL = environment.url("READ_VIEW_URL", ("http", "https"), "http://127.0.0.1:8004")

@@ -61,10 +61,12 @@ def handlers(zone: ZoneInfo) -> dict[str, Handler]:
         article_types.HIDDEN: deleted,
         article_types.LIKED: liked,
         article_types.UNLIKED: liked,
+        article_types.LIKES_COUNTED: liked,
         article_types.VIEWED: viewed,
         comment_types.CREATED: commented,
         comment_types.UPDATED: commented,
         comment_types.DELETED: commented,
+        comment_types.COUNTED: commented,
     }
 
 

@@ -58,6 +58,15 @@ def commented(document: Document, envelope: Envelope) -> Document:
     return take_comments(document, data["comment_count"], data["comment_version"], written_at)
 
 
+def comments_counted(document: Document, envelope: Envelope) -> Document:
+    """It replaces the time of the last comment, which may be that of one that a restored database has lost."""
+    data = envelope.data
+    if data["comment_version"] < version(document.get("comments")):
+        return document
+    others = {name: part for name, part in document.items() if name != LAST_COMMENT}
+    return take_comments(others, data["comment_count"], data["comment_version"], data["last_comment_at"])
+
+
 def named(document: Document, envelope: Envelope) -> Document:
     return take(document, "account", {"version": envelope.data["version"], "name": envelope.data["name"]})
 
@@ -76,9 +85,11 @@ HANDLERS: dict[str, Handler] = {
     article_types.MODERATED: moderated,
     article_types.LIKED: liked,
     article_types.UNLIKED: liked,
+    article_types.LIKES_COUNTED: liked,
     comment_types.CREATED: commented,
     comment_types.UPDATED: commented,
     comment_types.DELETED: commented,
+    comment_types.COUNTED: comments_counted,
     user_types.CREATED: named,
     user_types.DELETED: left,
 }

@@ -57,6 +57,7 @@ TEMPLATES = [
 DATABASES = {"default": environment.database()}
 # A topic that the broker creates by itself has too few partitions, and deletes old events.
 OUTBOX_CREATES_TOPICS = False
+REPUBLISH = "board_web.republishing.PUBLISHER"
 
 ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")
 COMMENT_URL = environment.url("COMMENT_URL", ("http", "https"), "http://127.0.0.1:8002")
@@ -66,7 +67,7 @@ READ_VIEW_URL = environment.url("READ_VIEW_URL", ("http", "https"), "http://127.
 LANGUAGE_CODE = "ko"
 LANGUAGES = [("ko", "한국어"), ("en", "English")]
 LANGUAGE_COOKIE_NAME = "language"
-TIME_ZONE = environment.zone("BOARD_ZONE", "Asia/Seoul")
+TIME_ZONE = BOARD_ZONE = environment.zone("BOARD_ZONE", "Asia/Seoul")
 
 # Each web process collects its static files into a directory of its own when it starts, and removes it at its end.
 STATIC_URL = "/static/"

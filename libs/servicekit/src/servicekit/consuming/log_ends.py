@@ -12,16 +12,17 @@ from servicekit.project import kafka_options
 # The time-out of each request, and for a consumer that is just reading the last records.
 TIMEOUT_SECONDS = 2.0
 POLL_SECONDS = 0.1
+READ_AHEAD_KB = 2048
 
 
 class TopicMissing(Exception):
     """A topic does not exist."""
 
 
-def reader(bootstrap_servers: str, name: str, *, tells_end: bool = False) -> Consumer:
+def reader(bootstrap_servers: str, name: str, *, tells_end: bool = False, is_quiet: bool = False) -> Consumer:
     """A consumer that is in no group: the client wants a group.id, and nothing is committed to it.
 
-    `tells_end`: it returns a message with an error at the end of each partition.
+    `tells_end`: it returns a message with an error at the end of each partition. `is_quiet`: it logs no trouble with brokers.
     """
     return Consumer(
         {
@@ -32,6 +33,12 @@ def reader(bootstrap_servers: str, name: str, *, tells_end: bool = False) -> Con
             # Otherwise records deleted during the read would be skipped silently.
             "auto.offset.reset": "error",
             "enable.partition.eof": tells_end,
+            # Otherwise the client fetches 64 MB ahead, and pauses for a second when it has them.
+            "queued.max.messages.kbytes": READ_AHEAD_KB,
+            "fetch.queue.backoff.ms": 10,
+            # The next assignment waits for the Fetch at the end of the last one.
+            "fetch.wait.max.ms": 100,
+            **({"log_level": 0} if is_quiet else {}),
         }
     )
 

@@ -12,6 +12,7 @@ class Step:
     """From one position to the next: `expected` is the position that the consumer assumes before this record.
 
     `is_repeated`: the record was passed over, and takes effect now. The position stays as it is, whatever it is.
+    `is_restated`: the record is republished. Unless it changes something, it is no news.
     """
 
     topic: str
@@ -19,6 +20,7 @@ class Step:
     expected: int
     next: int
     is_repeated: bool = False
+    is_restated: bool = False
 
 
 class Positions(Protocol):

@@ -5,7 +5,7 @@ a projection need no client.
 """
 
 from collections.abc import Callable, Container, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from django.conf import settings
 from django.utils.module_loading import import_string
@@ -60,6 +60,8 @@ class Projecting:
             after = handler(document or {}, envelope)
             return None if after == document else replace_document(self._projection.change, document, after)
 
+        if envelope.republished is not None:
+            step = replace(step, is_restated=True)
         self.store.apply(step, KINDS[envelope.type].subject, envelope.subject, decide, int(envelope.time.timestamp() * 1000))
 
 

@@ -1,4 +1,4 @@
-"""Rebuilds a projection from offset 0 next to the live one, and swaps it in.
+"""Rebuilds a projection from the whole log next to the live one, and swaps it in, unless the log is not complete.
 
 The live one is updated meanwhile. After the swap its consumer finds an unexpected position, and continues from there. Dead
 letters of the live one are left out here as well. A worker automatically rebuilds a projection whose documents have an older
@@ -8,8 +8,8 @@ shape than its release writes.
 import logging
 import threading
 import time
-from collections.abc import Callable, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
 
 from confluent_kafka import KafkaException, Message, TopicPartition
@@ -18,17 +18,22 @@ from redis.exceptions import LockError
 from redis.lock import Lock
 
 from servicekit.consuming.log_ends import TopicMissing, log_ranges, reader
-from servicekit.consuming.positions import DependencyDown, NewerShape, PositionMoved, Step
+from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Step
 from servicekit.consuming.projecting import DocumentProjection, configured_projection, live_store
 from servicekit.consuming.records import open_record
 from servicekit.consuming.runner import BRAKE_AFTER, POLL_SECONDS, Projection, read
 from servicekit.consuming.store import ProjectionStore
+from servicekit.consuming.topic_watch import replaced_topics
+from servicekit.consuming.topics import Topics
 from servicekit.envelope import BadEvent, NewerVersion, UnknownType
+from servicekit.republishing import marks
 
 log = logging.getLogger(__name__)
 TIMEOUT_SECONDS = 30.0
 # Extended after each read. A killed worker blocks the next one for this long.
 LOCK_SECONDS = 15.0
+# For another rebuild to end.
+WAIT_SECONDS = 1800.0
 # How long a worker waits before it tries again: a rebuild reads the whole log.
 RETRY_SECONDS = (5.0, 30.0, 120.0, 600.0)
 
@@ -51,14 +56,23 @@ def rebuild(
     live: ProjectionStore,
     make_projection: Callable[[ProjectionStore], Projection],
     stop: threading.Event | None = None,
+    *,
+    is_republished: bool = False,
+    progress: Callable[[int, int], None] = lambda done, total: None,
 ) -> Rebuilt:
-    """Build, swap, remove the old one. `stop` ends it early. RebuildFailed, DependencyDown, KafkaException."""
-    with live.rebuild_lock(LOCK_SECONDS) as lock:
+    """Build, swap, remove the old one. RebuildFailed, DependencyDown, KafkaException.
+
+    `stop` ends it early. `is_republished`: just now, so the live positions prove nothing, and another rebuild is waited for.
+    `progress` is told how many of how many records are read.
+    """
+    with live.rebuild_lock(LOCK_SECONDS, WAIT_SECONDS if is_republished else 0) as lock:
         if lock is None:
             raise RebuildFailed("another rebuild is running")
         built = live.next_generation()
         try:
-            found = _Filling(make_projection(built), lock, stop or threading.Event()).run(bootstrap_servers, topics)
+            filling = _Filling(make_projection(built), lock, stop or threading.Event(), progress)
+            found = filling.run(bootstrap_servers, topics)
+            _require_complete(bootstrap_servers, filling.coverages, live, is_republished)
         except Exception as error:
             # After these two errors another rebuild may already write to the same generation.
             if not isinstance(error, LockError | PositionMoved):
@@ -73,11 +87,30 @@ def rebuild(
         return found
 
 
-class _Filling:
-    """One run through the log."""
+def _require_complete(
+    bootstrap_servers: str, coverages: Mapping[Partition, marks.Coverage], live: ProjectionStore, is_republished: bool
+) -> None:
+    """By the log's own marks, and by what the live projection has seen of it. RebuildFailed."""
+    topics = sorted({topic for topic, _ in coverages})
+    replaced = replaced_topics(Topics(bootstrap_servers, "rebuild").describe(topics), live)
+    lacks = [lack for (topic, _), coverage in coverages.items() if (lack := coverage.lack(is_replaced=topic in replaced))]
+    # Read before the ends, which are then no lower in a log that has lost nothing.
+    positions = live.positions([partition for partition in coverages if partition[0] not in replaced and not is_republished])
+    with closing(reader(bootstrap_servers, "rebuild")) as consumer:
+        ranges = log_ranges(consumer, topics, TIMEOUT_SECONDS)
+    for (topic, number), position in positions.items():
+        if (position or 0) > (end := ranges[topic, number].stop):
+            lacks.append(f"{topic}-{number} ends at offset {end}, and the projection has read it up to {position}")
+    if lacks:
+        raise RebuildFailed(f"{lacks[0]}. The projection stays as it is; {marks.REMEDY}")
 
-    def __init__(self, projection: Projection, lock: Lock, stop: threading.Event) -> None:
-        self._projection, self._lock, self._stop = projection, lock, stop
+
+class _Filling:
+    """One run through the log. `coverages`: what the marks of each partition say."""
+
+    def __init__(self, projection: Projection, lock: Lock, stop: threading.Event, progress: Callable[[int, int], None]) -> None:
+        self._projection, self._lock, self._stop, self._progress = projection, lock, stop, progress
+        self.coverages: dict[Partition, marks.Coverage] = {}
         self._found = Rebuilt()
         self._failed_in_a_row = 0
 
@@ -85,13 +118,11 @@ class _Filling:
         consumer = reader(bootstrap_servers, "rebuild")
         try:
             ranges = log_ranges(consumer, topics, TIMEOUT_SECONDS)
-            for begun, offsets in ranges.items():
-                if offsets.start > 0:
-                    raise RebuildFailed(
-                        f"{begun[0]}-{begun[1]} begins at offset {offsets.start}: older events are deleted and would be missing. "
-                        "Set retention.ms=-1 for topics that projections are built from"
-                    )
             positions = self._projection.store.begin(ranges)
+            for begun, offsets in ranges.items():
+                self.coverages[begun] = marks.Coverage(begun, offsets.start)
+                self._projection.store.skip(Step(*begun, positions[begun], offsets.start))
+                positions[begun] = offsets.start
             consumer.assign([TopicPartition(*partition, offset) for partition, offset in positions.items()])
             left = {partition for partition, offsets in ranges.items() if positions[partition] < offsets.stop}
             heard_at = time.monotonic()
@@ -114,6 +145,7 @@ class _Filling:
                     positions[partition] = offset + 1
                     if offset + 1 >= ranges[partition].stop:
                         left.discard(partition)
+                self._progress(self._found.records, sum(map(len, ranges.values())))
             self._projection.store.mark_ends(ranges)
             return self._found
         finally:
@@ -125,6 +157,7 @@ class _Filling:
         try:
             envelope = open_record(message, self._projection.types)
         except UnknownType:
+            self.coverages[step.topic, step.partition].take(message)
             self._projection.store.skip(step)
             return
         except BadEvent as bad:

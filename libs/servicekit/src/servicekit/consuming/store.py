@@ -244,7 +244,8 @@ class ProjectionStore:
             # Also when it changes nothing, because its origin was asked before it came. A repeated one is hardly the last.
             address = f"{step.topic}:{step.partition}:{step.next - 1}"
             pipe.set(f"{prefix}:{generation.key('event', *aggregate)}", address, nx=step.is_repeated)
-            self._publish(pipe, aggregate[1], change.document if change is not None else document or {})
+            if change is not None or not step.is_restated:
+                self._publish(pipe, aggregate[1], change.document if change is not None else document or {})
         pipe.execute()
         return change.document if change is not None else document
 
@@ -376,10 +377,10 @@ class ProjectionStore:
     # Generations.
 
     @contextmanager
-    def rebuild_lock(self, seconds: float) -> Iterator[Lock | None]:
+    def rebuild_lock(self, seconds: float, wait_seconds: float = 0) -> Iterator[Lock | None]:
         """The lock of the worker that builds the next generation; it expires unless extended in time. None: taken."""
         with _guarded():
-            lock = self._client.lock(f"{self._name}:rebuild", timeout=seconds, blocking=False)
+            lock = self._client.lock(f"{self._name}:rebuild", timeout=seconds, blocking_timeout=wait_seconds)
             if not lock.acquire():
                 yield None
                 return

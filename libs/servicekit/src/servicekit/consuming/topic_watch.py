@@ -7,7 +7,7 @@ run beside the consumer, which then never waits for it.
 import logging
 import threading
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from confluent_kafka import KafkaException
 from django.conf import settings
@@ -19,7 +19,7 @@ from servicekit.consuming.topics import Topic, Topics
 
 log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 5.0
-NOTE = "topic-ids"
+NOTE, REPLACED = "topic-ids", "replaced-topics"
 
 
 class TopicWatch:
@@ -54,6 +54,7 @@ class TopicWatch:
         known = self._store.noted(NOTE) or {}
         for name, topic in found.items():
             if known.get(name, topic.id) != topic.id:
+                self._store.note(REPLACED, (self._store.noted(REPLACED) or {}) | {name: topic.id})
                 self._rewind(name)
                 log.error(
                     "the topic %s was replaced, and is read from its beginning; a rebuild would lack its former events", name
@@ -67,6 +68,12 @@ class TopicWatch:
         for partition, position in self._store.positions([one for one in self._partitions if one[0] == name]).items():
             if position:
                 self._store.skip(Step(*partition, position, 0))
+
+
+def replaced_topics(found: Mapping[str, Topic], store: ProjectionStore) -> set[str]:
+    """Those of them that this projection has read in a former life of theirs. DependencyDown."""
+    known, noticed = store.noted(NOTE) or {}, store.noted(REPLACED) or {}
+    return {name for name, topic in found.items() if name in noticed or known.get(name, topic.id) != topic.id}
 
 
 def _fault(name: str, partitions: int, topic: Topic | None) -> str | None:

@@ -7,4 +7,4 @@ class OutboxConfig(AppConfig):
     name = "servicekit.outbox"
     label = "servicekit_outbox"
     default_auto_field = "django.db.models.BigAutoField"
-    worker_components = ("servicekit.outbox.relay.make_relay",)
+    worker_components = ("servicekit.outbox.relay.make_relay", "servicekit.republishing.watch.make_log_watch")

@@ -5,7 +5,7 @@ row that fails. Rows of different keys travel together.
 """
 
 from collections import defaultdict, deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
@@ -17,16 +17,21 @@ from servicekit.outbox.refusals import OF_EVENT, OF_TOPIC
 POLL_SECONDS = 0.05
 # The rows of one topic and key that are not acknowledged yet, oldest first.
 Rows = deque[OutboxEvent]
+MoreHeaders = Callable[[OutboxEvent], list[tuple[str, str]]]
 
 
 class Delivery:
-    """Call `advance` until `is_done`. `refused`: rows with the name of their error. `errors`: those that may pass."""
+    """Call `advance` until `is_done`. `refused`: rows with the name of their error. `errors`: those that may pass.
 
-    def __init__(self, producer: Producer, rows: Sequence[OutboxEvent]) -> None:
+    `placed`: acknowledged rows with their partition and offset.
+    """
+
+    def __init__(self, producer: Producer, rows: Sequence[OutboxEvent], headers: MoreHeaders = lambda row: []) -> None:
         self.acknowledged: list[int] = []
+        self.placed: list[tuple[OutboxEvent, int, int]] = []
         self.refused: dict[OutboxEvent, str] = {}
         self.errors: list[str] = []
-        self._producer = producer
+        self._producer, self._headers = producer, headers
         by_key: dict[tuple[str, str], Rows] = defaultdict(deque)
         for row in rows:
             by_key[row.topic, row.key].append(row)
@@ -56,7 +61,7 @@ class Delivery:
                 row.topic,
                 key=row.key.encode(),
                 value=bytes(row.value),
-                headers=[("content-type", CONTENT_TYPE)],
+                headers=[("content-type", CONTENT_TYPE), *self._headers(row)],
                 on_delivery=partial(self._reported, rows, is_alone),
             )
         except KafkaException as error:
@@ -66,12 +71,16 @@ class Delivery:
         else:
             self._in_flight += 1
 
-    def _reported(self, rows: Rows, is_alone: bool, error: KafkaError | None, message: Message) -> None:
+    def _reported(self, rows: Rows, is_alone: bool, error: KafkaError | None, message: Message | None) -> None:
         self._in_flight -= 1
         if error is not None:
             self._failed(rows, error, is_alone=is_alone)
             return
-        self.acknowledged.append(rows.popleft().id)
+        row = rows.popleft()
+        self.acknowledged.append(row.id)
+        # A broker that recognises a repeated batch may not know its offset any more.
+        if message is not None and (offset := message.offset()) is not None and offset >= 0:
+            self.placed.append((row, int(message.partition() or 0), offset))
         if rows:
             self._ready.append(rows)
 

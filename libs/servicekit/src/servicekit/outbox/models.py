@@ -1,4 +1,4 @@
-"""Events that wait to be sent, the lease of the relay, and the keys of completed requests."""
+"""Events that wait to be sent, the lease of the relay, the keys of completed requests, and what is known of the log."""
 
 from django.db import models
 
@@ -52,3 +52,46 @@ class IdempotencyKey(models.Model):
             models.UniqueConstraint(fields=["caller_id", "key"], name="idempotency_key_of_caller")
         ]
         indexes = [models.Index(fields=["created_at"], name="idempotency_key_age")]  # noqa: RUF012
+
+
+class LogStanding(models.Model):
+    """One row: who this database is to the log, and whether the two agree. See `ledger`."""
+
+    only = models.PositiveSmallIntegerField(primary_key=True, default=1)
+    database = models.UUIDField()
+    # Null for a database that has published before there was this row.
+    created_at = models.DateTimeField(null=True)
+    # The highest id of a sent event; its row may be deleted.
+    highest_sent = models.BigIntegerField(default=0)
+    # Whether the log has ever been examined to its end.
+    is_examined = models.BooleanField(default=False)
+    # Empty while log and database agree.
+    fault = models.CharField(max_length=20, default="")
+    evidence = models.TextField(default="")
+    noticed_at = models.DateTimeField(null=True)
+    # Grows with each fault and each repair: a finding that was made before is void.
+    revision = models.BigIntegerField(default=0)
+
+    class Meta:
+        db_table = "log_standing"
+
+
+class LogPosition(models.Model):
+    """What the database remembers of one partition."""
+
+    topic = models.CharField(max_length=249)
+    partition = models.IntegerField()
+    topic_id = models.CharField(max_length=100, default="")
+    # The offset behind the last sent event, and a digest of that event.
+    sent = models.BigIntegerField(default=0)
+    digest = models.CharField(max_length=32, default="")
+    # Before this offset every event of the service is known to come from this database.
+    examined = models.BigIntegerField(default=0)
+    # Where the last complete republish began: the log may start anywhere up to here.
+    covered = models.BigIntegerField(default=0)
+
+    class Meta:
+        db_table = "log_position"
+        constraints = [  # noqa: RUF012 - Django's own shape
+            models.UniqueConstraint(fields=["topic", "partition"], name="log_position_of_partition")
+        ]

@@ -74,23 +74,29 @@ def publish(event: NewEvent | str, *after_topic: NewEvent, time: datetime | None
         raise TransactionManagementError(
             "an event is published in the transaction that changes the rows: inside of transaction.atomic() or unit_of_work()"
         )
+    outbox_row(event, time or now()).save()
+    transaction.on_commit(wake_relay, robust=True)
+
+
+def outbox_row(event: NewEvent, time: datetime, *, republished: datetime | None = None) -> OutboxEvent:
+    """The event in its envelope, not saved yet. ValueError, BadEvent."""
     aggregate, version = event.aggregate if isinstance(event.aggregate, tuple) else (event.aggregate, event.aggregateversion)
     envelope = Envelope(
         id=str(uuid.uuid4()),
         source=event.source or service_name(),
         type=event.type,
         dataversion=event.dataversion,
-        time=time or now(),
+        time=time,
         subject=str(event.subject),
         aggregate=aggregate,
         aggregateversion=version,
         correlationid=require_id(),
         data=event.data,
+        republished=republished,
     )
     row = OutboxEvent(topic=topic_of(event.type, event.topic), key=envelope.subject, value=encode(envelope))
     _check_sendable(row)
-    row.save()
-    transaction.on_commit(wake_relay, robust=True)
+    return row
 
 
 def _check_sendable(row: OutboxEvent) -> None:

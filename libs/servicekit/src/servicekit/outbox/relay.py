@@ -17,11 +17,11 @@ from datetime import timedelta
 from typing import Any
 
 from confluent_kafka import KafkaException, Producer
-from django.db import Error, close_old_connections, connection
+from django.db import Error, close_old_connections, connection, transaction
 from django.utils import timezone
 
 from servicekit import crash_points
-from servicekit.outbox import refusals
+from servicekit.outbox import ledger, refusals
 from servicekit.outbox.delivery import Delivery
 from servicekit.outbox.lease import hold, release
 from servicekit.outbox.models import IdempotencyKey, OutboxEvent
@@ -130,23 +130,26 @@ class Relay:
             self._refused = refusals.summary()
             return 0
         crash_points.reach("outbox.before-send")
-        delivery = self._send(rows)
+        sending = ledger.Sending() if ledger.is_kept() else None
+        delivery = self._send(rows, sending)
         if delivery.acknowledged:
             crash_points.reach("outbox.after-send-before-mark")
-        with turn():
+        with turn(), transaction.atomic():
             OutboxEvent.objects.filter(id__in=delivery.acknowledged).update(sent_at=timezone.now(), refusal="", retry_at=None)
             refusals.mark(delivery.refused)
+            if sending is not None:
+                sending.record(delivery.acknowledged, delivery.placed)
         if delivery.refused or self._refused:
             self._refused = refusals.summary()
         if delivery.errors:
             raise DeliveryFailed(delivery.errors[0], len(rows) - len(delivery.acknowledged))
         return len(rows)
 
-    def _send(self, rows: Sequence[OutboxEvent]) -> Delivery:
+    def _send(self, rows: Sequence[OutboxEvent], sending: ledger.Sending | None) -> Delivery:
         """Until each row is acknowledged, has failed, or is behind one that has."""
         if self._producer is None:
             self._producer = self._producer_factory()
-        delivery = Delivery(self._producer, rows)
+        delivery = Delivery(self._producer, rows, sending.headers) if sending is not None else Delivery(self._producer, rows)
         heard_at, stop_at = time.monotonic(), math.inf
         while not delivery.is_done():
             if time.monotonic() > min(heard_at + FLUSH_SECONDS, stop_at):

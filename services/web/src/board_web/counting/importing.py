@@ -32,8 +32,7 @@ def views_import(records: Iterable[dict[str, Any]]) -> int:
             given.is_valid(raise_exception=True)
             fields = given.validated_data
             views = counted.setdefault(fields["article_id"], Views(article_id=fields["article_id"]))
-            views.view_count = fields["view_count"]
-            views.view_version += 1
+            views.change(fields["view_count"], fields["counted_at"])
             publish(events.viewed(views), time=fields["counted_at"])
         Views.objects.bulk_create(counted.values())
     return count

@@ -19,6 +19,7 @@ log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 1.0
 # A batch is dropped right after it was written, so only a Valkey that was off for longer than this may bring it back.
 NOTE_KEPT = timedelta(days=1)
+COUNTS = ("view_count", "view_version", "first_day_count", "first_day_version", "first_day_at")
 
 
 class ViewCounter:
@@ -70,9 +71,8 @@ def write(batch: valkey.Batch) -> dict[int, int]:
             Views.objects.bulk_create([Views(article_id=one) for one in batch.views], ignore_conflicts=True)
             changed = list(Views.objects.select_for_update().filter(article_id__in=batch.views).order_by("article_id"))
             for views in changed:
-                views.view_count += batch.views[views.article_id]
-                views.view_version += 1
-            Views.objects.bulk_update(changed, ["view_count", "view_version"])
+                views.change(views.view_count + batch.views[views.article_id], time)
+            Views.objects.bulk_update(changed, COUNTS)
             for views in changed:
                 publish(events.viewed(views), time=time)
     except IntegrityError:

@@ -1,5 +1,7 @@
-"""`manage.py rebuild`: rebuild this service's projection from offset 0 and swap it in."""
+"""`manage.py rebuild`: rebuild this service's projection from the whole log and swap it in."""
 
+import json
+from argparse import ArgumentParser
 from typing import Any
 
 from confluent_kafka import KafkaException
@@ -9,20 +11,39 @@ from django.core.management.base import BaseCommand, CommandError
 from servicekit.consuming.positions import DependencyDown
 from servicekit.consuming.projecting import configured_projection, live_store
 from servicekit.consuming.rebuild import RebuildFailed, rebuild
+from servicekit.management.progress import ProgressLines
 
 
 class Command(BaseCommand):
-    help = "Rebuild the projection from offset 0 next to the live one, and replace it."
+    help = "Rebuild the projection from the whole log next to the live one, and replace it."
     requires_system_checks: list[str] = []  # noqa: RUF012 - Django's own shape
+
+    def add_arguments(self, parser: ArgumentParser) -> None:
+        parser.add_argument(
+            "--republished",
+            action="store_true",
+            help="all services have just republished: the log may end before the live positions; wait for another rebuild",
+        )
+        parser.add_argument("--json", action="store_true", help="print the progress and then the result as lines of JSON")
 
     def handle(self, *args: Any, **options: Any) -> None:
         if settings.PROJECTION is None:
             raise CommandError(f"{settings.SERVICE} has no projection")
         projection = configured_projection()
         try:
-            rebuilt = rebuild(settings.KAFKA_BOOTSTRAP_SERVERS, projection.topics, live_store(), projection.into)
+            rebuilt = rebuild(
+                settings.KAFKA_BOOTSTRAP_SERVERS,
+                projection.topics,
+                live_store(),
+                projection.into,
+                is_republished=options["republished"],
+                progress=ProgressLines(self.stdout, is_wanted=options["json"]),
+            )
         except (RebuildFailed, DependencyDown, KafkaException) as error:
             raise CommandError(str(error)) from error
+        if options["json"]:
+            self.stdout.write(json.dumps(vars(rebuilt)))
+            return
         self.stdout.write(f"rebuilt {settings.SERVICE} from {rebuilt.records} records")
         for record in rebuilt.left_out:
             self.stdout.write(f"left out: {record}")

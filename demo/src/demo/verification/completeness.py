@@ -1,0 +1,42 @@
+"""Whether a partition has the whole state, by the marks of republishes in it (`docs/adr/0048`), without the services' code."""
+
+from dataclasses import dataclass, field
+from typing import Any
+
+# Who publishes on each topic.
+SOURCES = {"article-topic": ("board/article", "board/web"), "comment-topic": ("board/comment",), "user-topic": ("board/web",)}
+BEGAN, ENDED, INCOMPLETE = MARKS = ("log.republish-began", "log.republish-ended", "log.incomplete")
+
+
+@dataclass
+class Completeness:
+    """The marks of one partition, whose log begins at `start`. Times are RFC 3339 in UTC, so they compare as texts."""
+
+    topic: str
+    start: int
+    # (source, run) -> its time, and the complaint that it answers.
+    _begun: dict[tuple[str, str], tuple[str, dict[str, Any] | None]] = field(default_factory=dict)
+    # By source: when its last whole republish began, and its complaint that none has answered.
+    _whole: dict[str, str] = field(default_factory=dict)
+    _complaints: dict[str, dict[str, Any]] = field(default_factory=dict)
+
+    def take(self, mark: dict[str, Any]) -> None:
+        """KeyError, TypeError."""
+        source, time = str(mark["source"]), str(mark["time"])
+        if mark["type"] == INCOMPLETE:
+            if time > self._whole.get(source, ""):
+                self._complaints[source] = {"time": time, "reason": mark["data"]["reason"]}
+        elif mark["type"] == BEGAN:
+            self._begun[source, mark["data"]["run"]] = time, self._complaints.get(source)
+        elif (source, mark["data"]["run"]) in self._begun:
+            self._whole[source], answered = self._begun[source, mark["data"]["run"]]
+            complaint = self._complaints.get(source)
+            if complaint is not None and (complaint is answered or complaint["time"] <= self._whole[source]):
+                del self._complaints[source]
+
+    def lack(self) -> str | None:
+        """Why it is not complete; None when it is."""
+        for source, complaint in self._complaints.items():
+            return f"does not have the state of {source}: {complaint['reason']}"
+        missing = [source for source in SOURCES.get(self.topic, ()) if source not in self._whole]
+        return f"begins at offset {self.start}, without the state of {' and '.join(missing)}" if self.start and missing else None

@@ -1,0 +1,62 @@
+"""`manage.py republish`: publish the present state of this service's database again."""
+
+import json
+from argparse import ArgumentParser
+from contextlib import closing
+from typing import Any
+
+from confluent_kafka import KafkaException
+from django.core.management.base import BaseCommand, CommandError
+
+from servicekit.consuming.log_ends import TopicMissing
+from servicekit.envelope import format_time
+from servicekit.management.progress import ProgressLines
+from servicekit.outbox import ledger
+from servicekit.project import service_name
+from servicekit.republishing.examining import Examiner
+from servicekit.republishing.run import RepublishFailed, Result, republish
+from servicekit.republishing.tables import configured_publisher
+
+
+class Command(BaseCommand):
+    help = "Publish the present state again, with versions above the log's where that has another. The worker must run."
+    requires_system_checks: list[str] = []  # noqa: RUF012 - Django's own shape
+
+    def add_arguments(self, parser: ArgumentParser) -> None:
+        mode = parser.add_mutually_exclusive_group()
+        mode.add_argument("--check", action="store_true", help="publish nothing; exit status 1 if log and database disagree")
+        mode.add_argument("--routine", action="store_true", help="only if log and database agree")
+        mode.add_argument("--accept-loss", action="store_true", help="even if the log is all that is left of a lost database")
+        parser.add_argument("--json", action="store_true", help="print the progress and then the result as lines of JSON")
+
+    def handle(self, *args: Any, **options: Any) -> None:
+        if options["check"]:
+            self._check()
+            self.stdout.write("{}" if options["json"] else "the log and the database agree")
+            return
+        progress = ProgressLines(self.stdout, is_wanted=options["json"])
+        try:
+            result = republish(routine=options["routine"], accept_loss=options["accept_loss"], progress=progress)
+        except RepublishFailed as error:
+            raise CommandError(str(error)) from error
+        text = f"republished {result.events} events; corrected {result.raised} rows, deleted {result.deleted}"
+        self.stdout.write(_as_json(result) if options["json"] else text)
+
+    def _check(self) -> None:
+        publisher = configured_publisher()
+        if publisher is None:
+            raise CommandError(f"{service_name()} has no setting REPUBLISH")
+        try:
+            with closing(Examiner(publisher)) as examiner:
+                examiner.examine()
+        except (KafkaException, TopicMissing) as error:
+            raise CommandError(f"the log cannot be read: {error}") from error
+        if fault := ledger.describe(ledger.standing()):
+            raise CommandError(fault)
+
+
+def _as_json(result: Result) -> str:
+    begins: dict[str, dict[int, int]] = {}
+    for (topic, number), offset in sorted(result.begins.items()):
+        begins.setdefault(topic, {})[number] = offset
+    return json.dumps(vars(result) | {"run": format_time(result.run), "begins": begins})

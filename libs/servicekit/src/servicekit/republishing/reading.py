@@ -1,0 +1,52 @@
+"""Reading parts of the log without a consumer group."""
+
+import time
+from collections.abc import Generator, Mapping, Sequence
+from contextlib import closing
+
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
+
+from servicekit.consuming.log_ends import log_ranges, reader
+from servicekit.consuming.positions import Partition
+from servicekit.republishing.marks import Coverage
+
+TIMEOUT_SECONDS = 30.0
+POLL_SECONDS = 0.2
+Records = Generator[tuple[Partition, Message], None, None]
+
+
+def records(consumer: Consumer, ranges: Mapping[Partition, range], timeout_seconds: float = TIMEOUT_SECONDS) -> Records:
+    """The records at these offsets, those of a partition in order. KafkaException, also when nothing comes in time."""
+    left = {partition: offsets.stop for partition, offsets in ranges.items() if offsets}
+    consumer.assign([TopicPartition(*partition, ranges[partition].start) for partition in left])
+    try:
+        heard_at = time.monotonic()
+        while left:
+            message = consumer.poll(POLL_SECONDS)
+            if message is None:
+                if time.monotonic() - heard_at > timeout_seconds:
+                    raise KafkaException(KafkaError(KafkaError._TIMED_OUT, f"nothing came from {sorted(left)}"))
+                continue
+            if (error := message.error()) is not None:
+                raise KafkaException(error)
+            partition, offset = (str(message.topic()), int(message.partition() or 0)), int(message.offset() or 0)
+            if offset < left.get(partition, 0):
+                yield partition, message
+                heard_at = time.monotonic()
+            if offset + 1 >= left.get(partition, 0):
+                left.pop(partition, None)
+    finally:
+        consumer.unassign()
+
+
+def safe_cuts(bootstrap_servers: str, topics: Sequence[str]) -> dict[Partition, int]:
+    """For each partition that every source has republished to, the offset before which no record is needed.
+
+    TopicMissing, KafkaException.
+    """
+    with closing(reader(bootstrap_servers, "republish")) as consumer:
+        ranges = log_ranges(consumer, topics, TIMEOUT_SECONDS)
+        coverages = {partition: Coverage(partition, offsets.start) for partition, offsets in ranges.items()}
+        for partition, message in records(consumer, ranges):
+            coverages[partition].take(message)
+    return {partition: cut for partition, coverage in coverages.items() if (cut := coverage.safe_cut()) is not None}

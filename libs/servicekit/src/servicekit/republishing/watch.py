@@ -1,0 +1,80 @@
+"""The component of a worker that notices a lost, older or cut log, and a lost or older database.
+
+A fault is a warning: the worker stays ready, and writes go on. It is logged, and marked in the log so that no rebuild trusts it.
+"""
+
+import logging
+import threading
+from contextlib import closing
+
+from confluent_kafka import KafkaException
+from django.db import Error, close_old_connections
+
+from servicekit.consuming.log_ends import TopicMissing
+from servicekit.outbox import ledger
+from servicekit.outbox.relay import make_producer
+from servicekit.republishing import marks
+from servicekit.republishing.examining import Examiner
+from servicekit.republishing.tables import Publisher, configured_publisher
+
+log = logging.getLogger(__name__)
+INTERVAL_SECONDS = 5.0
+# Of one examination, so that a worker stops in time.
+READING_SECONDS = 1.0
+
+
+class LogWatch:
+    """See the module."""
+
+    name = "log watch"
+
+    def __init__(self, publisher: Publisher) -> None:
+        self._publisher = publisher
+        self._warning: str | None = None
+        # The fault and the topics that this process has written marks for.
+        self._marked: object = None
+
+    def problem(self) -> str | None:
+        """Always None: the relay reports outages."""
+        return None
+
+    def warning(self) -> str | None:
+        return self._warning
+
+    def run(self, stop: threading.Event) -> None:
+        while not stop.is_set():
+            try:
+                # After an error the clients are new ones: they may remember leaders and epochs of another log.
+                with closing(Examiner(self._publisher)) as examiner:
+                    while not stop.is_set():
+                        close_old_connections()
+                        if self.check(examiner):
+                            stop.wait(INTERVAL_SECONDS)
+            except (KafkaException, TopicMissing, Error) as error:
+                log.debug("the log was not compared with the database: %s", error)
+                stop.wait(INTERVAL_SECONDS)
+
+    def check(self, examiner: Examiner) -> bool:
+        """Whether the whole log is examined. TopicMissing, KafkaException, DatabaseError."""
+        try:
+            is_done = examiner.examine(READING_SECONDS)
+        finally:
+            standing = ledger.standing()
+            warning = ledger.describe(standing)
+            if warning is not None and warning != self._warning:
+                log.error("%s", warning)
+            self._warning = warning
+        # Without the database the log is the only copy, and a rebuild from it is welcome.
+        if standing.noticed_at is not None and standing.fault != ledger.Fault.LOST_DATABASE:
+            to_mark = (standing.noticed_at, examiner.topic_ids)
+            if to_mark != self._marked:
+                mark = marks.make(marks.INCOMPLETE, self._publisher.source, standing.noticed_at, reason=ledger.cause(standing))
+                marks.write(make_producer(), examiner.topic_ids, mark)
+                self._marked = to_mark
+        return is_done
+
+
+def make_log_watch() -> LogWatch | None:
+    """For the worker of a service that has the setting REPUBLISH."""
+    publisher = configured_publisher()
+    return LogWatch(publisher) if publisher is not None else None

@@ -1,0 +1,19 @@
+"""Deleted articles leave a tombstone."""
+
+from django.db import migrations, models
+
+
+class Migration(migrations.Migration):
+    dependencies = [("article", "0006_board_order")]
+    operations = [
+        migrations.CreateModel(
+            "Tombstone",
+            [
+                ("id", models.BigIntegerField(primary_key=True, serialize=False)),
+                ("board_id", models.BigIntegerField()),
+                ("created_at", models.DateTimeField()),
+                ("version", models.PositiveBigIntegerField()),
+            ],
+            options={"db_table": "article_tombstone"},
+        )
+    ]

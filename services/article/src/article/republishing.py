@@ -1,0 +1,74 @@
+"""The present state of all articles as events: see `servicekit.republishing`."""
+
+from collections.abc import Iterator, Mapping
+from datetime import datetime
+from typing import Any
+
+from events import article as types
+from servicekit.republishing.tables import Fact, Logged, Publisher, Restated, Table, first_count, is_recent, set_versions
+
+from article import events
+from article.models import Article, Tombstone
+
+
+class Articles(Table):
+    """Text, likes and moderation have versions of their own. A deleted article is published again from its tombstone."""
+
+    models = (Article, Tombstone)
+    types = frozenset(
+        {
+            *(types.CREATED, types.UPDATED, types.HIDDEN, types.DELETED),
+            *(types.LIKED, types.UNLIKED, types.LIKES_COUNTED, types.MODERATED),
+        }
+    )
+
+    def fact(self, event_type: str, data: Mapping[str, Any]) -> Fact:
+        article_id = int(data["article_id"])
+        if "like_count" in data:
+            return Fact(article_id, types.LIKES, data["like_count"], is_count=True)
+        if event_type == types.MODERATED:
+            return Fact(article_id, types.MODERATION, [data["locked"], data["pinned"]])
+        said = [data.get(name) for name in ("board_id", "title", "content", "modified_at", "reason")]
+        keep = {"board_id": data["board_id"], "created_at": data["created_at"]}
+        return Fact(article_id, types.ARTICLE, None if event_type == types.DELETED else said, keep)
+
+    def restate(self, logged: Mapping[int, Logged]) -> Iterator[Restated]:
+        articles = {one.id: one for one in Article.objects.select_for_update().filter(id__in=logged).order_by("id")}
+        tombstones = Tombstone.objects.in_bulk(logged.keys() - articles.keys())
+        for article_id, in_log in logged.items():
+            if article_id in articles:
+                yield from _present(articles[article_id], in_log)
+            elif tombstone := tombstones.get(article_id) or _tombstone_from(article_id, in_log):
+                in_log.note_deletion(events.deleted(tombstone))
+                set_versions(tombstone, version=in_log.version_for(events.deleted(tombstone)))
+                yield Restated(events.deleted(tombstone))
+
+
+def _present(article: Article, in_log: Logged) -> Iterator[Restated]:
+    set_versions(
+        article,
+        version=in_log.version_for(events.updated(article)),
+        like_version=in_log.version_for(events.likes_counted(article.id, article.like_count, article.like_version)),
+        moderation_version=in_log.version_for(events.moderated(article)),
+    )
+    yield Restated(events.updated(article))
+    if article.moderation_version:
+        yield Restated(events.moderated(article))
+    if article.like_version:
+        times = article.likes.order_by("created_at").values_list("created_at", flat=True)
+        if first := in_log.first(types.LIKES, first_count(times) if is_recent(article.created_at) else None):
+            yield Restated(events.likes_counted(article.id, first.number, first.version), first.time)
+        yield Restated(events.likes_counted(article.id, article.like_count, article.like_version))
+
+
+def _tombstone_from(article_id: int, in_log: Logged) -> Tombstone | None:
+    """For an article that only the log has: one that the database has lost, or deleted before there were tombstones."""
+    said = in_log.parts.get(types.ARTICLE)
+    if said is None:
+        return None
+    board_id, created_at = int(said.keep["board_id"]), datetime.fromisoformat(said.keep["created_at"])
+    known = {"board_id": board_id, "created_at": created_at, "version": said.version}
+    return Tombstone.objects.get_or_create(id=article_id, defaults=known)[0]
+
+
+PUBLISHER = Publisher(types.SOURCE, [Articles()])

@@ -1,0 +1,69 @@
+"""The present state of all threads and comments as events: see `servicekit.republishing`."""
+
+from collections.abc import Collection, Iterator, Mapping
+from typing import Any
+
+from events import comment as types
+from servicekit.republishing.tables import Fact, Logged, Publisher, Restated, Table, first_count, is_recent, set_versions
+
+from comment import events
+from comment.models import Comment, Thread
+
+TEXT = "text"
+
+
+class Threads(Table):
+    """How many comments each article has."""
+
+    models = (Thread,)
+    types = frozenset({types.CREATED, types.UPDATED, types.DELETED, types.COUNTED})
+
+    def fact(self, event_type: str, data: Mapping[str, Any]) -> Fact:
+        return Fact(int(data["article_id"]), types.COMMENTS, data["comment_count"], is_count=True)
+
+    def restate(self, logged: Mapping[int, Logged]) -> Iterator[Restated]:
+        for article_id, thread in _locked(logged).items():
+            in_log = logged[article_id]
+            set_versions(thread, comment_version=in_log.version_for(events.counted(thread)))
+            if not thread.comment_version:
+                continue
+            counted = Comment.objects.filter(article_id=article_id, deleted=False, hidden_reason="")
+            times = counted.order_by("created_at").values_list("created_at", flat=True)
+            is_active = thread.last_comment_at is not None and is_recent(thread.last_comment_at)
+            if first := in_log.first(types.COMMENTS, first_count(times) if is_active else None):
+                then = Thread(article_id, first.number, first.version, thread.last_comment_at)
+                yield Restated(events.counted(then), first.time)
+            yield Restated(events.counted(thread))
+
+
+class Comments(Table):
+    """Their events have the version of their thread. A deleted or hidden one is named only while the log has its text."""
+
+    models = (Comment,)
+    types = frozenset({types.CREATED, types.UPDATED, types.DELETED})
+
+    def fact(self, event_type: str, data: Mapping[str, Any]) -> Fact:
+        return Fact(int(data["comment_id"]), TEXT, data.get("content"), {"article_id": data["article_id"]})
+
+    def restate(self, logged: Mapping[int, Logged]) -> Iterator[Restated]:
+        articles = {one: int(in_log.parts[TEXT].keep["article_id"]) for one, in_log in logged.items() if in_log.parts}
+        articles |= dict(Comment.objects.filter(id__in=logged).values_list("id", "article_id"))
+        threads = _locked(set(articles.values()))
+        # Read now that the locks are ours.
+        shown = Comment.objects.filter(deleted=False, hidden_reason="").in_bulk(articles)
+        for comment_id, article_id in sorted(articles.items()):
+            in_log, thread = logged[comment_id], threads[article_id]
+            comment = shown.get(comment_id) or Comment(id=comment_id, article_id=article_id)
+            event = events.created if comment_id in shown else events.deleted
+            if comment_id in shown or in_log.note_deletion(event(comment, thread)):
+                set_versions(thread, comment_version=in_log.version_for(event(comment, thread)))
+                yield Restated(event(comment, thread))
+
+
+def _locked(article_ids: Collection[int]) -> dict[int, Thread]:
+    """A thread that only the log has is made: its version must go on above the log's."""
+    Thread.objects.bulk_create([Thread(article_id=one) for one in sorted(article_ids)], ignore_conflicts=True)
+    return {one.article_id: one for one in Thread.objects.select_for_update().filter(pk__in=article_ids).order_by("pk")}
+
+
+PUBLISHER = Publisher(types.SOURCE, [Threads(), Comments()])

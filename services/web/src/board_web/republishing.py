@@ -1,0 +1,63 @@
+"""The present state of all accounts and counts of views as events: see `servicekit.republishing`."""
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from events import article as article_types
+from events import user as user_types
+from servicekit.republishing.tables import Count, Fact, Logged, Publisher, Restated, Table, set_versions
+
+from board_web.accounts import events as account_events
+from board_web.accounts.models import User
+from board_web.counting import events as counting_events
+from board_web.counting.models import Views
+
+NAME, STANDING = "name", "standing"
+
+
+class Accounts(Table):
+    """Name and standing share one version."""
+
+    models = (User,)
+    types = frozenset({user_types.CREATED, user_types.UPDATED, user_types.DELETED})
+
+    def fact(self, event_type: str, data: Mapping[str, Any]) -> Fact:
+        if event_type == user_types.UPDATED:
+            return Fact(int(data["user_id"]), STANDING, [data["is_staff"], data["suspended_reason"], data["suspended_until"]])
+        return Fact(int(data["user_id"]), NAME, data.get("name"))
+
+    def restate(self, logged: Mapping[int, Logged]) -> Iterator[Restated]:
+        users = {one.id: one for one in User.objects.select_for_update().filter(id__in=logged).order_by("id")}
+        for user_id, in_log in logged.items():
+            if (user := users.get(user_id)) is not None:
+                set_versions(user, version=in_log.version_for(account_events.created(user), account_events.updated(user)))
+                yield from map(Restated, account_events.state(user))
+            elif in_log.parts:
+                version = max(said.version for said in in_log.parts.values())
+                is_new = in_log.note_deletion(account_events.deleted(user_id, version))
+                yield Restated(account_events.deleted(user_id, version + is_new))
+
+
+class ViewCounts(Table):
+    """How often each article was read."""
+
+    models = (Views,)
+    types = frozenset({article_types.VIEWED})
+
+    def fact(self, event_type: str, data: Mapping[str, Any]) -> Fact:
+        return Fact(int(data["article_id"]), article_types.VIEWS, data["view_count"], is_count=True)
+
+    def restate(self, logged: Mapping[int, Logged]) -> Iterator[Restated]:
+        # A count that only the log has gets a row: its version must go on above the log's.
+        Views.objects.bulk_create([Views(article_id=one) for one in logged], ignore_conflicts=True)
+        for views in Views.objects.select_for_update().filter(pk__in=logged).order_by("pk"):
+            in_log = logged[views.article_id]
+            set_versions(views, view_version=in_log.version_for(counting_events.viewed(views)))
+            own = Count(views.first_day_at, views.first_day_version, views.first_day_count) if views.first_day_at else None
+            if first := in_log.first(article_types.VIEWS, own):
+                yield Restated(counting_events.viewed(Views(views.article_id, first.number, first.version)), first.time)
+            if views.view_version:
+                yield Restated(counting_events.viewed(views))
+
+
+PUBLISHER = Publisher(user_types.SOURCE, [Accounts(), ViewCounts()])

@@ -1,0 +1,165 @@
+"""A service's database and a broker of its own, each of which a test can copy, restore and lose."""
+
+import shutil
+import threading
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager
+from pathlib import Path
+from typing import Any
+
+import pytest
+from board_topics import create_topics
+from confluent_kafka import TopicPartition
+from confluent_kafka.admin import AdminClient
+from django.apps import apps
+from django.core.management import call_command
+from django.core.management.color import no_style
+from django.db import connection
+from events.catalog import CATALOG
+from events.topics import TOPICS
+from servicekit.consuming.log_ends import log_ranges, reader
+from servicekit.consuming.positions import Partition
+from servicekit.envelope import Envelope, decode
+from servicekit.outbox import ledger
+from servicekit.outbox.models import RelayLease
+from servicekit.outbox.relay import Relay
+from servicekit.republishing import marks
+from servicekit.republishing.examining import Examiner
+from servicekit.republishing.reading import records
+from servicekit.republishing.run import Result, republish
+from servicekit.republishing.tables import configured_publisher
+from servicekit.republishing.watch import LogWatch
+from tinykraft.testing import BrokerThread
+
+TIMEOUT_SECONDS = 60.0
+
+
+def _relay() -> Relay:
+    """One that need not wait for the lease of the one before."""
+    RelayLease.objects.all().delete()
+    return Relay()
+
+
+class Stores:
+    """Each method that reads the log sends what the outbox holds first."""
+
+    def __init__(self, directory: Path, settings: Any) -> None:
+        self._directory, self._settings = directory, settings
+        self._log = directory / "log"
+        self._broker = ExitStack()
+        self.new_database = connection.creation.serialize_db_to_string()
+
+    @property
+    def address(self) -> str:
+        return str(self._settings.KAFKA_BOOTSTRAP_SERVERS)
+
+    def start(self) -> None:
+        self._log.mkdir(exist_ok=True)
+        self._settings.KAFKA_BOOTSTRAP_SERVERS = self._broker.enter_context(BrokerThread(directory=self._log)).bootstrap_servers
+
+    def stop(self) -> None:
+        self._broker.close()
+
+    def lose_log(self) -> None:
+        self.stop()
+        shutil.rmtree(self._log, ignore_errors=True)
+        self.start()
+        create_topics(self.address)
+
+    def copy_log(self) -> Path:
+        self.send()
+        self.stop()
+        copy = shutil.copytree(self._log, self._directory / "copy")
+        self.start()
+        return copy
+
+    def restore_log(self, copy: Path) -> None:
+        self.stop()
+        shutil.rmtree(self._log)
+        shutil.copytree(copy, self._log)
+        self.start()
+
+    def cut_log(self, offsets: dict[Partition, int]) -> None:
+        admin = AdminClient({"bootstrap.servers": self.address})
+        for future in admin.delete_records([TopicPartition(*one, offset) for one, offset in offsets.items()]).values():
+            future.result(TIMEOUT_SECONDS)
+
+    def copy_database(self) -> str:
+        return str(connection.creation.serialize_db_to_string())
+
+    def restore_database(self, copy: str) -> None:
+        call_command("flush", verbosity=0, interactive=False, inhibit_post_migrate=True)
+        connection.creation.deserialize_db_from_string(copy)
+        with connection.cursor() as cursor:
+            for statement in connection.ops.sequence_reset_sql(no_style(), apps.get_models()):
+                cursor.execute(statement)
+
+    def send(self) -> None:
+        relay = _relay()
+        while relay.drain_once():
+            pass
+
+    def fault(self) -> str:
+        """What the worker notices, and marks in the log; empty for nothing."""
+        self.send()
+        publisher = configured_publisher()
+        assert publisher is not None
+        watch = LogWatch(publisher)
+        with closing(Examiner(publisher)) as examiner:
+            while not watch.check(examiner):
+                pass
+        assert watch.warning() == ledger.describe(ledger.standing())
+        return ledger.standing().fault
+
+    @contextmanager
+    def relaying(self) -> Iterator[None]:
+        stop = threading.Event()
+
+        def run() -> None:
+            relay = _relay()
+            while relay.drain_once() or not stop.wait(0.01):
+                pass
+            connection.close()
+
+        thread = threading.Thread(target=run)
+        thread.start()
+        try:
+            yield
+        finally:
+            stop.set()
+            thread.join(TIMEOUT_SECONDS)
+
+    def republish(self, **options: Any) -> Result:
+        with self.relaying():
+            return republish(**options)
+
+    def _read(self) -> tuple[dict[Partition, range], list[Any]]:
+        self.send()
+        with closing(reader(self.address, "test")) as consumer:
+            ranges = log_ranges(consumer, TOPICS, TIMEOUT_SECONDS)
+            return ranges, list(records(consumer, ranges))
+
+    def events(self, run: Result | None = None) -> list[Envelope]:
+        """Those of one republish, or all; in order for each key."""
+        found = [decode(message.value(), {*CATALOG, *marks.TYPES}) for _, message in self._read()[1]]
+        return [event for event in found if event.type in CATALOG and (run is None or event.republished == run.run)]
+
+    def lacks(self) -> list[str]:
+        """Why a rebuild would refuse."""
+        ranges, found = self._read()
+        coverages = {partition: marks.Coverage(partition, offsets.start) for partition, offsets in ranges.items()}
+        for partition, message in found:
+            coverages[partition].take(message)
+        return [lack for coverage in coverages.values() if (lack := coverage.lack())]
+
+
+@pytest.fixture
+def stores(database: Any, tmp_path: Path, settings: Any) -> Iterator[Stores]:
+    """The worker has seen both once."""
+    made = Stores(tmp_path, settings)
+    try:
+        made.lose_log()
+        assert made.fault() == ""
+        yield made
+    finally:
+        made.stop()
