@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 from demo.services import ROOT, SERVICES
-from running_board import RunningBoard
+from running_board import NO_LIMITS, RunningBoard
 from tinykraft.testing.ports import free_ports
 
 BROKER_PORTS = ("BROKER_PORT", "BROKER_2_PORT", "BROKER_3_PORT")
@@ -39,7 +39,7 @@ class Project:
 
     @property
     def environment(self) -> dict[str, str]:
-        return {**os.environ, **{name: str(port) for name, port in self.ports.items()}}
+        return {**os.environ, **NO_LIMITS, **{name: str(port) for name, port in self.ports.items()}}
 
     def run(self, *arguments: str) -> str:
         """What it said; AssertionError with that and the containers' last words when it failed."""

@@ -28,6 +28,8 @@ from waiting import wait_until
 ORIGINS = ("article", "comment")
 # Who writes when nobody else is named.
 AUTHOR = 1
+# The people of tests and benchmarks sign up as members do, and then post faster than anybody can type.
+NO_LIMITS = {"BOARD_POSTING_LIMITS": "off"}
 ANSWER_TIMEOUT_SECONDS = 30.0
 # Only tests that ask for more time than others reach it: three JVMs start slowly.
 COMMAND_TIMEOUT_SECONDS = 900.0
@@ -143,7 +145,7 @@ class EmbeddedBoard(RunningBoard):
         self.layout = _free_layout(data, external_broker, brokers)
         super().__init__(self.layout.urls(), self.layout.bootstrap_servers)
         # The processes of this interpreter's environment, whichever it is.
-        self.environment = {**os.environ, "BOARD_VENV": sys.prefix, **(environment or {})}
+        self.environment = {**os.environ, "BOARD_VENV": sys.prefix, **NO_LIMITS, **(environment or {})}
         if external_broker:
             self.environment["BOARD_BOOTSTRAP_SERVERS"] = external_broker
 

@@ -39,7 +39,7 @@ def test_it_says_how_each_answers(document: Any) -> None:
     }
     assert found == {
         ("/v1/comments", "get"): ["200"],
-        ("/v1/comments", "post"): ["201"],
+        ("/v1/comments", "post"): ["201", "429"],
         ("/v1/comments/{comment_id}", "get"): ["200"],
         ("/v1/comments/{comment_id}", "patch"): ["200"],
         ("/v1/comments/{comment_id}", "delete"): ["204"],

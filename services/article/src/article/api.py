@@ -16,6 +16,7 @@ from servicekit.identity import WriterInput, caller_of, reader_of, require_own_i
 from servicekit.outbox import idempotency
 from servicekit.pagination import FULL, CursorField, PageQuery, ViewField, listed, page
 from servicekit.parsing import body_of, query_of
+from servicekit.posting import limits
 from servicekit.problems import Conflict
 
 from article import selectors, services
@@ -173,7 +174,11 @@ class BoardsView(APIView):
 class ArticlesView(APIView):
     """All articles."""
 
-    @extend_schema(request=ArticleCreateInput, parameters=[idempotency.PARAMETER], responses={201: ArticleOutput})
+    @extend_schema(
+        request=ArticleCreateInput,
+        parameters=[idempotency.PARAMETER, limits.RETRY_AFTER],
+        responses={201: ArticleOutput, **limits.RESPONSES},
+    )
     def post(self, request: Request) -> Response:
         """Write an article."""
         given = ArticleCreateInput.read(request)

@@ -10,6 +10,7 @@ from servicekit.identity import Caller
 from servicekit.ids.generator import next_id
 from servicekit.outbox.idempotency import claim
 from servicekit.outbox.publishing import now, publish, unit_of_work
+from servicekit.posting import limits
 from servicekit.problems import FieldConflict, NotFound
 
 from article import events
@@ -49,7 +50,7 @@ def board_create(*, by: Caller, slug: str, name_ko: str, name_en: str, staff_onl
 def article_create(*, board_id: int, title: str, content: str, by: Caller, request_key: str | None = None) -> Article:
     """A new article, or the one that a request with this key created before.
 
-    FieldConflict when there is no such board, PermissionDenied when it is for staff.
+    FieldConflict when there is no such board, PermissionDenied when it is for staff, Throttled when the caller posts too much.
     """
     article_id, time = next_id(), now()
     with unit_of_work():
@@ -62,6 +63,7 @@ def article_create(*, board_id: int, title: str, content: str, by: Caller, reque
             raise FieldConflict("board_id", f"board not found: {board_id}", "does_not_exist")
         if board.staff_only and not by.is_staff:
             raise PermissionDenied(f"only staff may write on the board {board.slug}")
+        limits.count(by, "posts")
         article = Article.objects.create(
             id=article_id,
             board_id=board_id,

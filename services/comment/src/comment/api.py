@@ -13,6 +13,7 @@ from servicekit.identity import WriterInput, caller_of, reader_of
 from servicekit.outbox import idempotency
 from servicekit.pagination import CursorField, PageQuery, listed, page
 from servicekit.parsing import query_of
+from servicekit.posting import limits
 from servicekit.problems import Conflict
 
 from comment import selectors, services
@@ -128,7 +129,11 @@ def _comment(request: Request, comment_id: int) -> Comment:
 class CommentsView(APIView):
     """All comments."""
 
-    @extend_schema(request=CommentCreateInput, parameters=[idempotency.PARAMETER], responses={201: CommentOutput})
+    @extend_schema(
+        request=CommentCreateInput,
+        parameters=[idempotency.PARAMETER, limits.RETRY_AFTER],
+        responses={201: CommentOutput, **limits.RESPONSES},
+    )
     def post(self, request: Request) -> Response:
         """Write a comment, or a reply to the one that `parent_id` names.
 
@@ -136,7 +141,8 @@ class CommentsView(APIView):
         """
         given = CommentCreateInput.read(request)
         _require_writable(request, given["article_id"])
-        comment = services.comment_create(writer_id=caller_of(request).id, request_key=idempotency.key_of(request), **given)
+        caller = caller_of(request)
+        comment = services.comment_create(writer_id=caller.id, by=caller, request_key=idempotency.key_of(request), **given)
         return Response(for_caller(request, CommentOutput, comment), status=status.HTTP_201_CREATED)
 
     @extend_schema(operation_id="comments_list", parameters=[CommentListQuery], responses=ThreadOutput)

@@ -7,6 +7,7 @@ from servicekit.identity import Caller
 from servicekit.ids.generator import next_id
 from servicekit.outbox.idempotency import claim
 from servicekit.outbox.publishing import now, publish, unit_of_work
+from servicekit.posting import limits
 from servicekit.problems import FieldConflict, NotFound
 
 from comment import events
@@ -23,11 +24,17 @@ class VersionChanged(Exception):
 
 
 def comment_create(
-    *, article_id: int, parent_id: int | None, content: str, writer_id: int, request_key: str | None = None
+    *,
+    article_id: int,
+    parent_id: int | None,
+    content: str,
+    writer_id: int,
+    request_key: str | None = None,
+    by: Caller | None = None,
 ) -> Comment:
     """A new comment or reply, or the one that a request with this key created before. The article need not be known here.
 
-    FieldConflict when the parent cannot be replied to.
+    FieldConflict when the parent cannot be replied to. Throttled when `by`, the writer as their token has them, posts too much.
     """
     comment_id = next_id()
     with unit_of_work():
@@ -39,6 +46,8 @@ def comment_create(
         # Under the lock, so that the times of a thread's events are in the order of its versions.
         time = now()
         parent = _parent(article_id, parent_id) if parent_id is not None else None
+        if by is not None:
+            limits.count(by, "comments")
         comment = Comment.objects.create(
             id=comment_id,
             article_id=article_id,

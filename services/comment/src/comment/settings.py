@@ -4,7 +4,7 @@ from servicekit import environment
 from servicekit.settings import *
 
 SERVICE = "comment"
-INSTALLED_APPS = [*COMMON_APPS, "servicekit.ids", "servicekit.outbox", "servicekit.decisions", "comment"]
+INSTALLED_APPS = [*COMMON_APPS, "servicekit.ids", "servicekit.outbox", "servicekit.decisions", "servicekit.posting", "comment"]
 DATABASES = {"default": environment.database()}
 # A topic that the broker creates by itself has too few partitions, and deletes old events.
 OUTBOX_CREATES_TOPICS = False

@@ -1,0 +1,17 @@
+"""The table of recent posts."""
+
+from django.db import migrations, models
+
+
+class Migration(migrations.Migration):
+    initial = True
+    operations = [
+        migrations.CreateModel(
+            name="RecentPosts",
+            fields=[
+                ("user_id", models.BigIntegerField(primary_key=True, serialize=False)),
+                ("times", models.JSONField(default=list)),
+            ],
+            options={"db_table": "recent_posts"},
+        )
+    ]

@@ -1,0 +1,110 @@
+"""The limits on posting: who meets them, for how long, and what counts."""
+
+import time
+from datetime import timedelta
+from typing import Any
+
+import pytest
+from article.models import Article
+from at_once import at_once
+from django.test import Client
+from service_suite import client_of, private_key
+from servicekit.identity import Caller, sign
+from servicekit.ids.generator import next_id
+from servicekit.posting import limits, rates
+
+HOUR = 3600
+
+
+class Clock:
+    def __init__(self) -> None:
+        self.now = time.time()
+
+
+@pytest.fixture
+def clock(database: Any, monkeypatch: pytest.MonkeyPatch) -> Clock:
+    found = Clock()
+    monkeypatch.setattr(limits, "time", lambda: found.now)
+    return found
+
+
+def member(user_id: int, *, is_staff: bool = False) -> Client:
+    """With a token as services/web signs it for somebody who has logged in."""
+    token = sign(Caller(user_id, "sora", is_staff, is_limited=True), private_key(), timedelta(hours=1))
+    return Client(headers={"Authorization": f"Bearer {token}"})
+
+
+def post(client: Client, board_id: str = "1", **headers: str) -> Any:
+    body = {"board_id": board_id, "title": "t", "content": "c"}
+    return client.post("/v1/articles", body, content_type="application/json", headers=headers)
+
+
+def accepted(client: Client, tries: int) -> int:
+    return [post(client).status_code for _ in range(tries)].count(201)
+
+
+def test_a_new_account_cannot_fill_the_front_page(clock: Clock) -> None:
+    spammer = member(next_id())
+    assert accepted(spammer, 7) == 6
+    clock.now += 100.5
+    refusal = post(spammer)
+    assert (refusal.status_code, refusal["Retry-After"], refusal["Content-Type"]) == (429, "500", "application/problem+json")
+    assert refusal.json()["code"] == "posting_limit"
+    clock.now += 500
+    assert accepted(spammer, 7) == 6
+    clock.now += HOUR
+    assert accepted(spammer, 4) == 3
+    assert accepted(member(next_id()), 1) == 1
+
+
+def test_the_wait_ends_when_the_account_is_no_longer_new(clock: Clock, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(rates.VARIABLE, "new-posts=1/d posts=3/d")
+    sora = member(next_id())
+    clock.now += 23 * HOUR
+    assert accepted(sora, 1) == 1
+    wait = int(post(sora)["Retry-After"])
+    assert HOUR <= wait < 1.1 * HOUR
+    clock.now += wait
+    assert accepted(sora, 3) == 2
+
+
+def test_repeats_and_refusals_do_not_count_and_deleting_gives_nothing_back(clock: Clock, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(rates.VARIABLE, "posts=2/1h")
+    sora, key = member(7), {"Idempotency-Key": "once"}
+    assert [post(sora, board).status_code for board in ("999", "x")] == [409, 400]
+    first = post(sora, **key).json()
+    assert post(sora, **key).json() == first and accepted(sora, 2) == 1
+    assert post(sora, **key).json() == first, "also at the limit"
+    assert sora.delete(f"/v1/articles/{first['id']}").status_code == 204
+    assert post(sora).status_code == post(sora, **key).status_code == 429
+
+
+@pytest.mark.usefixtures("clock")
+def test_requests_at_once_get_no_further(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(rates.VARIABLE, "posts=2/1h")
+    at_once([lambda: post(member(7))] * 6)
+    assert Article.objects.count() == 2
+
+
+@pytest.mark.usefixtures("clock")
+def test_staff_and_the_operator_s_tokens_have_no_limits_nor_has_a_board_that_turns_them_off(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setenv(rates.VARIABLE, "posts=1/1h")
+    assert [accepted(client, 2) for client in (member(7, is_staff=True), client_of(8), member(9))] == [2, 2, 1]
+    monkeypatch.setenv(rates.VARIABLE, "Off")
+    assert accepted(member(9), 2) == 2
+
+
+def test_the_variable_changes_only_what_it_names(monkeypatch: pytest.MonkeyPatch) -> None:
+    usual = rates.configured()
+    monkeypatch.setenv(rates.VARIABLE, " New-Posts = 3/h, 10/1d; comments=off ")
+    assert rates.configured() == usual | {"new-posts": [rates.Rate(3, HOUR), rates.Rate(10, 24 * HOUR)], "comments": []}
+
+
+@pytest.mark.parametrize("value", ["5", "post=5/1h", "posts=", "posts=0/1h", "posts=5/2d", "posts=5/1h,x", "off posts=5/1h"])
+def test_a_bad_variable_is_named(value: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+    monkeypatch.setenv(rates.VARIABLE, value)
+    with pytest.raises(SystemExit):
+        rates.configured()
+    assert capsys.readouterr().err.startswith(f"BOARD_POSTING_LIMITS={value!r} is not allowed: off, or")

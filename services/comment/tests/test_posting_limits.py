@@ -1,0 +1,22 @@
+"""Comments have limits of their own. The tests of services/article show what counts."""
+
+from datetime import timedelta
+
+import pytest
+from django.test import Client
+from service_suite import private_key
+from servicekit.identity import Caller, sign
+from servicekit.ids.generator import next_id
+
+
+@pytest.mark.usefixtures("database")
+def test_a_new_account_comments_up_to_its_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("BOARD_POSTING_LIMITS", "new-comments=2/1h")
+    token = sign(Caller(next_id(), "sora", is_limited=True), private_key(), timedelta(hours=1))
+    client = Client(headers={"Authorization": f"Bearer {token}"})
+    answers = [
+        client.post("/v1/comments", {"article_id": "5", "content": "hi", "parent_id": parent}, content_type="application/json")
+        for parent in ("404", None, None, None)
+    ]
+    assert [answer.status_code for answer in answers] == [409, 201, 201, 429]
+    assert 3000 < int(answers[-1]["Retry-After"]) <= 3600

@@ -1,0 +1,23 @@
+"""A suspension from the shell reaches every service that takes tokens."""
+
+import secrets
+
+from running_board import EmbeddedBoard
+from waiting import wait_until
+
+# A path of each that reads the token.
+PATHS = {"article": "boards", "comment": "decisions", "read-view": "articles", "popular": "comparison"}
+
+
+def test_a_suspension_ends_a_token_everywhere(own_board: EmbeddedBoard) -> None:
+    account = {"name": f"spammer-{secrets.token_hex(4)}", "password": "long enough to keep"}
+
+    def refusals(token: str) -> set[bool]:
+        headers = {"Authorization": f"Bearer {token}"}
+        return {"token_revoked" in own_board.ask(service, "GET", path, headers=headers).text for service, path in PATHS.items()}
+
+    token = own_board.ask("web", "POST", "accounts", account).json()["token"]
+    assert refusals(token) == {False}
+    assert "is suspended for good: spam" in own_board.must("suspend", account["name"], "--reason", "spam")
+    wait_until(lambda: refusals(token) == {True}, "every service to refuse the token")
+    assert own_board.ask("web", "POST", "tokens", account).json()["code"] == "suspended"
