@@ -134,6 +134,8 @@ x-broker-environment: &broker-environment
   KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR: "3"
   KAFKA_TRANSACTION_STATE_LOG_MIN_ISR: "2"
   KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS: "0"
+  # Apache Kafka deletes the segments before a cut only at this check, and a purge waits for that.
+  KAFKA_LOG_RETENTION_CHECK_INTERVAL_MS: "10000"
   TINYKRAFT_METRICS: ":9404"
   # Of Apache Kafka, when that is the image.
   KAFKA_HEAP_OPTS: -Xmx512m
@@ -183,6 +185,8 @@ services:
     image: postgres:17
     logging: *logging
     restart: unless-stopped
+    # The WAL has deleted texts: a file of it is closed every hour, and then removed instead of being kept for reuse.
+    command: [postgres, -c, wal_recycle=off, -c, archive_timeout=3600]
     environment:
       POSTGRES_USER: board
       # The image demands one. `databases` removes it before any service starts: the superuser connects by the socket alone.
@@ -416,7 +420,8 @@ services:
       BOARD_IN_COMPOSE: "1"
       BOARD_COMMAND: docker compose run --rm board
       BOARD_DATA: /data
-    volumes: [data:/data, ledger:/data/ledger, public-keys:/keys/public:ro, private-keys:/keys/private:ro, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro]
+    volumes: &commands-volumes
+      [data:/data, ledger:/data/ledger, public-keys:/keys/public:ro, private-keys:/keys/private:ro, broker-1:/brokers/broker-1:ro, broker-2:/brokers/broker-2:ro, broker-3:/brokers/broker-3:ro, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro]
 
   restore:
     <<: *ours
@@ -442,6 +447,22 @@ services:
     environment: *commands-environment
     volumes: [data:/data, public-keys:/keys/public:ro, private-keys:/keys/private:ro, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro]
     depends_on: { web: *started, web-worker: *started, article: *started, article-worker: *started, comment: *started, comment-worker: *started, popular: *started, popular-worker: *started, read-view: *started, read-view-worker: *started }
+
+  purge:
+    <<: *ours
+    image: board/web
+    entrypoint: [python3, -m, demo, purge]
+    command: [--watch]
+    init: true
+    restart: unless-stopped
+    environment:
+      <<: *commands-environment
+      BOARD_PURGE_SECONDS: ${BOARD_PURGE_SECONDS:-}
+    volumes: *commands-volumes
+    depends_on: { republish: *completed }
+    healthcheck:
+      <<: *health
+      test: [CMD, test, -s, /data/purge/schedule.json]
 
 volumes:
   web-password:

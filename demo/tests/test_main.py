@@ -44,7 +44,7 @@ def test_bad_values_are_named_with_what_is_allowed(arguments: list[str], said: s
     assert said in capsys.readouterr().err
 
 
-@pytest.mark.parametrize("command", ["status", "groups", "jobs", "seed", "load", "verify", "drill leader-dies"])
+@pytest.mark.parametrize("command", ["status", "groups", "jobs", "seed", "load", "verify", "purge", "drill leader-dies"])
 def test_a_command_that_needs_a_board_says_so(command: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main([*command.split(), "--data", str(tmp_path)]) == 1
     assert capsys.readouterr().err == f"board: no board is running on {tmp_path}; start it with ./board up\n"

@@ -20,7 +20,7 @@ MIGRATIONS = tuple(f"{service.name}-migrate" for service in SERVICES.values() if
 ONCE = {"topics", "databases", *MIGRATIONS, "web-keys", "republish"}
 BROKERS = ("broker-1", "broker-2", "broker-3")
 JOBS = tuple(f"{service.name}-jobs" for service in SERVICES.values() if service.jobs)
-RUNNING = {*BROKERS, "postgres", "valkey", *SERVICES, *(f"{name}-worker" for name in SERVICES), *JOBS}
+RUNNING = {*BROKERS, "postgres", "valkey", "purge", *SERVICES, *(f"{name}-worker" for name in SERVICES), *JOBS}
 # A first build downloads every dependency.
 COMMAND_TIMEOUT_SECONDS = 1500
 

@@ -91,7 +91,7 @@ def test_secrets_are_in_the_containers_of_one_service_and_of_the_operator(contai
     def having(volume: str) -> set[str]:
         return {name for name, one in containers.items() if any(v["source"] == volume for v in one.get("volumes", []))}
 
-    operators = {"board", "restore", "republish"}
+    operators = {"board", "restore", "republish", "purge"}
     assert having("private-keys") == {"web", "web-worker", "web-keys", "web-migrate"} | operators
     assert having("postgres-socket") == {"postgres", "databases"}
     for name in (name for name, service in SERVICES.items() if service.database):

@@ -116,6 +116,9 @@ def build_parser() -> argparse.ArgumentParser:
     backup.add_argument("file", type=file_or_stream, metavar="FILE", help="a new file, or - for standard output")
     restore = add("restore", "Make a data directory of a backup; it must be new or empty.")
     restore.add_argument("file", type=file_or_stream, metavar="FILE", help="what backup has written, or - for standard input")
+    purge = add("purge", "Erase what was deleted or edited away from every file of the running board, and cut the log.")
+    purge.add_argument("--job", action="store_true", help="as the periodic job: only if anything was deleted or edited")
+    purge.add_argument("--watch", action="store_true", help=argparse.SUPPRESS)  # the container of that job
     _complete_drill(
         add("drill", "Ask the running cluster a question: break it, measure, and restore everything. Without NAME: the list.")
     )

@@ -106,7 +106,9 @@ class Child:
         """The last log lines since its last start, indented."""
         try:
             with self.log_path.open("rb") as log:
-                log.seek(max(self._log_begins, log.seek(0, os.SEEK_END) - LOG_TAIL_BYTES))
+                size = log.seek(0, os.SEEK_END)
+                # A purge may have emptied it since.
+                log.seek(max(self._log_begins if self._log_begins <= size else 0, size - LOG_TAIL_BYTES))
                 lines = log.read().decode(errors="replace").splitlines()
         except OSError:
             return ""

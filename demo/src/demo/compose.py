@@ -5,7 +5,8 @@ Everything outside the two marks in that file is written by hand: brokers, datab
 
 from collections.abc import Iterable, Iterator
 
-from demo.containers import MARK, PASSWORDS, database_env
+from demo.containers import BROKERS_DIRECTORY, MARK, PASSWORDS, database_env
+from demo.layout import BROKERS
 from demo.services import GROUPS, ROOT, SERVICES, TOPICS, Service
 
 FILE = ROOT / "docker-compose.yml"
@@ -100,7 +101,26 @@ COMMANDS = """
       MARK: "1"
       BOARD_COMMAND: docker compose run --rm board
       BOARD_DATA: /data
-    volumes: [data:/data, ledger:/data/ledger, public-keys:/keys/public:ro, private-keys:/keys/private:ro, MOUNTS]
+    volumes: &commands-volumes
+      [data:/data, ledger:/data/ledger, public-keys:/keys/public:ro, private-keys:/keys/private:ro, LOGS, MOUNTS]
+"""
+# The periodic purge, which the supervisor starts for `./board up`. It has written its schedule when it runs.
+PURGING = """
+  purge:
+    <<: *ours
+    image: board/IMAGE
+    entrypoint: [python3, -m, demo, purge]
+    command: [--watch]
+    init: true
+    restart: unless-stopped
+    environment:
+      <<: *commands-environment
+      BOARD_PURGE_SECONDS: ${BOARD_PURGE_SECONDS:-}
+    volumes: *commands-volumes
+    depends_on: { republish: *completed }
+    healthcheck:
+      <<: *health
+      test: [CMD, test, -s, /data/purge/schedule.json]
 """
 # `restore` writes the keys, and needs databases that nothing has migrated. At the next `up`, `republish` does what `./board up`
 # does after a restore. The periodic jobs wait for it: `up --wait` fails when a container ends that nothing waits for.
@@ -158,7 +178,9 @@ def _blocks(services: list[Service]) -> Iterator[str]:
     for service in services:
         yield from _service(service, keys)
     started = ", ".join(f"{service.name}{kind}: *started" for service in services for kind in ("", "-worker"))
-    commands = (COMMANDS + RESTORING).replace("IMAGE", services[0].name).replace("MARK", MARK).replace("STARTED", started)
+    logs = ", ".join(f"broker-{one}:{BROKERS_DIRECTORY}/broker-{one}:ro" for one in range(1, BROKERS + 1))
+    commands = (COMMANDS + RESTORING + PURGING).replace("IMAGE", services[0].name).replace("MARK", MARK)
+    commands = commands.replace("STARTED", started).replace("LOGS", logs)
     yield commands.replace("MOUNTS", ", ".join(f"{_password(owner)}:ro" for owner in owners))
     yield "\nvolumes:\n" + "".join(f"  {owner.name}-password:\n" for owner in owners)
 

@@ -17,9 +17,11 @@ from demo.services import SERVICES, Service
 MARK = "BOARD_IN_COMPOSE"
 # Has a directory for each service with a database.
 PASSWORDS = "/passwords"
+# Has the data directory of each broker, for reading.
+BROKERS_DIRECTORY = "/brokers"
 # The others need the supervisor or a checkout.
 COMMANDS = (
-    *("seed", "groups", "status", "verify", "republish", "load", "jobs", "backup", "restore"),
+    *("seed", "groups", "status", "verify", "republish", "load", "jobs", "backup", "restore", "purge"),
     *("token", "staff", "suspend", "signup", "invite", "reset-link", "delete-account"),
 )
 

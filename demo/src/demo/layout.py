@@ -259,6 +259,8 @@ class Layout:
             overrides["min.insync.replicas"] = str(self.brokers - 1)
         moved = apache_kafka.chosen(self.data)
         if moved is not None and broker_id in moved.brokers:
+            # It deletes the segments before a cut only at this check, and a purge waits for that.
+            overrides["log.retention.check.interval.ms"] = "10000"
             command = moved.command(overrides, self.log_directory)
             return ProcessSpec(name, command, self.data, inherited(), stage=0, port=port, kind="Apache Kafka")
         arguments = [argument for key, value in overrides.items() for argument in ("--override", f"{key}={value}")]

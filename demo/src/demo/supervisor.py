@@ -20,6 +20,8 @@ from demo.errors import DemoError
 from demo.installation import PROGRAM
 from demo.layout import STOP_TIMEOUT_SECONDS, Layout
 from demo.preconditions import check_apache_kafka, check_brokers, check_data_directory, check_ports
+from demo.purging.record import interval_seconds
+from demo.purging.timer import Timer
 from demo.services import SERVICES
 from demo.state import State
 
@@ -64,17 +66,22 @@ class Supervisor:
         check_data_directory(self.layout)
         check_brokers(self.layout)
         check_apache_kafka(self.layout)
+        purge_seconds = interval_seconds()
         held = take_lock(self.layout)
         try:
             turn.end(self.layout)  # one that has outlived an earlier supervisor
             turn.restore_dead(self.layout)
             self._start()
-            with contextlib.closing(Control(self.layout)) as control:
+            with (
+                contextlib.closing(Control(self.layout)) as control,
+                contextlib.closing(Timer(self.layout, purge_seconds)) as purges,
+            ):
                 self.state.phase = "ready"
                 self._save()
                 on_ready()
                 while True:
                     self._tick()
+                    purges.tick()
                     control.serve(POLL_SECONDS * 2)
         except Stopped:
             self.say("stopping")

@@ -15,6 +15,7 @@ from demo.drills import turn
 from demo.groups import BrokerSilent, group_positions
 from demo.layout import Layout, ProcessSpec
 from demo.loopback import probe
+from demo.purging.record import Record
 from demo.services import SERVICES
 from demo.state import ProcessState, State, require_running
 from demo.terminal import Terminal, plain_table
@@ -42,6 +43,10 @@ def run(arguments: argparse.Namespace) -> int:
     for finding in findings:
         terminal.say(finding.text)
     healthy &= not problem and not any(finding.is_fault for finding in findings)
+    purge, is_fault = Record(layout.data).finding()
+    if purge:
+        terminal.say(purge)
+    healthy &= not is_fault
     terminal.say("healthy" if healthy else f"not healthy (phase {state.phase})")
     return 0 if healthy else 1
 

@@ -87,7 +87,8 @@ def _detach(layout: Layout, terminal: Terminal) -> int:
     log_path = layout.log_directory / "supervisor.log"
     command = [sys.executable, "-P", "-m", "demo", "up", "--data", str(layout.data)]
     command += ["--port-base", str(layout.port_base), "--brokers", str(layout.brokers)]
-    with log_path.open("wb") as log:
+    log_path.write_bytes(b"")
+    with log_path.open("ab") as log:  # a purge empties it
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
     try:
         return _follow(process, log_path, terminal)

@@ -17,6 +17,7 @@ from demo.drills.journal import Journal
 from demo.drills.report import Report, Run
 from demo.errors import DemoError
 from demo.layout import Layout
+from demo.purging.record import Record
 
 END_SECONDS = 4.0
 POLL_SECONDS = 0.05
@@ -42,7 +43,9 @@ class Turn:
 
 
 def take(layout: Layout, name: str, *, by: str = "", replicas: int = 3) -> Turn:
-    """Begin a run; the caller releases the lock at its end. Busy when another one is running, DemoError when the disk is full."""
+    """Begin a run; the caller releases the lock at its end. Busy when another one is running, DemoError when it cannot begin."""
+    if Record(layout.data).is_running():
+        raise DemoError("a purge is running, and its events would disturb the drill: wait until it has ended")
     if lock.holder(layout.drill_lock_file) is None:  # asked first: to take a lock that is held needs half a second
         try:
             held = lock.take(layout.drill_lock_file)

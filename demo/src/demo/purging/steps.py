@@ -1,0 +1,97 @@
+"""The steps of a purge, in their order.
+
+Invariants: a topic is cut only behind a complete republish that the board's groups have read. Every step can be repeated, so a
+purge that is killed anywhere is completed by the next one. What is deleted while a purge runs is left to the next one.
+"""
+
+import time
+from collections.abc import Iterable
+from datetime import datetime
+from functools import partial
+
+from demo import containers
+from demo.layout import Layout
+from demo.prepare import dead_letter_topics
+from demo.purging import cluster, files, reading, valkey
+from demo.purging.cluster import Offsets
+from demo.purging.record import Record
+from demo.purging.topics import Topics
+from demo.purging.waiting import Left, wait_for
+from demo.republishing import follow, publishers, republish_service
+from demo.services import SERVICES, TOPICS, Service
+from demo.terminal import Terminal
+
+STALL_SECONDS = 60.0
+
+
+class Purge:
+    """One purge. `run` raises DemoError, KafkaException, RedisError and OSError."""
+
+    def __init__(self, layout: Layout, began: float, terminal: Terminal) -> None:
+        self._layout, self._terminal = layout, terminal
+        self._began = datetime.fromtimestamp(began).astimezone().isoformat()
+        self._servers = layout.bootstrap_servers
+        self._topics = Topics(self._servers, Record(layout.data).directory / "settings.json")
+        # Whether something was deleted meanwhile, before the cut: no event is left to tell the next purge.
+        self.has_left_some = False
+        # What this purge cannot reach, in words.
+        self.remains: list[str] = []
+
+    def run(self) -> None:
+        cluster.ranges(self._servers, [*TOPICS, *dead_letter_topics()])
+        self._topics.restore_settings()
+        starts = cluster.ends(self._servers, TOPICS)
+        # A service whose database is lost would call everything deleted.
+        for service in publishers():
+            republish_service(self._layout, service, "--check")
+        self._in_services(publishers(), "before")
+        ends = self._topics.roll(TOPICS)
+        cuts = self._republish()
+        unread = partial(cluster.unread, self._servers, cluster.ends(self._servers, TOPICS))
+        wait_for(self._terminal, "waiting for the groups", unread, STALL_SECONDS)
+        self.has_left_some = reading.has_deletions(self._servers, {key: range(starts[key], cut) for key, cut in cuts.items()})
+        letter_ends, letter_cuts = self._roll_letters(cuts)
+        self._cut({**cuts, **letter_cuts}, {**ends, **letter_ends})
+        self._in_services(SERVICES.values(), "after")
+        valkey_url = self._layout.service_env(publishers()[0])["VALKEY_URL"]
+        valkey.rewrite(valkey_url, self._layout.data / "valkey", self._terminal)
+        files.empty_logs(self._layout)
+        files.remove_drill_report(self._layout)
+        if containers.is_inside():
+            self.remains.append("what errors have quoted in the containers' logs; docker compose up --force-recreate --wait")
+
+    def _republish(self) -> dict[tuple[str, int], int]:
+        """Where each partition may begin: at the earliest mark of the services that write to it."""
+        cuts: dict[tuple[str, int], int] = {}
+        for service in publishers():
+            for topic, begins in republish_service(self._layout, service, "--routine")["begins"].items():
+                for number, offset in begins.items():
+                    cuts[topic, int(number)] = min(offset, cuts.get((topic, int(number)), offset))
+        return cuts
+
+    def _roll_letters(self, cuts: Offsets) -> tuple[Offsets, Offsets]:
+        """Their ends before the roll, and where to cut them. Letters about records that stay are copied behind the cut."""
+        ends = self._topics.roll(dead_letter_topics())
+        ranges = {key: offsets for key, offsets in cluster.ranges(self._servers, dead_letter_topics()).items() if key in ends}
+        letters = reading.records(self._servers, ranges)
+        self._topics.append_again(letter for letter in letters if reading.is_about_kept_record(letter, cuts))
+        return ends, {key: offsets.stop for key, offsets in ranges.items()}
+
+    def _cut(self, cuts: Offsets, ends: Offsets) -> None:
+        """Returns when no replica has a record before `ends` any more."""
+        topics, directories = {topic for topic, _ in cuts}, files.broker_directories(self._layout)
+        seconds = self._topics.deletion_seconds()
+
+        def left() -> Left:
+            cluster.ranges(self._servers, topics)
+            # No request tells whether a broker has removed its files, only by when it does.
+            return files.old_segments(directories, ends) if directories else (deleted_at - time.monotonic(), "")
+
+        with self._topics.cut(cuts):
+            deleted_at = time.monotonic() + seconds
+            wait_for(self._terminal, "waiting for the brokers to delete", left, seconds + STALL_SECONDS)
+
+    def _in_services(self, services: Iterable[Service], step: str) -> None:
+        for service in services:
+            done = follow(self._layout, service, ("purge", step, "--began", self._began))
+            self.remains += [f"{service.name}: {line}" for line in done["remains"]]
