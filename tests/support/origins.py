@@ -34,6 +34,8 @@ class Origins:
         # Called before each answer, with its path, and after what is answered was read.
         self.before: Callable[[str], object] = lambda path: None
         self.after: Callable[[str], object] = lambda path: None
+        # How their databases stand to the log.
+        self.log = "agrees"
         self.is_down = False
         self.status = 503
         self.delay_seconds = 0.0
@@ -55,6 +57,8 @@ class Origins:
 
     def answer(self, asked: Asked) -> dict[str, Any]:
         query = asked.query
+        if asked.path == "/v1/outbox":
+            return {"log": self.log}
         if asked.path.endswith("/likes/me"):
             article_id = asked.path.split("/")[3]
             return {"article_id": article_id, "liked": (article_id, asked.authorization) in self.likes}

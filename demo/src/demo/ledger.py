@@ -77,6 +77,11 @@ class Ledger:
             raise self._error
 
 
+def set_aside(directory: Path) -> int:
+    """Keep the files, but read them no more; returns how many there were."""
+    return len([path.rename(path.with_suffix(".void")) for path in sorted(directory.glob("*.jsonl"))])
+
+
 def read_ledgers(directory: Path) -> Iterator[Entry]:
     """All entries of all loads on this data directory, in order; unfinished writes come last, as uncertain."""
     for path in sorted(directory.glob("*.jsonl")):

@@ -10,6 +10,7 @@ from typing import Any
 
 from rich.progress import Progress
 
+from demo import ledger
 from demo.child import die_with_parent
 from demo.errors import DemoError
 from demo.installation import PROGRAM
@@ -19,6 +20,8 @@ from demo.terminal import Terminal
 
 POLL_SECONDS = 0.1
 READ_BYTES = 1 << 16
+# The faults in which acknowledged writes are gone.
+LOSSES = ("older database", "lost database")
 # Is called again and again while a command runs. It raises an exception to end the command.
 Check = Callable[[], None]
 
@@ -33,6 +36,8 @@ def repair(layout: Layout, say: Callable[[str], None], *, accept_loss: bool = Fa
         say(f"republishing {service.name}")
         done = republish_service(layout, service, *(["--accept-loss"] if accept_loss else []), check=check)
         say(f"{service.name}: {done['events']} events; corrected {done['raised']} rows, deleted {done['deleted']}")
+        if done["fault"] in LOSSES and ledger.set_aside(layout.ledger_directory):
+            say("the ledger of `load` has writes that the database has lost; `verify` no longer reads it")
     for service in SERVICES.values():
         if service.group:
             say(f"rebuilding {service.name}")

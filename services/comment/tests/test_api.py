@@ -308,7 +308,7 @@ def test_comments_by_their_ids_without_deleted_ones(client: Client) -> None:
 
 
 def test_the_outbox_says_how_much_waits_and_not_what(client: Client) -> None:
-    assert get(client, "/v1/outbox") == {"unsent": 0, "oldest_at": None, "refused": [], "events": []}
+    assert get(client, "/v1/outbox") == {"unsent": 0, "oldest_at": None, "refused": [], "events": [], "log": "not examined"}
     create(client)
     found = get(client, f"/v1/outbox?key={ARTICLE}")
     assert found["unsent"] == 1 and TIME.fullmatch(found["oldest_at"])

@@ -259,3 +259,15 @@ def test_a_defect_is_said_and_ends_one_run(histories: list[History], client: Red
         patch.setattr(tasks.projection, "expected", lambda *_: 1 / 0)
         assert "division by zero" in report()["problem"]
     assert report()["problem"] is None
+
+
+@pytest.mark.parametrize(("state", "said"), [("lost database", "has lost its database"), ("not examined", "has a new database")])
+def test_a_lost_database_deletes_nothing(histories: list[History], origins: Origins, state: str, said: str) -> None:
+    origins.histories, origins.log = {}, state
+    found = report()
+    assert (found["repaired"], found["complete"]) == (0, False)
+    assert said in found["problem"]
+    assert Client().get(f"/v1/articles/{histories[0].article_id}").status_code == 200
+    origins.log = "agrees"
+    assert report()["repaired"] > 0
+    assert Client().get(f"/v1/articles/{histories[0].article_id}").status_code == 410

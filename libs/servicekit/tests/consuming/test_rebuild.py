@@ -1,16 +1,21 @@
 """Building a projection anew beside the live one: the same documents, byte by byte, and a swap without a gap."""
 
 import threading
+from datetime import UTC, datetime
 
 import pytest
 from board_events import History, posts
-from servicekit.consuming import rebuild as rebuild_module
-from servicekit.consuming.positions import DependencyDown, StoreFull
+from confluent_kafka import Producer, TopicPartition
+from servicekit.consuming import topic_watch
+from servicekit.consuming.positions import DependencyDown, Step, StoreFull
 from servicekit.consuming.projecting import DocumentProjection
 from servicekit.consuming.rebuild import RebuildFailed, Renewal, rebuild
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.consuming.store import Change, ProjectionStore, connect
-from servicekit.envelope import Envelope, encode
+from servicekit.consuming.topics import Topics
+from servicekit.envelope import SOURCES, Envelope, encode
+from servicekit.republishing import marks
+from servicekit.republishing.reading import safe_cuts
 from waiting import wait_until
 
 
@@ -174,13 +179,80 @@ def test_a_rebuild_that_fails_leaves_the_live_one_as_it_is(kafka, topic, name, d
     assert diary.has_all(events)
 
 
-def test_without_its_first_records_a_log_gives_no_projection(kafka, topic, diary, store, monkeypatch: pytest.MonkeyPatch) -> None:
+def mark(kafka, topic: str, mark_type: str, source: str = "one", *, run: str = "1", minute: int = 0) -> dict:
+    made = marks.make(mark_type, source, datetime(2026, 3, 1, 0, minute, tzinfo=UTC), run=run, reason="it was lost")
+    return marks.write(Producer({"bootstrap.servers": kafka.bootstrap_servers}), [(topic, number) for number in range(3)], made)
+
+
+def cut(kafka, offsets: dict) -> None:
+    for future in kafka.admin.delete_records([TopicPartition(*one, offset) for one, offset in offsets.items()]).values():
+        future.result(30)
+
+
+def test_without_its_first_records_a_log_gives_no_projection(kafka, topic, diary, store) -> None:
     """As on a Kafka that keeps records for a week: reading would jump over what is gone."""
     diary.store.merge("article", "7", lambda document: Change({"events": ["old"]}))
-    monkeypatch.setattr(rebuild_module, "log_ranges", lambda *_: {(topic, 0): range(5, 9)})
-    with pytest.raises(RebuildFailed, match=f"{topic}-0 begins at offset 5.*retention"):
+    for _ in range(6):
+        kafka.send_raw(topic, b"{}", partition=0)
+    cut(kafka, {(topic, 0): 5})
+    with pytest.raises(RebuildFailed, match=f"{topic}-0 begins at offset 5.*board republish"):
         rebuild(kafka.bootstrap_servers, [topic], store, type(diary))
     assert diary.events("7") == ["old"]
+
+
+@pytest.mark.full
+def test_a_cut_log_is_complete_once_every_source_has_republished(kafka, topic, diary, store, monkeypatch) -> None:
+    monkeypatch.setitem(SOURCES, topic, ("one", "other"))
+    events = posts(3)
+    kafka.send(topic, *events)
+    begins = mark(kafka, topic, marks.BEGAN)
+    mark(kafka, topic, marks.BEGAN, "other")
+    kafka.send(topic, *events)
+    mark(kafka, topic, marks.ENDED)
+    # Of a run whose beginning is not there.
+    mark(kafka, topic, marks.ENDED, "other", run="2")
+    cut(kafka, begins)
+    assert safe_cuts(kafka.bootstrap_servers, [topic]) == {}
+    with pytest.raises(RebuildFailed, match="begins at offset"):
+        rebuild(kafka.bootstrap_servers, [topic], store, type(diary))
+    mark(kafka, topic, marks.ENDED, "other")
+    assert safe_cuts(kafka.bootstrap_servers, [topic]) == begins
+    assert rebuild(kafka.bootstrap_servers, [topic], store, type(diary)).left_out == []
+    assert diary.has_all(events)
+
+
+@pytest.mark.full
+def test_a_complaint_stands_until_a_later_republish_has_ended(kafka, topic, diary, store) -> None:
+    mark(kafka, topic, marks.BEGAN)
+    mark(kafka, topic, marks.INCOMPLETE, minute=1)
+    mark(kafka, topic, marks.ENDED)
+    with pytest.raises(RebuildFailed, match="does not have the state of one: it was lost"):
+        rebuild(kafka.bootstrap_servers, [topic], store, type(diary), is_republished=True)
+    mark(kafka, topic, marks.BEGAN, run="2", minute=2)
+    mark(kafka, topic, marks.ENDED, run="2", minute=2)
+    # Noticed before that republish, and written late.
+    mark(kafka, topic, marks.INCOMPLETE, minute=1)
+    rebuild(kafka.bootstrap_servers, [topic], store, type(diary))
+    assert store.live_generation().number == 2
+
+
+@pytest.mark.full
+def test_the_live_projection_is_a_witness_of_the_log(kafka, topic, diary, store) -> None:
+    """While no worker of a source runs, nobody marks a log as lost or older."""
+    store.begin([(topic, 0)])
+    store.skip(Step(topic, 0, 0, 7))
+    with pytest.raises(RebuildFailed, match="ends at offset 0, and the projection has read it up to 7"):
+        rebuild(kafka.bootstrap_servers, [topic], store, type(diary))
+    store.note(topic_watch.NOTE, {topic: "a former id"})
+    watch = topic_watch.TopicWatch(Topics(kafka.bootstrap_servers, "test"), [(topic, number) for number in range(3)], store)
+    for _ in ("before the worker has noticed it", "afterwards"):
+        with pytest.raises(RebuildFailed, match="has replaced a former topic"):
+            rebuild(kafka.bootstrap_servers, [topic], store, type(diary))
+        watch.check()
+    mark(kafka, topic, marks.BEGAN)
+    mark(kafka, topic, marks.ENDED)
+    rebuild(kafka.bootstrap_servers, [topic], store, type(diary))
+    assert store.live_generation().number == 2
 
 
 def test_two_rebuilds_at_once_do_not_mix(kafka, topic, diary, store) -> None:

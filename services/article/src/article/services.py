@@ -14,7 +14,7 @@ from servicekit.posting import limits
 from servicekit.problems import FieldConflict, NotFound
 
 from article import events
-from article.models import Article, Board, Like
+from article.models import Article, Board, Like, Tombstone
 from article.selectors import article_find
 
 # Events need a title.
@@ -154,10 +154,10 @@ def decision_record(decision: Decision) -> None:
 
 def erase(article: Article) -> None:
     """Delete an article with its likes. The article's lock is held."""
-    article.version += 1
-    event = events.deleted(article)
+    tombstone = Tombstone(article.id, article.board_id, article.created_at, article.version + 1)
+    tombstone.save()
     article.delete()
-    publish(event, time=now())
+    publish(events.deleted(tombstone), time=now())
 
 
 def like_store(article: Article, user_id: int, *, liked: bool) -> bool:

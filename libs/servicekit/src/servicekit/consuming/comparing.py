@@ -6,7 +6,7 @@ A run compares at most PAGES_MAX pages, and the next one continues where it stop
 Invariants: a document is read before its origins are asked, so the origin is never older, unless the document is wrong. A part is
 replaced only if it has not changed since the comparison: an event that arrives meanwhile wins. A part that is merely older than
 its origin is left to the events, and counts as a difference if it is still older when the consumer has read the log to its end.
-Concurrent runs do no harm.
+Nothing is repaired from an origin whose database was lost. Concurrent runs do no harm.
 """
 
 import itertools
@@ -17,11 +17,13 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 from typing import Any, Protocol
+from urllib.parse import urljoin
 
 from servicekit.consuming.positions import DependencyDown
 from servicekit.consuming.store import Change, Document, ProjectionStore, replace_document
 from servicekit.envelope import format_time
 from servicekit.neighbours import Neighbours
+from servicekit.outbox.faults import NOT_EXAMINED, Fault
 from servicekit.problems import Unavailable
 
 log = logging.getLogger(__name__)
@@ -144,6 +146,8 @@ class Comparison:
         self._bookmark = Bookmark()
         # Parts that are older than their origin: their events may be in flight.
         self._late: list[Difference] = []
+        # Whether the origins' databases have been asked about since their last answers.
+        self._trusts_origins = False
         self._report = Report(format_time(datetime.now(UTC)))
 
     def run(self) -> Report:
@@ -220,6 +224,7 @@ class Comparison:
                 origin.name: {item[origin.key]: item for item in self._ask(origin, ids=",".join(page))["items"]}
                 for origin in self._origins
             }
+            self._trusts_origins = False
             right: dict[str, Change] = {}
             for one, document in documents.items():
                 expected = self._rules.expected(document, {name: items.get(one) for name, items in told.items()})
@@ -256,8 +261,21 @@ class Comparison:
 
     # Repairing.
 
+    def _require_trust(self) -> None:
+        """To a new database every article is deleted, and the projection may be the only one that still has them. Unavailable."""
+        if self._trusts_origins:
+            return
+        for origin in self._origins:
+            state = (self._neighbours.get(urljoin(origin.url, "/v1/outbox")) or {}).get("log")
+            if state == Fault.LOST_DATABASE:
+                raise Unavailable(f"the origin of {origin.name} has lost its database, so nothing is repaired from it")
+            if state == NOT_EXAMINED:
+                raise Unavailable(f"the origin of {origin.name} has a new database, and its worker has not examined the log yet")
+        self._trusts_origins = True
+
     def _repair(self, difference: Difference) -> None:
         """Replace the part, unless it has changed since the comparison."""
+        self._require_trust()
         repaired = False
 
         def decide(document: Document | None) -> Change | None:

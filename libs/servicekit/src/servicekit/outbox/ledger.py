@@ -10,7 +10,6 @@ import re
 import uuid
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from enum import StrEnum
 from typing import Any, NamedTuple, Self
 
 from django.conf import settings
@@ -18,6 +17,7 @@ from django.db import transaction
 from django.db.models import F, Max, QuerySet
 from django.utils import timezone
 
+from servicekit.outbox.faults import AGREES, NOT_EXAMINED, Fault
 from servicekit.outbox.models import LogPosition, LogStanding, OutboxEvent
 from servicekit.project import service_name
 from servicekit.sqlite_turns import turn
@@ -25,16 +25,6 @@ from servicekit.sqlite_turns import turn
 HEADER = "outbox"
 _ORIGIN = re.compile(r"(.+)/([0-9a-f]{32})/([0-9]{1,18})")
 Partition = tuple[str, int]
-
-
-class Fault(StrEnum):
-    """How log and database disagree. A later one replaces an earlier one."""
-
-    CUT_LOG = "cut log"
-    OLDER_LOG = "older log"
-    OLDER_DATABASE = "older database"
-    LOST_LOG = "lost log"
-    LOST_DATABASE = "lost database"
 
 
 _CAUSES = {
@@ -87,6 +77,12 @@ def standing() -> LogStanding:
 
 def positions() -> dict[Partition, LogPosition]:
     return {(one.topic, one.partition): one for one in LogPosition.objects.all()}
+
+
+def state() -> str:
+    """One of `faults.STATES`."""
+    found = LogStanding.objects.first() or LogStanding()
+    return found.fault or (AGREES if found.is_examined else NOT_EXAMINED)
 
 
 def cause(found: LogStanding) -> str:

@@ -9,7 +9,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from servicekit.fields import IdField, TimeField
-from servicekit.outbox import looking, refusals
+from servicekit.outbox import faults, ledger, looking, refusals
 from servicekit.parsing import query_of
 
 
@@ -34,6 +34,7 @@ class OutboxOutput(serializers.Serializer[Any]):
     oldest_at = TimeField(allow_null=True, help_text="When the oldest unsent event was written.")
     refused = RefusedOutput(many=True, help_text="The unsent events that Kafka refuses, by topic and error.")
     events = EventOutput(many=True, help_text="Those of `key` among the latest events, oldest first.")
+    log = serializers.ChoiceField(faults.STATES, help_text="How the log stands to the database. `republish` repairs a fault.")
 
 
 class OutboxView(APIView):
@@ -44,4 +45,4 @@ class OutboxView(APIView):
         query, waiting = query_of(request, OutboxQuery), looking.waiting()
         events = looking.events_of(str(query["key"])) if "key" in query else []
         found = {"unsent": waiting.unsent, "oldest_at": waiting.oldest_at, "refused": refusals.summary(), "events": events}
-        return Response(OutboxOutput(found).data)
+        return Response(OutboxOutput(found | {"log": ledger.state()}).data)

@@ -16,7 +16,7 @@ from servicekit.consuming.records import headers_of
 from servicekit.consuming.topics import Topics
 from servicekit.envelope import BadEvent, parse_object
 from servicekit.outbox import ledger
-from servicekit.outbox.ledger import Fault
+from servicekit.outbox.faults import Fault
 from servicekit.outbox.models import LogPosition, LogStanding, OutboxEvent
 from servicekit.project import bootstrap_servers, service_name
 from servicekit.republishing.reading import Records, records

@@ -22,6 +22,7 @@ from servicekit.consuming.records import open_record
 from servicekit.correlation import correlated, require_id
 from servicekit.envelope import BadEvent, NewerVersion, UnknownType, format_time
 from servicekit.outbox import ledger
+from servicekit.outbox.faults import Fault
 from servicekit.outbox.models import LogStanding, OutboxEvent
 from servicekit.outbox.publishing import now, outbox_row, unit_of_work
 from servicekit.outbox.relay import make_producer
@@ -51,11 +52,15 @@ class RepublishFailed(Exception):
 
 @dataclass
 class Result:
-    """`begins`: the offsets of the first mark. `raised`: rows that differed in the log. `deleted`: those that only it had."""
+    """`begins`: the offsets of the first mark. `fault`: what was repaired, if anything.
+
+    `raised`: rows that differed in the log. `deleted`: those that only the log had.
+    """
 
     source: str
     run: datetime
     begins: dict[Partition, int] = field(default_factory=dict)
+    fault: str = ""
     events: int = 0
     raised: int = 0
     deleted: int = 0
@@ -73,7 +78,7 @@ def republish(*, routine: bool = False, accept_loss: bool = False, progress: Pro
         with correlated(require_id()), closing(Examiner(publisher)) as examiner, closing(Summary(publisher.tables)) as summary:
             examiner.examine()
             standing = ledger.standing()
-            if standing.fault and (routine or (standing.fault == ledger.Fault.LOST_DATABASE and not accept_loss)):
+            if standing.fault and (routine or (standing.fault == Fault.LOST_DATABASE and not accept_loss)):
                 raise RepublishFailed(f"nothing was published: {ledger.describe(standing)}")
             return _Run(publisher, examiner, summary, progress).run(standing)
     except KafkaException as error:
@@ -93,7 +98,7 @@ class _Run:
     def run(self, standing: LogStanding) -> Result:
         # What waits in the outbox belongs before the mark: it may have a text that was deleted since.
         self._wait_until_sent(OutboxEvent.objects.aggregate(last=Max("id"))["last"] or 0)
-        self._result.run = now()
+        self._result.run, self._result.fault = now(), standing.fault
         self._result.begins = self._mark(marks.BEGAN)
         if standing.fault:
             standing = ledger.start_over(self._examiner.topic_ids, self._result.begins)

@@ -12,6 +12,7 @@ from django.db import Error, close_old_connections
 
 from servicekit.consuming.log_ends import TopicMissing
 from servicekit.outbox import ledger
+from servicekit.outbox.faults import Fault
 from servicekit.outbox.relay import make_producer
 from servicekit.republishing import marks
 from servicekit.republishing.examining import Examiner
@@ -65,7 +66,7 @@ class LogWatch:
                 log.error("%s", warning)
             self._warning = warning
         # Without the database the log is the only copy, and a rebuild from it is welcome.
-        if standing.noticed_at is not None and standing.fault != ledger.Fault.LOST_DATABASE:
+        if standing.noticed_at is not None and standing.fault != Fault.LOST_DATABASE:
             to_mark = (standing.noticed_at, examiner.topic_ids)
             if to_mark != self._marked:
                 mark = marks.make(marks.INCOMPLETE, self._publisher.source, standing.noticed_at, reason=ledger.cause(standing))

@@ -40,9 +40,11 @@ PUBLIC: Mapping[str, tuple[str, ...]] = {
     article_types.MODERATED: ("article_id", "locked", "pinned", "moderation_version"),
     article_types.LIKED: _LIKES,
     article_types.UNLIKED: _LIKES,
+    article_types.LIKES_COUNTED: _LIKES,
     article_types.VIEWED: ("article_id", "view_count", "view_version"),
     comment_types.CREATED: ("comment_id", "article_id", "parent_id", "writer_id", "content", "created_at", *_COUNTS),
     comment_types.UPDATED: ("comment_id", "article_id", "content", "modified_at", *_COUNTS),
+    comment_types.COUNTED: ("article_id", *_COUNTS),
 }
 # What people write. It has to be the same on the board.
 WRITTEN = ("title", "content")
@@ -154,6 +156,7 @@ def _public_text(event: Envelope, article: Json | None, comment: Json | None) ->
         "time": format_time(event.time),
         "subject": event.subject,
         "aggregateversion": event.aggregateversion,
+        **({"republished": format_time(event.republished)} if event.republished is not None else {}),
         "data": {name: event.data[name] for name in PUBLIC[event.type] if name in event.data},
     }
     return _indented(shown)

@@ -5,7 +5,8 @@ from http import HTTPStatus
 from django.conf import settings
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
-from servicekit.outbox import looking
+from servicekit.outbox import ledger, looking
+from servicekit.outbox.faults import Fault
 from servicekit.problems import Unavailable
 
 from board_web.accounts.models import User
@@ -65,7 +66,7 @@ def decide(request: HttpRequest, user: User, topic: str, partition: int, offset:
 
 @readable
 def show_outbox(request: HttpRequest) -> HttpResponse:
-    """The events of each service that are still to be sent."""
+    """The events of each service that are still to be sent, and the services whose databases do not agree with the log."""
     asked = {
         "article": part(lambda: board.outbox(settings.ARTICLE_URL)),
         "comment": part(lambda: board.outbox(settings.COMMENT_URL)),
@@ -73,5 +74,7 @@ def show_outbox(request: HttpRequest) -> HttpResponse:
     own = looking.waiting()
     found = {name: part_or_none(one) for name, one in asked.items()}
     found["web"] = {"unsent": own.unsent, "oldest_at": None if own.oldest_at is None else own.oldest_at.isoformat()}
+    states = {name: one.get("log") for name, one in found.items() if one is not None} | {"web": ledger.state()}
+    faulty = [name for name, state in states.items() if state in list(Fault)]
     is_empty = all(one is not None and one["unsent"] == 0 for one in found.values())
-    return render(request, "console/outbox.html", {"outboxes": found, "is_empty": is_empty})
+    return render(request, "console/outbox.html", {"outboxes": found, "is_empty": is_empty, "faulty": faulty})

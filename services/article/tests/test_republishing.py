@@ -1,0 +1,291 @@
+"""Republishing articles, and the machinery behind it: each store is lost or restored, that is noticed, and repaired."""
+
+import json
+import threading
+import uuid
+from datetime import timedelta
+from io import StringIO
+
+import pytest
+from article import events, moderation, services
+from article.models import Article, Tombstone
+from confluent_kafka import Producer
+from django.core.management import CommandError, call_command
+from django.db import connection
+from losable_stores import Stores, stores  # noqa: F401 - the fixture
+from repeats import soak_after
+from servicekit.envelope import Envelope
+from servicekit.identity import Caller
+from servicekit.outbox import ledger
+from servicekit.outbox.lease import hold
+from servicekit.outbox.models import OutboxEvent
+from servicekit.outbox.publishing import now, outbox_row
+from servicekit.republishing import run
+from servicekit.republishing.reading import safe_cuts
+from servicekit.republishing.run import RepublishFailed
+
+# ruff: noqa: F811 - the fixture
+WRITER, STAFF = Caller(9, "writer"), Caller(1, "staff", is_staff=True)
+pytestmark = pytest.mark.full
+# For what does not depend on the kind of database.
+either_database = pytest.mark.parametrize("database", soak_after(1, ["sqlite", "postgresql"]), indirect=True)
+
+
+def write(title: str = "제목") -> int:
+    return services.article_create(board_id=1, title=title, content="본문", by=WRITER).id
+
+
+def edit(article_id: int, title: str) -> None:
+    services.article_update(article_id=article_id, by=WRITER, title=title)
+
+
+def like(article_id: int, *user_ids: int, liked: bool = True) -> None:
+    for user_id in user_ids:
+        services.like_set(article_id=article_id, user_id=user_id, liked=liked)
+
+
+def as_read(found: list[Envelope]) -> dict[tuple[int, str], object]:
+    """What a reader makes of events who takes only higher versions."""
+    newest: dict[tuple[int, str], Envelope] = {}
+    for event in found:
+        key = (int(event.subject), str(event.aggregate))
+        if event.aggregate != "decision" and (key not in newest or event.aggregateversion > newest[key].aggregateversion):
+            newest[key] = event
+    fields = ("title", "like_count", "locked")
+    return {key: next((one.data[name] for name in fields if name in one.data), one.type) for key, one in newest.items()}
+
+
+def test_a_restored_database_wins_over_both_histories_of_the_log(stores: Stores) -> None:
+    edited, hidden, revived, liked, same = (write(title) for title in ("edited", "hidden", "revived", "liked", "same"))
+    like(liked, 1)
+    # These events are unsent in the copy, and are sent again after the restore.
+    copy = stores.copy_database()
+    edit(edited, "lost")
+    edit(hidden, "lost")
+    edit(hidden, "lost again")
+    like(liked, 2, 3)
+    moderation.article_lock(article_id=liked, by=STAFF, locked=True, reason="lost")
+    services.article_delete(article_id=revived, by=WRITER)
+    lost = write("lost")
+    assert stores.fault() == ""
+
+    stores.restore_database(copy)
+    edit(edited, "kept")
+    moderation.article_hide(article_id=hidden, by=STAFF, hidden=True, reason="spam")
+    assert stores.fault() == "older database"
+    assert "the database is older than the log" in stores.lacks()[0]
+    with pytest.raises(RepublishFailed, match=r"nothing was published: the database is older.*board republish"):
+        stores.republish(routine=True)
+
+    result = stores.republish()
+    assert (result.raised, result.deleted, stores.fault(), stores.lacks()) == (4, 1, "", [])
+    assert as_read(stores.events()) == {
+        (edited, "article"): "kept",
+        (hidden, "article"): "article.hidden",
+        (revived, "article"): "revived",
+        (liked, "article"): "liked",
+        (liked, "article-likes"): 1,
+        (liked, "article-moderation"): False,
+        (same, "article"): "same",
+        (lost, "article"): "article.deleted",
+    }
+    assert dict(Article.objects.values_list("id", "version")) == {edited: 3, hidden: 4, revived: 3, liked: 1, same: 1}
+    again = stores.republish(routine=True)
+    assert (again.raised, again.deleted, again.events) == (0, 0, result.events)
+
+
+@either_database
+def test_a_routine_run_changes_no_version_and_needs_nothing_before_its_mark(stores: Stores) -> None:
+    kept, hidden, deleted = write("kept"), write("a secret"), write("a secret")
+    edit(kept, "edited")
+    like(kept, 1, 2)
+    like(kept, 2, liked=False)
+    moderation.article_hide(article_id=hidden, by=STAFF, hidden=True, reason="spam")
+    services.article_delete(article_id=deleted, by=WRITER)
+    # As if an earlier release had deleted it.
+    Tombstone.objects.all().delete()
+    before, rows, outbox = as_read(stores.events()), list(Article.objects.order_by("id").values()), OutboxEvent.objects.count()
+    for _ in range(2):
+        result = stores.republish(routine=True)
+        stores.cut_log(result.begins)
+        assert (result.raised, result.deleted, stores.fault()) == (0, 0, "")
+        left = stores.events()
+        assert as_read(left) == before
+        assert all(event.republished == result.run and "secret" not in str(event.data) for event in left)
+    assert list(Article.objects.order_by("id").values()) == rows
+    assert OutboxEvent.objects.count() == outbox
+    # The web service publishes on this topic as well, and has not republished.
+    assert "begins at offset" in stores.lacks()[0]
+    assert safe_cuts(stores.address, ["article-topic"]) == {}
+
+
+@either_database
+def test_the_likes_of_the_first_day_outlast_a_cut_and_a_lost_log(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
+    first_day = now() - timedelta(days=2)
+    with monkeypatch.context() as patch:
+        patch.setattr(services, "now", lambda: first_day)
+        article_id = write()
+        like(article_id, 1, 2, 3)
+    like(article_id, 3, liked=False)
+    like(article_id, 4, 5)
+
+    def counts(result: run.Result) -> list[tuple[bool, int, int]]:
+        found = [event for event in stores.events(result) if event.aggregate == "article-likes"]
+        return [(event.time == first_day, event.data["like_version"], event.data["like_count"]) for event in found]
+
+    stores.cut_log(stores.republish(routine=True).begins)
+    assert counts(stores.republish(routine=True)) == [(True, 3, 3), (False, 6, 4)]
+    stores.lose_log()
+    # The database does not know of the like that was taken back.
+    assert counts(stores.republish()) == [(True, 2, 2), (False, 6, 4)]
+
+
+@either_database
+def test_a_lost_log_is_noticed_and_filled(stores: Stores) -> None:
+    kept, deleted = write("kept"), write()
+    services.article_delete(article_id=deleted, by=WRITER)
+    stores.send()
+    stores.lose_log()
+    later = write("later")
+    assert stores.fault() == "lost log"
+    assert len(stores.lacks()) == 3
+    with pytest.raises(CommandError, match=r"the log was lost \(article-topic had the id .*\. Run `board republish`"):
+        call_command("republish", "--check")
+    output = StringIO()
+    with stores.relaying():
+        call_command("republish", "--json", stdout=output)
+    progress, *_, result = map(json.loads, output.getvalue().splitlines())
+    assert (progress.keys(), result["events"], result["begins"]["article-topic"].keys()) == ({"done", "total"}, 3, set("012"))
+    assert (stores.fault(), stores.lacks()) == ("", [])
+    expected = {(kept, "article"): "kept", (later, "article"): "later", (deleted, "article"): "article.deleted"}
+    assert as_read(stores.events()) == expected
+
+
+@either_database
+@pytest.mark.parametrize("then", ["nothing", "own events", "events of others"])
+def test_an_older_log_is_noticed_whatever_was_written_to_it_since(stores: Stores, then: str) -> None:
+    article_id = write()
+    copy = stores.copy_log()
+    edit(article_id, "edited")
+    stores.send()
+    stores.restore_log(copy)
+    if then == "own events":
+        like(article_id, 1, 2)
+    elif then == "events of others":
+        producer = Producer({"bootstrap.servers": stores.address})
+        for number in (0, 1, 2) * 2:
+            producer.produce("article-topic", b"no event", partition=number)
+        assert producer.flush(30) == 0
+    assert stores.fault() == "older log"
+    assert stores.republish().raised == 0
+    assert (stores.fault(), stores.lacks()) == ("", [])
+
+
+@either_database
+def test_a_cut_log_is_noticed_and_a_killed_run_repairs_nothing(stores: Stores) -> None:
+    write()
+    stores.send()
+    stores.cut_log({("article-topic", number): -1 for number in range(3)})
+    assert stores.fault() == "cut log"
+
+    def kill(done: int, total: int) -> None:
+        if OutboxEvent.objects.count() > 1:
+            raise KeyboardInterrupt
+
+    with pytest.raises(KeyboardInterrupt):
+        stores.republish(progress=kill)
+    assert stores.fault() == "cut log"
+    assert "the beginning of the log was deleted" in stores.lacks()[0]
+    stores.republish()
+    assert stores.fault() == ""
+    assert not any("board/article" in lack for lack in stores.lacks())
+
+
+@either_database
+@pytest.mark.parametrize("release", ["this", "an earlier one"])
+def test_the_only_copy_of_a_lost_database_is_not_deleted_unasked(stores: Stores, release: str, settings) -> None:
+    lost, publisher = write(), settings.REPUBLISH
+    settings.REPUBLISH = publisher if release == "this" else None
+    stores.send()
+    settings.REPUBLISH = publisher
+    stores.restore_database(stores.new_database)
+    assert (stores.fault(), stores.lacks()) == ("lost database", [])
+    later = write("later")
+    with pytest.raises(RepublishFailed, match=r"the database was lost.*from a backup.*--accept-loss"):
+        stores.republish()
+    assert as_read(stores.events()) == {(lost, "article"): "제목", (later, "article"): "later"}
+    assert stores.republish(accept_loss=True).deleted == 1
+    assert stores.fault() == ""
+    assert as_read(stores.events()) == {(lost, "article"): "article.deleted", (later, "article"): "later"}
+
+
+@either_database
+def test_what_is_no_fault(stores: Stores) -> None:
+    """A restart, events that were sent twice or not yet, an emptied outbox, and records of other producers."""
+    article = Article.objects.get(id=write())
+    stores.send()
+    OutboxEvent.objects.update(sent_at=None)
+    stores.copy_log()
+    OutboxEvent.objects.all().delete()
+    producer = Producer({"bootstrap.servers": stores.address})
+    article.version = 2**70
+    for value in (None, b"[]", outbox_row(events.updated(article), now()).value):
+        producer.produce("article-topic", value, str(article.id), headers=[(ledger.HEADER, b"\xff")])
+    assert producer.flush(30) == 0
+    like(article.id, 1)
+    call_command("republish", "--check", stdout=StringIO())
+    assert stores.fault() == ""
+    assert stores.republish(routine=True).raised == 0
+
+
+@either_database
+def test_an_upgraded_database_adopts_the_log(stores: Stores, settings) -> None:
+    publisher, settings.REPUBLISH = settings.REPUBLISH, None
+    call_command("migrate", "servicekit_outbox", "0003", verbosity=0)
+    try:
+        write()
+        assert hold(uuid.uuid4())
+        stores.send()
+    finally:
+        call_command("migrate", verbosity=0)
+    settings.REPUBLISH = publisher
+    assert stores.fault() == ""
+
+
+def test_people_write_meanwhile(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each key's versions never go back, and what lies behind the mark is the whole state."""
+    monkeypatch.setattr(run, "BATCH_ROWS", 2)
+    ids, stop = [write() for _ in range(12)], threading.Event()
+
+    def keep_writing() -> None:
+        number = 0
+        while not stop.wait(0.005):
+            number += 1
+            edit(ids[-(number % len(ids))], f"edit {number}")
+            like(ids[number % len(ids)], number)
+        connection.close()
+
+    thread = threading.Thread(target=keep_writing)
+    thread.start()
+    try:
+        result = stores.republish(routine=True)
+    finally:
+        stop.set()
+        thread.join()
+    stores.cut_log(result.begins)
+    found = stores.events()
+    assert result.raised == 0
+    assert any(event.republished is None for event in found)
+    for article in Article.objects.all():
+        versions = [one.aggregateversion for one in found if (one.subject, one.aggregate) == (str(article.id), "article")]
+        assert versions == sorted(versions)
+        assert as_read(found)[article.id, "article"] == article.title
+        assert as_read(found).get((article.id, "article-likes"), 0) == article.like_count
+
+
+@either_database
+def test_without_a_relay_it_says_so(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(run, "RELAY_SECONDS", 0.1)
+    write()
+    with pytest.raises(RepublishFailed, match="The worker of article must run"):
+        run.republish()
