@@ -131,6 +131,9 @@ def test_a_data_directory_stays_with_its_cluster(tmp_path: Path) -> None:
         cluster_id = (tmp_path / prepare.CLUSTER_FILE).read_text().strip()
         with pytest.raises(DemoError, match=f"belongs to the cluster {cluster_id}, the broker at {second.bootstrap_servers}"):
             prepare.check_cluster(replace(layout, external_broker=second.bootstrap_servers))
+        layout.republish_marker.touch()
+        prepare.check_cluster(replace(layout, external_broker=second.bootstrap_servers))
+        assert (tmp_path / prepare.CLUSTER_FILE).read_text().strip() != cluster_id
 
 
 def test_a_cluster_of_several_brokers_is_named_once(tmp_path: Path) -> None:

@@ -1,15 +1,17 @@
 """`./board verify` finds what is planted: in Valkey, in an origin's table, in the ledger. Each is taken back afterwards."""
 
 import json
+import re
 import sqlite3
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from typing import Any
 
 import pytest
 from demo.groups import wait_for_groups
 from demo.ledger import Entry, Ledger
 from demo.services import GROUPS
+from log_faults import noticed
 from redis import Redis
 from running_board import EmbeddedBoard, embedded_board, given_board
 from waiting import TIMEOUT_SECONDS, wait_until
@@ -154,3 +156,24 @@ def test_a_change_without_its_event(board: EmbeddedBoard) -> None:
         found = differences(board)
     assert f"log, article {article_id}, version: expected 2, found 1" in found
     assert f"read-view, article {article_id}, title: expected 'silent'" in found
+
+
+def test_a_restored_database_is_named_and_repaired(board: EmbeddedBoard) -> None:
+    """While the board runs, as PostgreSQL allows. `test_lost_stores.py` does this to every store."""
+    edited = shown(board, board.post("before")["id"])
+    with closing(sqlite3.connect(board.layout.data / "article" / "db.sqlite3", timeout=30)) as database:
+        with closing(sqlite3.connect(":memory:")) as copy:
+            database.backup(copy)
+            board.made("article", "PATCH", f"articles/{edited}", {"title": "lost"})
+            lost = board.post()["id"]
+            wait_until(lambda: board.made("article", "GET", "outbox")["unsent"] == 0, "the events to be sent")
+            copy.backup(database)
+    board.made("article", "PATCH", f"articles/{edited}", {"title": "kept"})
+    wait_until(lambda: noticed(board) == {"article"}, "the worker to notice it")
+    status = board.run("status")
+    assert status.returncode == 1
+    assert re.search(r"article needs repair: the database is older than the log .* Run `\S*board republish`", status.stdout)
+    assert "corrected 1 rows, deleted 1" in board.must("republish")
+    assert board.made("read-view", "GET", f"articles/{edited}")["title"] == "kept"
+    assert board.call("read-view", "GET", f"articles/{lost}").status_code == 410
+    wait_until(lambda: not noticed(board), "the warning to end")

@@ -19,7 +19,7 @@ from demo.services import GROUPS, SERVICES, TOPICS, Service
 
 PARTITIONS = 3
 REPLICAS = 3
-# Settings of event topics: projections are rebuilt from offset 0, so events must never be deleted.
+# Settings of event topics: projections are rebuilt from the whole log, so only a purge may delete events.
 KEPT = {"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
 # Settings of the queues for periodic jobs. A job that has waited for more than a day is obsolete.
 JOBS_RETENTION_MS = 24 * 3600 * 1000
@@ -156,7 +156,8 @@ def _check_kept(admin: AdminClient, bootstrap_servers: str, check: Check, warn: 
 def check_cluster(layout: Layout) -> None:
     """The data directory belongs to the cluster that it was first used with: it contains offsets and projections.
 
-    DemoError names both clusters when another one answers. Call this once the broker answers.
+    DemoError names both clusters when another one answers. With a republish pending, any cluster will do.
+    Call this once the broker answers.
     """
     admin = AdminClient({"bootstrap.servers": layout.bootstrap_servers, "log_level": 0})
     try:
@@ -164,14 +165,18 @@ def check_cluster(layout: Layout) -> None:
     except KafkaException as error:
         raise DemoError(f"the broker at {layout.bootstrap_servers} does not answer: {error.args[0].str()}") from error
     path = layout.data / CLUSTER_FILE
-    if not path.exists():
+    if not path.exists() or layout.republish_marker.exists():
         path.write_text(cluster_id + "\n")
     known = path.read_text().strip()
     if known != cluster_id:
         raise DemoError(
             f"the data in {layout.data} belongs to the cluster {known}, the broker at {layout.bootstrap_servers} is of the "
-            f"cluster {cluster_id}; use another data directory with --data DIR"
+            f"cluster {cluster_id}; use another data directory with --data DIR. If that cluster is lost for good, "
+            f"create the empty file {layout.republish_marker}: the next start fills this one from the databases"
         )
+    if not layout.external_broker and not layout.cluster_id_file.exists():
+        # A single broker that loses its directory then comes back as the same cluster, as three do.
+        layout.cluster_id_file.write_text(cluster_id + "\n")
 
 
 def spread_leaders(layout: Layout, check: Check) -> None:

@@ -1,0 +1,119 @@
+"""Each store of a board is lost in turn, and restored from an older copy: that is named, repaired, and nothing differs."""
+
+import shutil
+import subprocess
+from collections.abc import Iterator
+from datetime import datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+import requests
+from demo.groups import wait_for_groups
+from demo.services import GROUPS, SERVICES
+from demo.verification.log_view import ZONE
+from log_faults import noticed
+from running_board import COMMAND_TIMEOUT_SECONDS, EmbeddedBoard, embedded_board, given_board
+from waiting import TIMEOUT_SECONDS, wait_until
+
+pytestmark = [pytest.mark.soak, pytest.mark.skipif(given_board() is not None, reason="the board that runs is not the launcher's")]
+DATABASES = ("article", "comment", "web")
+ALL = set(DATABASES)
+# What happens to which stores, who notices it, and what they say.
+CASES = [
+    ("lost", "broker", ALL, "the log was lost"),
+    ("lost", "broker valkey", ALL, "the log was lost"),
+    ("older", "broker", ALL, "the log lacks its newest events"),
+    *(("older", name, {name}, "the database is older than the log") for name in DATABASES),
+    *((how, name, set(), "") for name in ("valkey", "keys") for how in ("lost", "older")),
+    # Last, since they leave little to compare.
+    *(("lost", name, {name}, "the database was lost") for name in reversed(DATABASES)),
+]
+
+
+@pytest.fixture(scope="module", params=[1, 3], ids=["one broker", "three brokers"])
+def board(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedBoard]:
+    with embedded_board(tmp_path_factory.mktemp("losing"), brokers=request.param) as board:
+        board.must("seed", "--small")
+        yield board
+
+
+def directories(board: EmbeddedBoard, stores: str) -> list[Path]:
+    names = [name for store in stores.split() for name in (board.broker_names() if store == "broker" else [store])]
+    return [board.layout.data / name for name in names]
+
+
+def write(board: EmbeddedBoard) -> None:
+    """Something in every database, by a new account."""
+    board.people.clear()
+    article_id = board.post()["id"]
+    board.made("article", "PATCH", f"articles/{article_id}", {"title": "edited"})
+    board.like(article_id, 1)
+    board.comment(article_id)
+    board.made("article", "DELETE", f"articles/{board.post()['id']}")
+    requests.get(f"{board.urls['web']}/a/{article_id}", headers={"User-Agent": "Mozilla/5.0"}, timeout=30).raise_for_status()
+    wait_until(lambda: board.made("read-view", "GET", f"articles/{article_id}")["writer_name"], "the name")
+    wait_until(lambda: all(board.made(name, "GET", "outbox")["unsent"] == 0 for name in ("article", "comment")), "the events")
+    assert wait_for_groups(board.bootstrap_servers, GROUPS, TIMEOUT_SECONDS) == []
+
+
+def shown(board: EmbeddedBoard) -> dict[str, Any]:
+    """The newest posts with their names and counts, and the popular lists of the past days."""
+    days = [(datetime.now(ZONE) - timedelta(days=ago)).date().isoformat() for ago in range(1, 7)]
+    lists = {day: board.made("popular", "GET", "popular", date=day)["items"] for day in days}
+    return {"posts": board.made("read-view", "GET", "articles", page_size=100)["items"], **lists}
+
+
+def rebuild(board: EmbeddedBoard, name: str) -> "subprocess.CompletedProcess[str]":
+    service = SERVICES[name]
+    return subprocess.run(
+        board.layout.manage("rebuild"),
+        cwd=service.directory,
+        env=board.layout.service_env(service),
+        capture_output=True,
+        text=True,
+        timeout=COMMAND_TIMEOUT_SECONDS,
+        check=False,
+    )
+
+
+@pytest.mark.parametrize(("how", "stores", "who", "said"), CASES, ids=[f"{case[0]} {case[1]}" for case in CASES])
+def test_a_store(board: EmbeddedBoard, tmp_path: Path, how: str, stores: str, who: set[str], said: str) -> None:
+    if how == "older":
+        board.down()
+        for directory in directories(board, stores):
+            shutil.copytree(directory, tmp_path / directory.name)
+        board.up()
+    write(board)
+    before = shown(board)
+    board.down()
+    for directory in directories(board, stores):
+        shutil.rmtree(directory)
+        if how == "older":
+            shutil.copytree(tmp_path / directory.name, directory)
+    board.up()
+    if who:
+        repair(board, who, said, before if "valkey" not in stores else None)
+    assert board.must("verify").endswith("no difference\n")
+    assert board.must("status").endswith("\nhealthy\n")
+    after = shown(board)
+    assert after == before or stores in DATABASES
+    for name in ("read-view", "popular"):
+        assert rebuild(board, name).returncode == 0
+    assert shown(board) == after
+
+
+def repair(board: EmbeddedBoard, who: set[str], said: str, good: dict[str, Any] | None) -> None:
+    """`good`: what the projections have to show until then."""
+    wait_until(lambda: noticed(board) == who, f"{who} to notice it")
+    status = board.run("status")
+    assert (status.returncode, status.stdout.count(f"needs repair: {said}")) == (1, len(who)), status.stdout
+    is_lost = said == "the database was lost"
+    if is_lost:
+        board.run("jobs")
+        assert "--accept-loss" in board.run("republish").stderr
+    else:
+        assert "board republish" in rebuild(board, "read-view").stderr
+    assert good in (None, shown(board))
+    board.must("republish", *(["--accept-loss"] if is_lost else []))
+    wait_until(lambda: not noticed(board), "the warnings to end")
