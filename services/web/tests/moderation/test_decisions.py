@@ -70,7 +70,9 @@ def test_a_locked_post_and_hidden_things_say_so(guest: Visitor, join: Join, serv
     late = author.post(f"/a/{post}/comments", form_at="/", content="Typed before")
     assert late.status == 403 and "This post is locked" in late.text and "Typed before</textarea>" in late.html
 
-    services.article(writer_id=author.id, title="My offer", hidden_reason="Advertising")
+    offer = author.post("/b/free/new", board="free", title="My offer", content="Cheap").location.removeprefix("/a/")
+    services.now.articles[offer]["hidden_reason"] = "Advertising"
+    assert rows(author, "/u/minji") == [post]
     assert "My offer · Reason: Advertising" in author.get("/u/minji").text and "My offer" not in guest.get("/u/minji").html
 
 

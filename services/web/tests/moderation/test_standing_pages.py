@@ -58,7 +58,8 @@ def test_one_step_removes_everything(join: Join, services: BoardServices, monkey
         pass
     User.objects.filter(id=staff.id).update(is_staff=True)
     assert comment["deleted"] and list(services.now.articles) == [good]
-    assert "Posts removed: 5. Comments: 1. Likes: 0. Nothing was left" in staff.get("/mod/u/spammer").text
+    page = staff.get("/mod/u/spammer")
+    assert "Posts removed: 5. Comments: 1. Likes: 0. Nothing was left" in page.text and "may be too low" in page.text
 
     # A token stays valid while Valkey is down, as it is here, and a little longer.
     for announce, is_watching in ((revoking.announce, True), (lambda: None, False)):

@@ -67,6 +67,8 @@ class Removal(models.Model):
     clean_at = models.DateTimeField(null=True)
     # Whether a service failed at the last try.
     is_delayed = models.BooleanField(default=False)
+    # Whether one ever did. It may have removed a batch without saying so, which the counts then lack.
+    was_delayed = models.BooleanField(default=False, db_default=False)
     # How many have been removed.
     articles = models.PositiveIntegerField(default=0)
     comments = models.PositiveIntegerField(default=0)

@@ -66,7 +66,9 @@ def take_turn(removal: Removal) -> bool:
                 row.update(**{what: F(what) + done["removed"]})
             if not done["remaining"]:
                 del left[what]
-    row.update(clean_at=None if left or failed else began, is_delayed=bool(failed))
+    row.update(
+        clean_at=None if left or failed else began, is_delayed=bool(failed), was_delayed=removal.was_delayed or bool(failed)
+    )
     return bool(left)
 
 

@@ -141,18 +141,20 @@ def _of_person(view: Callable[[HttpRequest, User, str | None], HttpResponse]) ->
 def show_person(request: HttpRequest, person: User, cursor: str | None) -> HttpResponse:
     """Their posts; for themselves also those that staff have hidden, to which no list leads."""
     has_newest_of_mine = person == request.user and not cursor
-    hidden = part(lambda: board.hidden_articles_by(person.id, person, among=HIDDEN_AMONG)) if has_newest_of_mine else None
+    asked = part(lambda: board.hidden_articles_by(person.id, person, among=HIDDEN_AMONG)) if has_newest_of_mine else None
     posts = part_or_none(part(lambda: board.articles_by(person.id, page_size=PERSON_ROWS, cursor=cursor)))
     own = OwnWrites(request.session)
     items = posts["items"] if posts is not None else []
     items = own.complete_list(items, None) if has_newest_of_mine and posts is not None else own.complete_items(items)
-    items = [item for item in items if item["writer_id"] == str(person.id)]
+    hidden = {post["id"]: post for post in (asked and part_or_none(asked)) or []}
+    # The session also has what staff decided about the posts of others, and does not know what others decided.
+    items = [item for item in items if item["writer_id"] == str(person.id) and item["id"] not in hidden]
     _complete(items)
     add_views(items)
     context = {
         "person": person,
         "posts": posts,
-        "hidden": part_or_none(hidden) if hidden is not None else None,
+        "hidden": list(hidden.values()),
         "items": items,
         "is_late": own.any_late(items),
         "behind_seconds": _behind(posts) if posts is not None else 0,
