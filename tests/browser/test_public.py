@@ -1,0 +1,151 @@
+"""A board on the internet: behind a real Caddy with TLS and the configuration of the docs, told nothing but its address."""
+
+import os
+import re
+import secrets
+import subprocess
+from collections.abc import Iterator
+from contextlib import ExitStack
+from dataclasses import dataclass
+from typing import Any
+
+import pytest
+import requests
+from browser.conftest import NewVisitor
+from browser.visitor import PASSWORD, Visitor
+from peers.caddy import Caddy
+from playwright.sync_api import Browser, expect
+from running_board import EmbeddedBoard, embedded_board
+from waiting import wait_until
+
+pytestmark = pytest.mark.timeout(600)  # the first test also starts the board
+WRONG_PASSWORDS_MAX = 10
+# What the services have for each other and for the operator.
+INTERNAL = re.compile(r"/v1/(outbox|comparison|replays|articles/states|articles/access|comments/states)$")
+# What several services have is published behind their names.
+SHARED = ("/v1/decisions", "/v1/openapi")
+
+
+@dataclass(frozen=True)
+class Public:
+    board: EmbeddedBoard
+    proxy: Caddy
+
+    def command(self, *arguments: str) -> str:
+        """The output of `./board …` in a shell that knows nothing of the address."""
+        done = subprocess.run(self.board.command(*arguments), capture_output=True, text=True, env=os.environ, check=False)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+    def account(self) -> dict[str, Any]:
+        answer = self.proxy.ask("POST", "/v1/accounts", {"name": f"api{secrets.token_hex(4)}", "password": PASSWORD})
+        assert answer.status == 201, answer.text
+        return dict(answer.json())
+
+
+@pytest.fixture(scope="module")
+def public(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Public]:
+    proxy = Caddy(tmp_path_factory.mktemp("caddy"))
+    if not proxy.is_installed:
+        pytest.skip("there is no Caddy; on Debian and Ubuntu: apt-get install caddy")
+    environment = {"BOARD_PUBLIC_URL": f"{proxy.url.upper()}/"}
+    with (
+        embedded_board(tmp_path_factory.mktemp("public"), brokers=1, environment=environment) as board,
+        proxy.before(board.layout.port_base),
+    ):
+        yield Public(board, proxy)
+
+
+@pytest.fixture
+def visitor(public: Public, chromium: Browser) -> Iterator[NewVisitor]:
+    with ExitStack() as stack:
+        yield lambda **profile: stack.enter_context(Visitor(chromium, public.proxy.url, any_certificate=True, **profile))
+
+
+def test_people_sign_up_write_and_see_each_other_live(public: Public, visitor: NewVisitor) -> None:
+    writer, reader = visitor(), visitor()
+    writer.sign_up()
+    assert {cookie["secure"] for cookie in writer.page.context.cookies()} == {True}
+    path = writer.write("인터넷의 첫 글")
+    with reader.page.expect_response("**/live?*"):
+        reader.open(path)
+    writer.comment(path, "프록시를 거친 댓글")
+    expect(reader.comment_of("프록시를 거친 댓글")).to_be_visible()
+
+    # The first to sign up is a member like any other.
+    expect(writer.page.locator("a[href^='/console'], a[href^='/learn'], a[href='/mod'], .brokers, .address")).to_have_count(0)
+    assert public.proxy.ask("GET", "/live/page?of=/console").status == 404
+    public.command("staff", writer.name)
+    expect(writer.open("/mod/site").get_by_role("link", name="콘솔")).to_be_visible()
+    writer.page.get_by_label("사이트 이름").fill("토요 등산 모임")
+    writer.page.get_by_label("이용 규칙").fill("광고는 안 됩니다.")
+    writer.press("저장")
+    writer.page.get_by_role("status").wait_for()
+    expect(reader.open("/signup")).to_have_title("가입 · 토요 등산 모임")
+    expect(reader.page.locator("main .prose")).to_have_text("광고는 안 됩니다.")
+
+    writer.open("/mod/boards").get_by_label("주소").fill("hikes")
+    writer.page.get_by_label("한국어 이름").fill("산행")
+    writer.press("게시판 만들기")
+    writer.page.get_by_role("button", name="산행: 위로").click()
+    expect(writer.page.locator(".board-list li").last).to_contain_text("공지")
+    expect(reader.open("/").locator(".top nav a")).to_contain_text(["자유", "산행", "공지", "인기"])
+    writer.write("첫 산행", board="hikes")
+
+
+def test_the_rest_api_has_the_same_name(public: Public) -> None:
+    ask, token = public.proxy.ask, {"Authorization": f"Bearer {public.account()['token']}"}
+    article = ask("POST", "/v1/articles", {"board_id": "1", "title": "제목", "content": "본문"}, headers=token).json()
+    assert ask("POST", "/v1/comments", {"article_id": article["id"], "content": "댓글"}, headers=token).status == 201
+    assert ask("PUT", f"/v1/articles/{article['id']}/likes/me", headers=token).json()["like_count"] == 1
+    wait_until(lambda: ask("GET", f"/read-view/v1/articles/{article['id']}").json()["comment_count"] == 1, "the comment's count")
+    assert ask("GET", "/v1/site").json()["url"] == public.proxy.url
+    large = ask("POST", "/v1/articles", {"content": "x" * (1 << 20)}, headers=token)
+    assert (large.status, large.json()["code"]) == (413, "too_large")
+    assert ask("POST", "/v1/articles", headers=token | {"Content-Length": "3000000"}).status == 413
+
+
+def test_every_route_of_every_service_is_published_or_known_to_be_internal(public: Public) -> None:
+    """A new route fails here until docs/Caddyfile, or the list of internal ones, has it."""
+    for service, url in public.board.urls.items():
+        document = requests.get(f"{url}/v1/openapi", headers={"Accept": "application/vnd.oai.openapi+json"}, timeout=60).json()
+        for route in (*document["paths"], "/v1/openapi"):
+            path = re.sub(r"\{\w+\}", "1", route)
+            has_prefix = service == "read-view" or (path in SHARED and service != "web")
+            # Each view names its methods, and so tells who has answered.
+            own = requests.request("TRACE", url + path, timeout=60)
+            published = public.proxy.ask("TRACE", f"/{service}{path}" if has_prefix else path)
+            if INTERNAL.match(path):
+                assert (published.status, published.json()["title"]) == (404, "this path is not published"), (service, path)
+            else:
+                assert (published.status, published.headers["Allow"]) == (own.status_code, own.headers["Allow"]), (service, path)
+    for path in (
+        "/readyz",
+        "/article/v1/outbox",
+        "//v1/outbox",
+        "/v1/articles/1/../../outbox",
+        "/v1/articles/1/..%2f..%2foutbox",
+    ):
+        assert public.proxy.ask("GET", path).status == 404, path
+
+
+def test_limits_go_by_the_visitors_own_address(public: Public) -> None:
+    name = public.account()["name"]
+
+    def log_in(password: str, source: str, claimed: str) -> int:
+        headers = {"X-Forwarded-For": claimed}
+        return public.proxy.ask("POST", "/v1/tokens", {"name": name, "password": password}, headers=headers, source=source).status
+
+    assert {log_in("wrong", "127.0.0.2", f"192.0.2.{one}") for one in range(WRONG_PASSWORDS_MAX)} == {401}
+    assert log_in(PASSWORD, "127.0.0.2", "127.0.0.3") == 429
+    assert log_in(PASSWORD, "127.0.0.3", "127.0.0.2") == 201
+
+
+def test_commands_and_programs_on_the_machine_keep_working(public: Public) -> None:
+    assert public.command("status").endswith("\nhealthy\n")
+    token = {"Authorization": f"Bearer {public.command('token', 'script').strip()}"}
+    assert public.board.ask("article", "POST", "articles", {"board_id": "1", "title": "t", "content": "c"}, headers=token).ok
+    assert public.board.ask("web", "POST", "accounts", {"name": "local", "password": PASSWORD}).status_code == 201
+    pages = requests.get(f"{public.board.urls['web']}/b/free", allow_redirects=False, timeout=60)
+    assert pages.headers["Location"] == f"{public.proxy.url}/b/free"
+    assert f"{public.proxy.url}/" in public.command("invite")

@@ -1,0 +1,99 @@
+"""A real Caddy with docs/Caddyfile before a board: on 127.0.0.1 alone, with an authority of its own that nobody else trusts."""
+
+import contextlib
+import http.client
+import json
+import re
+import shutil
+import socket
+import ssl
+import subprocess
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from demo.layout import HOST, PORT_BASE
+from demo.services import ROOT
+from tinykraft.testing.ports import free_ports
+from waiting import wait_until
+
+CADDYFILE = ROOT / "docs" / "Caddyfile"
+# Browsers resolve it to the loopback interface by themselves, and the services do not allow it unless they are told to.
+NAME = "board.localhost"
+TIMEOUT_SECONDS = 60.0
+# No endpoint for orders, no port 80, no certificate from elsewhere, and no change to the system's trust store.
+ALONE = (
+    "admin off",
+    f"default_bind {HOST}",
+    "auto_https disable_redirects",
+    "local_certs",
+    "skip_install_trust",
+    "ocsp_stapling off",
+)
+
+
+@dataclass(frozen=True)
+class Answer:
+    status: int
+    headers: http.client.HTTPMessage
+    text: str
+
+    def json(self) -> Any:
+        return json.loads(self.text)
+
+
+class Caddy:
+    """Its address is known before it runs: the board has to be told."""
+
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
+        self._program = shutil.which("caddy")
+        self.port = free_ports(1)[0]
+        self.url = f"https://{NAME}:{self.port}"
+
+    @property
+    def is_installed(self) -> bool:
+        return self._program is not None
+
+    @contextlib.contextmanager
+    def before(self, port_base: int) -> Iterator[None]:
+        """Running, before the board with these ports."""
+        text = CADDYFILE.read_text("utf-8").replace("\nboard.example.org {", f"\n{NAME}:{self.port} {{")
+        text = re.sub(rf"(?<={re.escape(HOST)}:)\d+", lambda port: str(int(port[0]) - PORT_BASE + port_base), text)
+        (self._directory / "Caddyfile").write_text(
+            text.replace("\n{\n", "\n{\n" + "".join(f"\t{one}\n" for one in ALONE)), "utf-8"
+        )
+        options: dict[str, Any] = {"cwd": self._directory, "env": {"HOME": str(self._directory)}, "stdin": subprocess.DEVNULL}
+        adapted = json.loads(subprocess.run([str(self._program), "adapt"], stdout=subprocess.PIPE, check=True, **options).stdout)
+        listeners = [one for server in adapted["apps"]["http"]["servers"].values() for one in server["listen"]]
+        assert listeners == [f"{HOST}:{self.port}"] and adapted["admin"]["disabled"], "the options for tests have no effect"
+        with (self._directory / "caddy.log").open("wb") as log:
+            process = subprocess.Popen([str(self._program), "run"], stdout=log, stderr=log, **options)
+        try:
+            wait_until(self._answers, f"Caddy with a certificate; see {log.name}")
+            yield
+        finally:
+            process.kill()
+            process.wait()
+
+    def _answers(self) -> bool:
+        try:
+            self.ask("GET", "/livez")
+        except OSError:
+            return False
+        return True
+
+    def ask(
+        self, method: str, path: str, body: Any = None, *, headers: dict[str, str] | None = None, source: str = HOST
+    ) -> Answer:
+        """One request, from this address of the loopback network. The certificate is checked; `path` is sent as it is."""
+        (authority,) = list(self._directory.rglob("root.crt")) or [self._directory / "none yet"]
+        context = ssl.create_default_context(cafile=authority)
+        plain = socket.create_connection((HOST, self.port), TIMEOUT_SECONDS, (source, 0))
+        with plain, contextlib.closing(http.client.HTTPConnection(NAME, self.port)) as connection:
+            connection.sock = context.wrap_socket(plain, server_hostname=NAME)
+            sent = None if body is None else json.dumps(body)
+            connection.request(method, path, sent, {"Content-Type": "application/json", **(headers or {})})
+            answer = connection.getresponse()
+            return Answer(answer.status, answer.headers, answer.read().decode())
