@@ -3,6 +3,7 @@
 import contextlib
 from functools import partial
 from typing import Any
+from urllib.parse import urlencode
 
 import pytest
 from article import moderation, services
@@ -19,6 +20,7 @@ pytestmark = pytest.mark.usefixtures("database")
 on_sqlite = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 AUTHOR, STAFF = Caller(7, "author"), Caller(9, "staff", is_staff=True)
 JSON = "application/json"
+REASON = urlencode({"reason": "왜냐하면"})
 
 
 @pytest.fixture
@@ -51,9 +53,9 @@ def test_each_decision_is_one_row_and_one_event_however_often_it_is_sent(staff: 
     post = make()
     for what in ("hidden", "locked", "pinned"):
         assert [put(staff, post, what).status_code for _ in range(2)] == [200, 200]
-        assert [staff.delete(f"/v1/articles/{post}/{what}?reason=왜냐하면").status_code for _ in range(2)] == [200, 200]
+        assert [staff.delete(f"/v1/articles/{post}/{what}?{REASON}").status_code for _ in range(2)] == [200, 200]
     assert [put(staff, post, "board", board_id="2").status_code for _ in range(2)] == [200, 200]
-    assert [staff.delete(f"/v1/articles/{post}?reason=왜냐하면").status_code for _ in range(2)] == [204, 404]
+    assert [staff.delete(f"/v1/articles/{post}?{REASON}").status_code for _ in range(2)] == [204, 404]
     rows = decisions()
     assert [row["action"] for row in rows] == ["hide", "restore", "lock", "unlock", "pin", "unpin", "move", "delete"]
     same = {"kind": "article", "subject_id": post, "article_id": post, "staff_id": "9", "reason": "왜냐하면"}
@@ -169,3 +171,10 @@ def test_the_log_has_pages(staff: Client) -> None:
     first = Client().get("/v1/decisions?page_size=2").json()
     second = Client().get(f"/v1/decisions?page_size=2&cursor={first['next_cursor']}").json()
     assert (first["items"] + second["items"], second["next_cursor"]) == (decisions()[::-1], None)
+
+
+@on_sqlite
+def test_a_body_is_needed_and_may_be_empty(staff: Client) -> None:
+    path = f"/v1/articles/{make()}/pinned"
+    assert staff.put(path).json()["errors"][0]["field"] == "body"
+    assert staff.put(path, "{}", JSON).json()["pinned"] is True

@@ -87,10 +87,10 @@ def test_counts_and_events_follow_and_an_edit_restores_nothing() -> None:
     for _ in range(2):
         assert client(STAFF).delete(f"/v1/comments/{one}/hidden").json()["hidden_reason"] == ""
     hide(one)
-    assert client(STAFF).delete(f"/v1/comments/{one}?reason=끝").status_code == 204
+    assert client(STAFF).delete(f"/v1/comments/{one}?reason=over").status_code == 204
     assert told() == [("created", 1), *[("deleted", 0)] * 3, ("created", 1), *[("deleted", 0)] * 2]
     assert [event.data["content"] for event in outbox_events() if "content" in event.data] == ["secret", "secret, edited"]
-    made = [("hide", "욕설"), ("hide", "광고"), ("restore", ""), ("hide", "욕설"), ("delete", "끝")]
+    made = [("hide", "욕설"), ("hide", "광고"), ("restore", ""), ("hide", "욕설"), ("delete", "over")]
     assert decisions() == [(action, "comment", one, "5", reason) for action, reason in made]
 
 

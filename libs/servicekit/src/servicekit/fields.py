@@ -132,6 +132,15 @@ class TextField(StringField):
         return super().run_validation(data)
 
 
+class BooleanField(serializers.BooleanField):
+    """`true` or `false`. DRF's own field also takes numbers and words, which the document does not allow."""
+
+    def to_internal_value(self, data: Any) -> bool:
+        if not isinstance(data, bool):
+            self.fail("invalid")
+        return data
+
+
 class IdConverter(IntConverter):
     """`<id:article_id>` in a path."""
 

@@ -30,17 +30,18 @@ def query_of(request: HttpRequest | Request, serializer: type[Serializer[Any]]) 
 
 
 def body_of(request: Request, serializer: type[Serializer[Any]]) -> Mapping[str, Any]:
-    """The body's fields as the serializer reads them, with its defaults. ValidationError."""
+    """The body's fields as the serializer reads them, with its defaults. ValidationError, BadInput."""
     given = serializer(data=request.data)
     given.is_valid(raise_exception=True)
+    # DRF takes a missing body for an empty object; the OpenAPI documents require one.
+    if request.stream is None:
+        raise BadInput("body", "a JSON object is needed; it may be empty: {}", "required")
     return dict(given.validated_data)
 
 
 @lru_cache(REMEMBERED)
 def _read(text: str, serializer: type[Serializer[Any]]) -> Mapping[str, Any]:
-    # WSGI hands the bytes over as Latin-1 (PEP 3333), and a text may have been sent in UTF-8 without escapes.
-    query = QueryDict(text.encode("latin-1", "replace"))
-    return MappingProxyType(_reader(serializer).run_validation(query.dict()))
+    return MappingProxyType(_reader(serializer).run_validation(QueryDict(text).dict()))
 
 
 @cache

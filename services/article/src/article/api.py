@@ -11,7 +11,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 from servicekit.decisions.api import ReasonInput
 from servicekit.excerpts import excerpt
-from servicekit.fields import ID, IdField, IdInputField, IdsField, StringField, TextField, TimeField
+from servicekit.fields import ID, BooleanField, IdField, IdInputField, IdsField, StringField, TextField, TimeField
 from servicekit.identity import WriterInput, caller_of, reader_of, require_own_id
 from servicekit.outbox import idempotency
 from servicekit.pagination import FULL, CursorField, PageQuery, ViewField, listed, page
@@ -36,8 +36,8 @@ class BoardCreateInput(serializers.Serializer[Any]):
     slug = StringField("[a-z0-9]+(-[a-z0-9]+)*", max_length=SLUG_MAX)
     name_ko = TextField(max_length=BOARD_NAME_MAX)
     name_en = TextField(max_length=BOARD_NAME_MAX)
-    staff_only = serializers.BooleanField(required=False)
-    listed = serializers.BooleanField(required=False)
+    staff_only = BooleanField(required=False)
+    listed = BooleanField(required=False)
 
 
 class BoardListOutput(serializers.Serializer[Any]):

@@ -7,7 +7,7 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
-from servicekit.fields import TextField
+from servicekit.fields import BooleanField, TextField
 from servicekit.identity import caller_of
 from servicekit.parsing import body_of
 
@@ -19,8 +19,8 @@ from article.models import BOARD_NAME_MAX, LAST
 class BoardChangeInput(serializers.Serializer[Any]):
     name_ko = TextField(max_length=BOARD_NAME_MAX, required=False)
     name_en = TextField(max_length=BOARD_NAME_MAX, required=False)
-    staff_only = serializers.BooleanField(required=False)
-    listed = serializers.BooleanField(required=False)
+    staff_only = BooleanField(required=False)
+    listed = BooleanField(required=False)
     position = serializers.IntegerField(
         min_value=1, max_value=LAST, required=False, help_text="Its new place in the list, from 1. Beyond the end is the last."
     )
