@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from demo.groups import wait_for_groups
 from demo.ledger import Entry, Ledger
-from demo.services import GROUPS
+from demo.services import GROUPS, SERVICES
 from log_faults import noticed
 from redis import Redis
 from running_board import EmbeddedBoard, embedded_board, given_board
@@ -161,13 +161,13 @@ def test_a_change_without_its_event(board: EmbeddedBoard) -> None:
 def test_a_restored_database_is_named_and_repaired(board: EmbeddedBoard) -> None:
     """While the board runs, as PostgreSQL allows. `test_lost_stores.py` does this to every store."""
     edited = shown(board, board.post("before")["id"])
-    with closing(sqlite3.connect(board.layout.data / "article" / "db.sqlite3", timeout=30)) as database:
-        with closing(sqlite3.connect(":memory:")) as copy:
-            database.backup(copy)
-            board.made("article", "PATCH", f"articles/{edited}", {"title": "lost"})
-            lost = board.post()["id"]
-            wait_until(lambda: board.made("article", "GET", "outbox")["unsent"] == 0, "the events to be sent")
-            copy.backup(database)
+    path = board.layout.database_file(SERVICES["article"])
+    with closing(sqlite3.connect(path, timeout=30)) as database, closing(sqlite3.connect(":memory:")) as copy:
+        database.backup(copy)
+        board.made("article", "PATCH", f"articles/{edited}", {"title": "lost"})
+        lost = board.post()["id"]
+        wait_until(lambda: board.made("article", "GET", "outbox")["unsent"] == 0, "the events to be sent")
+        copy.backup(database)
     board.made("article", "PATCH", f"articles/{edited}", {"title": "kept"})
     wait_until(lambda: noticed(board) == {"article"}, "the worker to notice it")
     status = board.run("status")
