@@ -17,7 +17,7 @@ from redis import Redis, RedisError
 from servicekit.project import valkey_url
 
 log = logging.getLogger(__name__)
-KEY = "revoked-tokens"
+KEY = "board_web:revoked-tokens"
 # Between two reads by a service, and between two checks of the list by services/web.
 INTERVAL_SECONDS = 2.0
 TIMEOUT_SECONDS = 1.0

@@ -144,6 +144,7 @@ def test_the_last_member_of_staff_stays_unless_the_operator_decides() -> None:
         standing.set_staff(member, True, by=member)
     standing.set_staff(mina, False, by=None)
     assert not User.objects.get(id=mina.id).is_staff
+    assert not services.sign_up(name="next", password=PASSWORD, address="127.0.0.1", first_is_staff=True).is_staff
 
 
 def test_of_two_who_remove_each_other_one_stays() -> None:

@@ -46,10 +46,12 @@ def set_mode(chosen: str) -> None:
         SignUpMode.objects.update_or_create(only=1, defaults={"mode": chosen})
 
 
-def take_variable(*, plan: Any = None, **signal: Any) -> None:
+def take_variable(*, apps: Any = None, **signal: Any) -> None:
     """After `migrate`, which every start runs: a new value of BOARD_SIGN_UP sets the mode. So the latest choice holds."""
-    if any(is_backwards for _, is_backwards in plan or ()):
-        return
+    if apps is not None and not any(
+        model._meta.db_table == SignUpMode._meta.db_table and hasattr(model, "variable") for model in apps.get_models()
+    ):
+        return  # `migrate` was told to stop earlier
     if not settings.SIGN_UP:
         SignUpMode.objects.update(variable="")
     elif not SignUpMode.objects.filter(variable=settings.SIGN_UP).exists():

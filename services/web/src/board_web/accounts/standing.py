@@ -16,7 +16,7 @@ from servicekit.outbox.publishing import now, publish, unit_of_work
 from servicekit.problems import BadInput, FieldConflict, NotFound
 
 from board_web.accounts import events
-from board_web.accounts.models import Invitation, User
+from board_web.accounts.models import FirstStaff, Invitation, User
 from board_web.accounts.revoking import revoke_tokens
 
 __all__ = ["REASON_MAX", "LastStaff", "deciding", "draft", "record", "revoke_tokens", "set_staff", "suspend", "unsuspend"]
@@ -69,6 +69,9 @@ def set_staff(user: User, is_staff: bool, *, by: User | None, reason: str = "") 
         user.is_staff = is_staff
         if not is_staff:
             _withdraw(user)
+        if not is_staff and user.has_usable_password():
+            # The board has had its first person: the next one to sign up is a member.
+            FirstStaff.objects.get_or_create(only=1)
         record(user, decision)
 
 
