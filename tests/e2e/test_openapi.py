@@ -5,6 +5,7 @@ What it writes passes through the events like everything else: no consumer stops
 
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -20,6 +21,16 @@ pytestmark = [
 SEED = 9
 # In addition to the requests that it derives from each field's bounds.
 EXAMPLES_PER_OPERATION = 5
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _boards_as_they_were(own_board: EmbeddedBoard) -> Iterator[None]:
+    """It renames and closes them as well, and later tests write there."""
+    before = own_board.made("article", "GET", "boards")["items"]
+    yield
+    staff = {"Authorization": f"Bearer {own_board.staff_token()}"}
+    for position, board in enumerate(before, start=1):
+        assert own_board.ask("article", "PATCH", f"boards/{board['id']}", board | {"position": position}, headers=staff).ok
 
 
 @pytest.mark.parametrize("name", SERVICES)

@@ -89,6 +89,7 @@ def test_staff_change_what_they_name_and_nothing_else() -> None:
     change = {"name_ko": "산행", "staff_only": True, "listed": False}
     assert patch("3", change).json() == before[2] | change
     assert boards() == [*before[:2], before[2] | change, *before[3:]]
+    assert patch("3", before[2] | change).json() == before[2] | change, "a board as it was read can be sent back"
     body = {"board_id": "3", "title": "t", "content": "c"}
     assert client_of(8).post("/v1/articles", body, content_type="application/json").status_code == 403
 
