@@ -34,12 +34,6 @@ from tinykraft.testing import BrokerThread
 TIMEOUT_SECONDS = 60.0
 
 
-def _relay() -> Relay:
-    """One that need not wait for the lease of the one before."""
-    RelayLease.objects.all().delete()
-    return Relay()
-
-
 class Stores:
     """Each method that reads the log sends what the outbox holds first."""
 
@@ -56,6 +50,9 @@ class Stores:
     def start(self) -> None:
         self._log.mkdir(exist_ok=True)
         self._settings.KAFKA_BOOTSTRAP_SERVERS = self._broker.enter_context(BrokerThread(directory=self._log)).bootstrap_servers
+        # The broker has a new port, and its relay need not wait for the lease of the one before.
+        RelayLease.objects.all().delete()
+        self._relay = Relay()
 
     def stop(self) -> None:
         self._broker.close()
@@ -95,8 +92,7 @@ class Stores:
                 cursor.execute(statement)
 
     def send(self) -> None:
-        relay = _relay()
-        while relay.drain_once():
+        while self._relay.drain_once():
             pass
 
     def fault(self) -> str:
@@ -116,8 +112,7 @@ class Stores:
         stop = threading.Event()
 
         def run() -> None:
-            relay = _relay()
-            while relay.drain_once() or not stop.wait(0.01):
+            while self._relay.drain_once() or not stop.wait(0.01):
                 pass
             connection.close()
 

@@ -27,7 +27,8 @@ Check = Callable[[], None]
 
 
 def publishers() -> list[Service]:
-    return [service for service in SERVICES.values() if service.database and service.topics]
+    """web comes last: readers may pass over the views of an article that they have not heard of."""
+    return [service for service in reversed(SERVICES.values()) if service.database and service.topics]
 
 
 def repair(layout: Layout, say: Callable[[str], None], *, accept_loss: bool = False, check: Check = lambda: None) -> None:

@@ -10,6 +10,7 @@ import requests
 from demo.broker_figures import Finding
 from demo.commands import status
 from demo.groups import BrokerSilent
+from demo.installation import PROGRAM
 from demo.layout import Layout
 from demo.services import GROUPS
 from demo.state import ProcessState, State
@@ -27,6 +28,7 @@ def run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Callable[..., int]:
         phase: str = "ready",
         states: dict[str, str] | None = None,
         ill: str = "",
+        health: str = "not ready: the relay waits",
         silent: bool = False,
         findings: tuple[Finding, ...] = (),
     ) -> int:
@@ -34,7 +36,7 @@ def run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Callable[..., int]:
         processes = [ProcessState(s.name, (states or {}).get(s.name, "ready"), 1, 0) for s in layout.processes()]
         monkeypatch.setattr(status, "require_running", lambda data: (layout, State(1, 8000, phase=phase, processes=processes)))
         real = status._health
-        monkeypatch.setattr(status, "_health", lambda process, spec: answer(real, process, spec, ill))
+        monkeypatch.setattr(status, "_health", lambda process, spec: answer(real, process, spec, ill, health))
 
         def rows(bootstrap_servers: str) -> list[Position]:
             if silent:
@@ -46,10 +48,10 @@ def run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Callable[..., int]:
         monkeypatch.setattr(status, "_comparison", lambda url: f"compared at {url}")
         return status.run(argparse.Namespace(data=tmp_path))
 
-    def answer(real: Callable[..., str], process: ProcessState, spec: object, ill: str) -> str:
+    def answer(real: Callable[..., str], process: ProcessState, spec: object, ill: str, health: str) -> str:
         if process.status != "ready":
             return real(process, spec)
-        return "not ready: the relay waits" if process.name == ill else "ok"
+        return health if process.name == ill else "ok"
 
     return run_status
 
@@ -113,3 +115,12 @@ def test_what_the_last_comparison_has_seen(code: int, body: object, said: str, m
     answer.status_code, answer._content = code, json.dumps(body).encode()
     monkeypatch.setattr(status, "probe", lambda url, timeout: answer)
     assert status._comparison("http://127.0.0.1:8004") == said
+
+
+def test_a_fault_of_the_log_is_named_with_its_remedy(run: Callable[..., int], capsys, monkeypatch: pytest.MonkeyPatch) -> None:
+    answer = requests.Response()
+    warnings = {"log watch": "the log was lost. Run `board republish`"}
+    answer.status_code, answer._content = 200, json.dumps({"status": "ok", "warnings": warnings}).encode()
+    monkeypatch.setattr(status, "probe", lambda url, timeout: answer)
+    assert run(ill="comment worker", health=status._readiness("/readyz")) == 1
+    assert f"\ncomment needs repair: the log was lost. Run `{PROGRAM} republish`\n" in capsys.readouterr().out

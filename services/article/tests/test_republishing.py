@@ -2,7 +2,6 @@
 
 import json
 import threading
-import uuid
 from datetime import timedelta
 from io import StringIO
 
@@ -17,7 +16,6 @@ from repeats import soak_after
 from servicekit.envelope import Envelope
 from servicekit.identity import Caller
 from servicekit.outbox import ledger
-from servicekit.outbox.lease import hold
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import now, outbox_row
 from servicekit.republishing import run
@@ -244,7 +242,6 @@ def test_an_upgraded_database_adopts_the_log(stores: Stores, settings) -> None:
     call_command("migrate", "servicekit_outbox", "0003", verbosity=0)
     try:
         write()
-        assert hold(uuid.uuid4())
         stores.send()
     finally:
         call_command("migrate", verbosity=0)

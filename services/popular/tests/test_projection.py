@@ -162,15 +162,17 @@ def test_an_article_that_is_restored_on_another_board_has_its_points_again() -> 
 
 def test_another_handler_is_another_shape() -> None:
     """Its events were skipped until now, so the projection has to be built anew: raise SHAPE with every change here."""
-    assert projection.SHAPE == 4
+    assert projection.SHAPE == 5
     assert sorted(projection.handlers(SEOUL)) == [
         "article.created",
         "article.deleted",
         "article.hidden",
         "article.liked",
+        "article.likes-counted",
         "article.unliked",
         "article.updated",
         "article.viewed",
+        "comment.counted",
         "comment.created",
         "comment.deleted",
         "comment.updated",

@@ -174,15 +174,17 @@ def test_the_name_of_a_deleted_account_is_forgotten_for_good() -> None:
 
 def test_another_handler_is_another_shape() -> None:
     """Its events were skipped until now, so the projection has to be built anew: raise SHAPE with every change here."""
-    assert projection.SHAPE == 6
+    assert projection.SHAPE == 7
     assert sorted(projection.HANDLERS) == [
         "article.created",
         "article.deleted",
         "article.hidden",
         "article.liked",
+        "article.likes-counted",
         "article.moderated",
         "article.unliked",
         "article.updated",
+        "comment.counted",
         "comment.created",
         "comment.deleted",
         "comment.updated",

@@ -19,7 +19,7 @@ from servicekit.envelope import Envelope
 from servicekit.ids import made_at
 
 # What is in a document has changed when this has: see `DocumentProjection`.
-SHAPE = 4
+SHAPE = 5
 ARTICLE = "article"
 LIKE_POINTS, COMMENT_POINTS, VIEW_POINTS = 3, 2, 1
 NOTHING: dict[str, Any] = {"version": 0}

@@ -18,7 +18,7 @@ from servicekit.envelope import Envelope
 from servicekit.excerpts import excerpt
 
 # What is in a document has changed when this has: see `DocumentProjection`.
-SHAPE = 6
+SHAPE = 7
 ARTICLE, USER = "article", "user"
 # The whole text of an article has a part of its own, which short lists do without.
 TEXT = "text"

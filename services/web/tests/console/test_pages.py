@@ -19,6 +19,8 @@ from confluent_kafka.admin import AdminClient
 from django.http import HttpRequest
 from page_visitor import Visitor
 from servicekit.envelope import format_time
+from servicekit.outbox import ledger
+from servicekit.outbox.faults import Fault
 from tinykraft_cluster.settings import topic_settings
 from tinykraft_cluster.values import Broker, Cluster, Group, Partition, Position, Quorum, Voter
 
@@ -238,6 +240,12 @@ def test_an_empty_outbox_is_good(log: Any, guest: Visitor, services: BoardServic
     services.down = {"comment"}
     page = guest.get("/console/outbox")
     assert "지금은 이 서비스가 응답하지 않습니다" in page.text and "모두 보냈습니다" not in page.text
+
+
+def test_the_outbox_names_a_database_that_the_log_does_not_agree_with(log: Any, guest: Visitor) -> None:
+    ledger.notice(ledger.standing(), Fault.LOST_LOG, "evidence")
+    page = guest.get("/console/outbox").text
+    assert "데이터베이스와 맞지 않습니다: web." in page and "모두 보냈습니다" not in page
 
 
 def test_every_part_of_the_map_follows_the_look_and_the_language(seen: See, guest: Visitor) -> None:

@@ -93,6 +93,7 @@ class _Run:
     def __init__(self, publisher: Publisher, examiner: Examiner, summary: Summary, progress: Progress) -> None:
         self._publisher, self._examiner, self._summary, self._progress = publisher, examiner, summary, progress
         self._result = Result(publisher.source, now())
+        self._producer = make_producer()
         self._done = self._total = 0
 
     def run(self, standing: LogStanding) -> Result:
@@ -116,7 +117,7 @@ class _Run:
 
     def _mark(self, mark_type: str) -> dict[Partition, int]:
         mark = marks.make(mark_type, self._publisher.source, now(), run=format_time(self._result.run))
-        return marks.write(make_producer(), self._examiner.topic_ids, mark)
+        return marks.write(self._producer, self._examiner.topic_ids, mark)
 
     def _advance(self, count: int) -> None:
         self._done += count

@@ -7,9 +7,9 @@ from django.db import migrations, models
 
 
 def adopt(apps: Any, schema_editor: Any) -> None:
-    """A database whose relay has run is no new one, whatever the log has."""
+    """A database that has had a relay or an event is no new one, whatever the log has."""
     alias = schema_editor.connection.alias
-    if apps.get_model("servicekit_outbox", "RelayLease").objects.using(alias).exists():
+    if any(apps.get_model("servicekit_outbox", name).objects.using(alias).exists() for name in ("RelayLease", "OutboxEvent")):
         apps.get_model("servicekit_outbox", "LogStanding").objects.using(alias).create(database=uuid.uuid4(), is_examined=True)
 
 

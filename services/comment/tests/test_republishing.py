@@ -1,0 +1,53 @@
+"""Republishing threads and comments. The article service's tests have the machinery."""
+
+import pytest
+from comment import moderation, services
+from comment.models import Thread
+from losable_stores import Stores, stores  # noqa: F401 - the fixture
+from servicekit.envelope import format_time
+from servicekit.identity import Caller
+
+# ruff: noqa: F811 - the fixture
+WRITER, STAFF = Caller(9, "writer"), Caller(1, "staff", is_staff=True)
+pytestmark = pytest.mark.full
+
+
+def write(article_id: int, content: str, parent_id: int | None = None) -> int:
+    return services.comment_create(article_id=article_id, parent_id=parent_id, content=content, writer_id=WRITER.id).id
+
+
+def test_a_restored_database_wins_and_a_cut_log_has_only_what_can_be_read(stores: Stores) -> None:
+    edited, deleted, hidden = write(7, "as it was"), write(7, "a secret"), write(7, "a secret")
+    reply = write(7, "a reply", deleted)
+    services.comment_delete(comment_id=deleted, by=WRITER)
+    moderation.comment_hide(comment_id=hidden, by=STAFF, hidden=True, reason="spam")
+    rewritten = write(8, "first")
+    stores.send()
+    copy = stores.copy_database()
+    services.comment_update(comment_id=edited, content="lost", by=WRITER)
+    services.comment_update(comment_id=rewritten, content="lost", by=WRITER)
+    lost, alone = write(7, "lost"), write(9, "lost")
+    stores.send()
+    stores.restore_database(copy)
+    # The same version and the same count as the lost edit.
+    services.comment_update(comment_id=rewritten, content="kept", by=WRITER)
+    assert stores.fault() == "older database"
+
+    result = stores.republish()
+    assert (result.deleted, stores.fault(), stores.lacks()) == (2, "", [])
+    versions = {7: 9, 8: 3, 9: 2}
+    assert dict(Thread.objects.values_list("article_id", "comment_version")) == versions
+    found = [event for event in stores.events(result) if "comment_id" in event.data]
+    texts = {edited: "as it was", reply: "a reply", rewritten: "kept"}
+    assert {int(one.data["comment_id"]): one.data.get("content") for one in found} == texts | {lost: None, alone: None}
+    assert {int(one.subject): one.aggregateversion for one in found} == versions
+
+    again = stores.republish(routine=True)
+    stores.cut_log(again.begins)
+    assert (again.raised, again.deleted, stores.lacks()) == (0, 0, [])
+    left = stores.events()
+    assert {int(one.data["comment_id"]): one.data.get("content") for one in left if "comment_id" in one.data} == texts
+    counted = {int(one.subject): one.data for one in left if one.type == "comment.counted"}
+    assert {one: data["comment_count"] for one, data in counted.items()} == {7: 2, 8: 1, 9: 0}
+    assert counted[7]["last_comment_at"] == format_time(Thread.objects.get(article_id=7).last_comment_at)
+    assert counted[9]["last_comment_at"] is None

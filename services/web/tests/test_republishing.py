@@ -1,0 +1,53 @@
+"""Republishing accounts and views. The article service's tests have the machinery."""
+
+import uuid
+from datetime import timedelta
+
+import pytest
+from board_web.accounts import services, standing
+from board_web.counting import valkey, writing
+from board_web.counting.importing import views_import
+from losable_stores import Stores, stores  # noqa: F401 - the fixture
+from servicekit.envelope import Envelope
+from servicekit.outbox.publishing import now
+
+# ruff: noqa: F811 - the fixture
+pytestmark = pytest.mark.full
+
+
+def view(article_id: int, count: int) -> None:
+    writing.write(valkey.Batch(uuid.uuid4(), {article_id: count}))
+
+
+def short(events: list[Envelope]) -> set[tuple[object, ...]]:
+    return {(one.type, int(one.subject), one.aggregateversion, one.data.get("view_count")) for one in events}
+
+
+def test_accounts_and_views_outlast_a_restored_database_and_a_lost_log(stores: Stores) -> None:
+    first_day = (now() - timedelta(days=2)).replace(microsecond=0)
+    kept = services.account_ensure(name="민지", is_staff=False)
+    views_import([{"article_id": "7", "view_count": count, "counted_at": first_day} for count in (3, 5)])
+    view(7, 1)
+    stores.send()
+    copy = stores.copy_database()
+    lost = services.account_ensure(name="lost", is_staff=False)
+    standing.suspend(kept, by=None, reason="lost")
+    view(7, 10)
+    view(8, 2)
+    stores.send()
+    stores.restore_database(copy)
+    assert stores.fault() == "older database"
+
+    result = stores.republish()
+    assert (result.deleted, stores.fault(), stores.lacks()) == (1, "", [])
+    accounts = {("user.created", kept.id, 3, None), ("user.updated", kept.id, 3, None)}
+    views = {("article.viewed", 7, 2, 5), ("article.viewed", 7, 5, 6), ("article.viewed", 8, 2, 0)}
+    of_the_log = {("user.deleted", lost.id, 2, None), ("article.viewed", 8, 1, 2)}
+    assert short(stores.events(result)) == accounts | views | of_the_log
+
+    stores.lose_log()
+    assert stores.fault() == "lost log"
+    stores.republish()
+    found = stores.events()
+    assert short(found) == accounts | views
+    assert [one.data["view_count"] for one in found if one.time == first_day] == [5]
