@@ -8,7 +8,7 @@ import argparse
 import ast
 import contextlib
 import dis
-import importlib
+import importlib.util
 import inspect
 import io
 import json
@@ -216,7 +216,9 @@ def python(own: bool) -> Entries:
     import django
     from django.conf import settings
 
-    settings.configure(INSTALLED_APPS=[f"servicekit.{name}" for name in ("ids", "inbox", "outbox")], PROJECTION=None)
+    # Of the checkout that is probed, which may be an earlier release.
+    apps = [f"servicekit.{name}" for name in ("decisions", "ids", "inbox", "outbox", "posting")]
+    settings.configure(INSTALLED_APPS=[app for app in apps if importlib.util.find_spec(app)], PROJECTION=None)
     django.setup()
     names = [*MODULES, *PACKAGES]
     for package in PACKAGES:

@@ -112,13 +112,7 @@ def build_parser() -> argparse.ArgumentParser:
         default=VERIFY_TIMEOUT_SECONDS_DEFAULT,
         help="seconds to wait for the groups to reach lag 0 (default 60)",
     )
-    backup = add("backup", "Write the databases, keys and uploads into one ZIP file; people may go on writing.")
-    backup.add_argument("file", type=file_or_stream, metavar="FILE", help="a new file, or - for standard output")
-    restore = add("restore", "Make a data directory of a backup; it must be new or empty.")
-    restore.add_argument("file", type=file_or_stream, metavar="FILE", help="what backup has written, or - for standard input")
-    purge = add("purge", "Erase what was deleted or edited away from every file of the running board, and cut the log.")
-    purge.add_argument("--job", action="store_true", help="as the periodic job: only if anything was deleted or edited")
-    purge.add_argument("--watch", action="store_true", help=argparse.SUPPRESS)  # the container of that job
+    _add_upkeep(add)
     _complete_drill(
         add("drill", "Ask the running cluster a question: break it, measure, and restore everything. Without NAME: the list.")
     )
@@ -170,6 +164,16 @@ def _add_personal(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
     delete.add_argument("name", metavar="NAME", help="whose")
     delete.add_argument("--reason", default="", help="for the public moderation log")
     delete.add_argument("--yes", action="store_true", help="do not ask first in a terminal")
+
+
+def _add_upkeep(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
+    backup = add("backup", "Write the databases, keys and uploads into one ZIP file; people may go on writing.")
+    backup.add_argument("file", type=file_or_stream, metavar="FILE", help="a new file, or - for standard output")
+    restore = add("restore", "Make a data directory of a backup; it must be new or empty.")
+    restore.add_argument("file", type=file_or_stream, metavar="FILE", help="what backup has written, or - for standard input")
+    purge = add("purge", "Erase what was deleted or edited away from every file of the running board, and cut the log.")
+    purge.add_argument("--job", action="store_true", help="as the periodic job: only if anything was deleted or edited")
+    purge.add_argument("--watch", action="store_true", help=argparse.SUPPRESS)  # the container of that job
 
 
 def _complete_drill(drill: argparse.ArgumentParser) -> None:
