@@ -6,6 +6,7 @@ from board_events import History, deliveries, histories
 from hypothesis import HealthCheck, given
 from hypothesis import settings as hypothesis_settings
 from hypothesis import strategies as st
+from popular.projection import SHAPE
 from reading_suite import Feed, contents, ranked
 from servicekit.consuming.projecting import configured_projection
 from servicekit.consuming.runner import make_consumer
@@ -14,11 +15,11 @@ from servicekit.consuming.runner import make_consumer
 def test_an_event_makes_a_document_and_a_place(client, feed, store) -> None:
     history = History("100")
     feed.deliver(history.create(), history.like(), history.comment())
-    found = contents(client, "popular:4.1")
+    found = contents(client, f"popular:{SHAPE}.1")
     assert found[":index:day:2026-03-01"] == [("0000000000000000100", 5.0)]
     assert (found[":position:article-topic:0"], found[":position:comment-topic:0"]) == ("2", "1")
     assert store.documents("article", ["100"])[0]["content"]["title"] == "a title"
-    assert int(client.get("popular:4.1:last-event-ms")) == int(history.now.timestamp() * 1000)
+    assert int(client.get(f"popular:{SHAPE}.1:last-event-ms")) == int(history.now.timestamp() * 1000)
 
 
 def test_a_comment_that_comes_before_its_article_counts_once_it_is_known(client, feed, store) -> None:
@@ -50,7 +51,7 @@ def test_any_order_and_repetition_gives_the_same_bytes(client, store, data: st.D
     for events in (history.events, data.draw(deliveries(history))):
         client.flushall()
         Feed(store).deliver(*events)
-        found = contents(client, "popular:4.1")
+        found = contents(client, f"popular:{SHAPE}.1")
         written.append({key: value for key, value in found.items() if key.startswith((":document", ":index"))})
     assert written[0] == written[1]
 
@@ -58,9 +59,9 @@ def test_any_order_and_repetition_gives_the_same_bytes(client, store, data: st.D
 def test_an_event_without_effect_takes_its_step(client, feed, store) -> None:
     history = History("100")
     feed.deliver(history.create(), history.update())
-    before = contents(client, "popular:4.1")[":document:article:100"]
+    before = contents(client, f"popular:{SHAPE}.1")[":document:article:100"]
     feed.deliver(history.article_events[0])
-    after = contents(client, "popular:4.1")
+    after = contents(client, f"popular:{SHAPE}.1")
     assert (after[":document:article:100"], after[":position:article-topic:0"]) == (before, "3")
 
 

@@ -5,6 +5,7 @@ from io import StringIO
 import pytest
 from board_events import BEGIN, History
 from django.core.management import CommandError, call_command
+from popular.projection import SHAPE
 from reading_suite import consuming, contents, ranked, wait_until_taken
 from servicekit.consuming.runner import make_consumer
 
@@ -25,14 +26,14 @@ def test_the_rebuilt_projection_equals_the_live_one(client, store, settings, boo
         publish(*(event for history in histories for event in history.comment_events))
         publish(*(event for history in histories for event in history.article_events))
         wait_until_taken(store, len(events))
-    live = contents(client, "popular:4.1")
+    live = contents(client, f"popular:{SHAPE}.1")
     output = StringIO()
     call_command("rebuild", stdout=output)
     assert output.getvalue().strip() == f"rebuilt popular from {len(events)} records"
-    built = contents(client, "popular:4.2")
+    built = contents(client, f"popular:{SHAPE}.2")
     assert built == live
     assert len(built[":index:day:2026-03-01"]) == 13
-    assert contents(client, "popular:4.1") == {}
+    assert contents(client, f"popular:{SHAPE}.1") == {}
     with consuming(make_consumer()):
         publish(histories[0].like(BEGIN))
         wait_until_taken(store, len(events) + 1)
@@ -44,8 +45,8 @@ def test_without_a_broker_it_says_so_and_leaves_the_live_one(client, feed, monke
 
     monkeypatch.setattr(rebuild, "TIMEOUT_SECONDS", 1.0)
     feed.deliver(History("100").create())
-    before = contents(client, "popular:4.1")
+    before = contents(client, f"popular:{SHAPE}.1")
     settings.KAFKA_BOOTSTRAP_SERVERS = "127.0.0.1:1"
     with pytest.raises(CommandError):
         call_command("rebuild")
-    assert contents(client, "popular:4.1") == before
+    assert contents(client, f"popular:{SHAPE}.1") == before

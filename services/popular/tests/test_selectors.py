@@ -7,6 +7,7 @@ import pytest
 from board_events import History
 from peers.valkey import valkey
 from popular import selectors
+from popular.projection import SHAPE
 from servicekit.problems import BadInput, NotFound, Unavailable
 
 SEOUL = ZoneInfo("Asia/Seoul")
@@ -116,7 +117,7 @@ def test_a_deleted_article_makes_room(feed) -> None:
 def test_a_damaged_document_is_passed_over(feed, client, damaged: str) -> None:
     first, second = article(100, 2), article(101, 1)
     feed.deliver(*first.events, *second.events)
-    client.set("popular:4.1:document:article:100", damaged)
+    client.set(f"popular:{SHAPE}.1:document:article:100", damaged)
     assert [(item["rank"], item["article_id"]) for item in selectors.popular_list(DAY)] == [(1, "101")]
 
 

@@ -13,11 +13,12 @@ from hypothesis import strategies as st
 from origins import Origins, article_state, comment_count
 from popular import projection, tasks
 from popular.comparison import Rules
+from popular.projection import SHAPE
 from reading_suite import Feed, contents
 from redis import Redis
 from servicekit.consuming import comparing
 
-LIVE = "popular:4.1"
+LIVE = f"popular:{SHAPE}.1"
 SEOUL = ZoneInfo("Asia/Seoul")
 DAY = date(2026, 3, 1)
 NOON = datetime(2026, 3, 1, 12, tzinfo=SEOUL)
