@@ -8,7 +8,7 @@ import subprocess
 from contextlib import closing
 from functools import cache
 
-from demo.api import Board, NoAnswer, Refused
+from demo.api import Board, Json, NoAnswer, Refused
 from demo.errors import DemoError
 from demo.layout import Layout
 from demo.services import SERVICES
@@ -36,10 +36,19 @@ def log_in(
     return _tokens(layout, *names, *options, "--minutes", str(minutes))
 
 
-@cache
 def tokens_of(layout: Layout, user_ids: frozenset[str]) -> dict[str, str]:
     """User id -> token, also for writers from before accounts existed; requested once. DemoError."""
-    return _tokens(layout, *sorted(user_ids), "--ids") if user_ids else {}
+    return {person["id"]: person["token"] for person in _by_ids(layout, user_ids)}
+
+
+def who_has_left(layout: Layout, user_ids: frozenset[str]) -> set[str]:
+    """Those of them whose accounts were deleted, from the same request. DemoError."""
+    return {person["id"] for person in _by_ids(layout, user_ids) if person.get("left")}
+
+
+@cache
+def _by_ids(layout: Layout, user_ids: frozenset[str]) -> list[Json]:
+    return list(json.loads(manage(layout, "tokens", *sorted(user_ids), "--ids")).values()) if user_ids else []
 
 
 def ensure_board(layout: Layout, slug: str, name_ko: str, name_en: str) -> str:

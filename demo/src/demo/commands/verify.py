@@ -16,7 +16,7 @@ from demo.errors import DemoError
 from demo.groups import wait_for_groups
 from demo.layout import Layout
 from demo.ledger import read_ledgers
-from demo.people import tokens_of
+from demo.people import tokens_of, who_has_left
 from demo.services import GROUPS
 from demo.state import require_running
 from demo.terminal import Terminal
@@ -75,8 +75,12 @@ def _compare_when_quiet(layout: Layout, terminal: Terminal, deadline: float) -> 
 
 def _compare(layout: Layout, terminal: Terminal, deadline: float) -> Findings:
     ledger = list(read_ledgers(layout.ledger_directory))
+    people = frozenset(filter(None, (entry.user_id or entry.writer_id for entry in ledger)))
     # Only the users themselves can request whether they like an article.
-    board = Board.of(layout, tokens_of(layout, frozenset(entry.user_id for entry in ledger if entry.user_id)))
+    board = Board.of(layout, tokens_of(layout, people))
+    # A deleted account has taken its posts, comments and likes along.
+    left = who_has_left(layout, people)
+    promised = [entry for entry in ledger if (entry.user_id or entry.writer_id) not in left]
     differences = Differences()
     with terminal.progress() as progress:
         log = read_log(layout.bootstrap_servers)
@@ -87,7 +91,7 @@ def _compare(layout: Layout, terminal: Terminal, deadline: float) -> Findings:
             raise DemoError("the groups do not reach the end: " + "; ".join(behind))
         listed = board.call("read-view", "GET", "articles", board_id="1", page_size="1")
         origins = Origins.read(board, log, ledger, progress)
-        compare_ledger(board, ledger, origins, differences, progress)
+        compare_ledger(board, promised, origins, differences, progress)
         compare_views(board, origins, log, differences, progress)
         compare_popular(board, log, differences)
     board.close()

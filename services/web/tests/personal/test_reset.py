@@ -204,6 +204,8 @@ def test_changing_the_address_needs_the_password_and_ends_links(join: Join, mail
     (message,) = mailbox.take()
     assert minji.post("/settings/email", email="", password=PASSWORD).status == 303
     ask("minji")
+    events = [bytes(row.value) for row in OutboxEvent.objects.order_by("id")]
+    assert b"user.updated" in events[-1] and not any(b"example.org" in event for event in events)
     assert mailbox.take() == [] and use(path_in(message.get_content())).location == "/reset/ended"
 
 

@@ -140,6 +140,15 @@ def password_change(user: User, *, password: str, new_password: str, address: st
         standing.revoke_tokens(user)
 
 
+def email_change(user: User, email: str) -> None:
+    """Empty for none. The event has no address; it tells the purge that there is an old one to erase. NotFound."""
+    with standing.deciding(user, None):
+        if user.email != email:
+            user.email, user.version = email, user.version + 1
+            user.save(update_fields=["email", "version"])
+            publish(events.updated(user))
+
+
 class NotOurs(Exception):
     """The account has a password, so it may belong to a stranger who liked the name."""
 

@@ -23,7 +23,7 @@ from board_web.console.access import readable
 from board_web.console.brokers import ask_leader
 from board_web.console.kept import HELD_MS
 from board_web.console.looks import Look
-from board_web.pages import board
+from board_web.pages import board, people
 from board_web.pages.board import Json
 from board_web.pages.upstream import part, part_or_none
 from board_web.pages.views.signed_in import user_of
@@ -54,6 +54,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     """The article service refuses a post that this reader may not read."""
     asked = part(lambda: board.outbox(settings.ARTICLE_URL, article_id))
     article = board.article_source(article_id, user_of(request))
+    people.add_names([article])
     look, outbox = looks.shown(request), part_or_none(asked)
     # Also for a moment of the past the record is read where it is now; only the groups are those of that moment.
     present = (looks.past(int(time.time() * 1000)) if "at" in request.GET else None) or look

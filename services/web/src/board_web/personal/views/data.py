@@ -10,7 +10,7 @@ from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_http_methods, require_safe
 from servicekit.problems import NotFound, Unavailable
 
-from board_web.accounts import limits, standing
+from board_web.accounts import limits, services, standing
 from board_web.accounts.models import User
 from board_web.accounts.selectors import user_by_name
 from board_web.pages.views.answers import form_page, see_other
@@ -28,7 +28,7 @@ def change_email(request: HttpRequest, user: User) -> HttpResponse:
     """An empty field removes the address."""
     form = EmailForm(request.POST or None, initial={"email": user.email})
     if form.is_confirmed_by(user, request.META["REMOTE_ADDR"]):
-        User.objects.filter(id=user.id).update(email=form.cleaned_data["email"])
+        services.email_change(user, form.cleaned_data["email"])
         return see_other("/settings#account")
     return form_page(request, "personal/email.html", form)
 

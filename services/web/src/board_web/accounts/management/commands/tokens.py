@@ -1,6 +1,6 @@
 """`manage.py tokens NAME…`: tokens for the shell, for seeds and for load. JSON on standard output: {name: {id, token}}.
 
-The limits on posting do not apply to them.
+The limits on posting do not apply to them. With `--ids`, a deleted account also has `left: true`.
 """
 
 import json
@@ -13,6 +13,7 @@ from servicekit.identity import Caller, sign
 from servicekit.problems import BadInput
 
 from board_web.accounts import keys, revoking, services
+from board_web.accounts.models import Departure
 
 MINUTES_DEFAULT = 60
 MINUTES_MAX = revoking.LIFETIME_MAX // timedelta(minutes=1)
@@ -40,10 +41,12 @@ class Command(BaseCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         lifetime = timedelta(minutes=options["minutes"])
-        found = {}
+        found: dict[str, dict[str, Any]] = {}
         for name in options["names"]:
             if options["ids"]:
                 found[name] = {"id": name, "token": _token_of_id(name, lifetime)}
+                if Departure.objects.filter(user_id=int(name)).exists():
+                    found[name]["left"] = True
                 continue
             try:
                 user = services.account_ensure(name=name, is_staff=options["staff"], is_known=options["existing"])

@@ -1,0 +1,29 @@
+"""A link for a new password and the deletion of an account, from the shell and through every service."""
+
+import secrets
+
+import requests
+from running_board import EmbeddedBoard
+from waiting import wait_until
+
+
+def test_the_operator_helps_a_member_and_deletes_the_account(own_board: EmbeddedBoard) -> None:
+    name, text = f"leaver-{secrets.token_hex(4)}", secrets.token_hex(8)
+    token = own_board.ask("web", "POST", "accounts", {"name": name, "password": "long enough to keep"}).json()["token"]
+    headers = {"Authorization": f"Bearer {token}"}
+    body = {"board_id": own_board.new_board(), "title": text, "content": text}
+    alone, discussed = (own_board.ask("article", "POST", "articles", body, headers=headers).json()["id"] for _ in range(2))
+    comment = own_board.comment(discussed)
+    data = own_board.ask("web", "GET", "accounts/me/data", headers=headers).json()
+    assert [post["id"] for post in data["posts"]] == [discussed, alone]
+    assert name in requests.get(own_board.must("reset-link", name).strip(), timeout=30).text
+
+    assert f"deleted {name}" in own_board.must("delete-account", name)
+
+    def listed() -> list[tuple[str, str, str, str | None]]:
+        items = own_board.ask("read-view", "GET", f"articles?board_id={body['board_id']}").json()["items"]
+        return [(one["id"], one["title"], one["content"], one["writer_name"]) for one in items]
+
+    wait_until(lambda: listed() == [(discussed, "[deleted]", "", None)], "read-view to have only the empty post")
+    wait_until(lambda: "탈퇴한 회원의 글" in own_board.page(f"/a/{discussed}"), "the pages to forget the name")
+    assert comment["content"] in own_board.page(f"/a/{discussed}")
