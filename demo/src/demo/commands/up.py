@@ -24,6 +24,8 @@ EXTERNAL_BROKER = "BOARD_BOOTSTRAP_SERVERS"
 MAXMEMORY = "BOARD_VALKEY_MAXMEMORY"
 # Every step of the supervisor has a shorter limit of its own; this one is for a supervisor that hangs.
 DETACH_TIMEOUT_SECONDS = 600.0
+# The first start after a restore takes as long as the board is large.
+REPUBLISH_TIMEOUT_SECONDS = 12 * 3600.0
 POLL_SECONDS = 0.1
 END_TIMEOUT_SECONDS = 15.0
 
@@ -100,15 +102,17 @@ def _detach(layout: Layout, terminal: Terminal) -> int:
 
 def _follow(process: "subprocess.Popen[bytes]", log_path: Path, terminal: Terminal) -> int:
     """Show the supervisor's lines; 0 once one of them is "ready", its exit status when it has ended before."""
-    deadline = time.monotonic() + DETACH_TIMEOUT_SECONDS
+    began, seconds = time.monotonic(), DETACH_TIMEOUT_SECONDS
     with log_path.open(encoding="utf-8", errors="replace") as log:
-        while time.monotonic() < deadline:
+        while time.monotonic() < began + seconds:
             ended = process.poll() is not None  # asked first: what it wrote before is then read below
             for line in log.read().splitlines():
                 terminal.say(line)
                 if line == "ready":
                     return 0
+                if line.startswith("board: republishing"):
+                    seconds = REPUBLISH_TIMEOUT_SECONDS
             if ended:
                 return process.returncode or 1
             time.sleep(POLL_SECONDS)
-    raise DemoError(f"the board was not ready within {DETACH_TIMEOUT_SECONDS:.0f} s; see {log_path}")
+    raise DemoError(f"the board was not ready within {seconds:.0f} s; see {log_path}")
