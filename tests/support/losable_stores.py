@@ -53,6 +53,8 @@ class Stores:
         # The broker has a new port, and its relay need not wait for the lease of the one before.
         RelayLease.objects.all().delete()
         self._relay = Relay()
+        # Its producer would go on connecting to a port that is somebody else's by then.
+        self._broker.callback(self._relay._drop_producer)
 
     def stop(self) -> None:
         self._broker.close()
