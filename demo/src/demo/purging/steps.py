@@ -93,5 +93,5 @@ class Purge:
 
     def _in_services(self, services: Iterable[Service], step: str) -> None:
         for service in services:
-            done = follow(self._layout, service, ("purge", step, "--began", self._began))
+            done = follow(self._layout, service, ("purge", step, "--began", self._began), check=lambda: None)
             self.remains += [f"{service.name}: {line}" for line in done["remains"]]
