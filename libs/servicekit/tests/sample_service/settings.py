@@ -4,6 +4,14 @@ from servicekit import environment
 from servicekit.settings import *
 
 SERVICE = "sample_service"
-INSTALLED_APPS = [*COMMON_APPS, "servicekit.ids", "servicekit.inbox", "servicekit.outbox"]
+INSTALLED_APPS = [
+    *COMMON_APPS,
+    "servicekit.ids",
+    "servicekit.inbox",
+    "servicekit.outbox",
+    "servicekit.decisions",
+    "servicekit.posting",
+]
 DATABASES = {"default": environment.database()}
 JOBS = {"sample_service.tasks.note": 1}
+BOARD_ZONE = "UTC"
