@@ -6,10 +6,9 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any
 
-import board_services
 import pytest
 from board_services import BoardServices
-from board_web.pages import board, context
+from board_web.pages import board
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
@@ -30,15 +29,11 @@ def test_home_leads_to_the_lessons(guest: Any) -> None:
     assert re.search('<a href="/learn">[^<]*열여섯 문장으로', guest.get("/").html)
 
 
-def test_boards_of_machines_are_in_no_menu(
-    join: Callable[..., Any], services: BoardServices, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_boards_of_machines_are_in_no_menu(join: Callable[..., Any], services: BoardServices) -> None:
     """They are empty: the drills and the load delete what they write, or nobody wants to read it."""
-    monkeypatch.setattr(
-        board_services, "NAMES", (*board_services.NAMES, ("drills", "훈련", "Drills"), ("load", "부하 시험", "Load test"))
-    )
-    monkeypatch.setattr(board, "boards", boards := board.Boards())
-    monkeypatch.setattr(context, "boards", boards)
+    for board_id, slug, name in (("7", "drills", "훈련"), ("8", "load", "부하 시험")):
+        services.boards.append(services.boards[0] | {"id": board_id, "slug": slug, "name_ko": name})
+    board.boards.reload()
     minji = join("minji")
     for path in ("/", "/b/free", "/b/free/new"):
         page = minji.get(path)
