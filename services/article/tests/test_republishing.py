@@ -252,12 +252,14 @@ def test_an_upgraded_database_adopts_the_log(stores: Stores, settings) -> None:
 def test_people_write_meanwhile(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each key's versions never go back, and what lies behind the mark is the whole state."""
     monkeypatch.setattr(run, "BATCH_ROWS", 2)
-    ids, stop = [write() for _ in range(12)], threading.Event()
+    ids, turns = [write() for _ in range(12)], threading.Semaphore(0)
+    stores.send()
+
+    writes = 30
 
     def keep_writing() -> None:
-        number = 0
-        while not stop.wait(0.005):
-            number += 1
+        for number in range(1, writes + 1):
+            turns.acquire()
             edit(ids[-(number % len(ids))], f"edit {number}")
             like(ids[number % len(ids)], number)
         connection.close()
@@ -265,14 +267,14 @@ def test_people_write_meanwhile(stores: Stores, monkeypatch: pytest.MonkeyPatch)
     thread = threading.Thread(target=keep_writing)
     thread.start()
     try:
-        result = stores.republish(routine=True)
+        result = stores.republish(routine=True, progress=lambda done, total: turns.release())
     finally:
-        stop.set()
+        turns.release(writes)
         thread.join()
     stores.cut_log(result.begins)
     found = stores.events()
     assert result.raised == 0
-    assert any(event.republished is None for event in found)
+    assert sum(event.republished is None for event in found) == 2 * writes
     for article in Article.objects.all():
         versions = [one.aggregateversion for one in found if (one.subject, one.aggregate) == (str(article.id), "article")]
         assert versions == sorted(versions)
