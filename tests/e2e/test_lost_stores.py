@@ -16,7 +16,11 @@ from log_faults import noticed
 from running_board import COMMAND_TIMEOUT_SECONDS, EmbeddedBoard, embedded_board, given_board
 from waiting import TIMEOUT_SECONDS, wait_until
 
-pytestmark = [pytest.mark.soak, pytest.mark.skipif(given_board() is not None, reason="the board that runs is not the launcher's")]
+pytestmark = [
+    pytest.mark.soak,
+    pytest.mark.timeout(1200),
+    pytest.mark.skipif(given_board() is not None, reason="the board that runs is not the launcher's"),
+]
 DATABASES = ("article", "comment", "web")
 ALL = set(DATABASES)
 # What happens to which stores, who notices it, and what they say.

@@ -56,7 +56,7 @@ def republish_service(
 def fault(layout: Layout, service: Service) -> str | None:
     """Why the service's database and the log do not agree, or could not be compared."""
     try:
-        follow(layout, service, ("republish", "--check", "--json"), lambda: None)
+        follow(layout, service, ("republish", "--check", "--json"))
     except DemoError as error:
         return str(error)
     return None
@@ -68,7 +68,7 @@ def with_program(text: str) -> str:
 
 
 def follow(
-    layout: Layout, service: Service, arguments: tuple[str, ...], check: Check, progress: Progress | None = None
+    layout: Layout, service: Service, arguments: tuple[str, ...], check: Check = lambda: None, progress: Progress | None = None
 ) -> dict[str, Any]:
     """Follow a command that prints its progress and then its result as lines of JSON. It has its own time-outs. DemoError."""
     if progress is None:
