@@ -1,14 +1,18 @@
 """Each store of a board is lost in turn, and restored from an older copy: that is named, repaired, and nothing differs."""
 
 import shutil
+import sqlite3
 import subprocess
 from collections.abc import Iterator
+from contextlib import closing
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
 
 import pytest
 import requests
+from confluent_kafka import OFFSET_END, TopicPartition
+from confluent_kafka.admin import AdminClient
 from demo.groups import wait_for_groups
 from demo.services import GROUPS, SERVICES
 from demo.verification.log_view import ZONE
@@ -121,3 +125,21 @@ def repair(board: EmbeddedBoard, who: set[str], said: str, good: dict[str, Any] 
     assert good in (None, shown(board))
     board.must("republish", *(["--accept-loss"] if is_lost else []))
     wait_until(lambda: not noticed(board), "the warnings to end")
+
+
+def test_a_cut_log_and_an_older_database_on_apache_kafka(apache_kafka_board: EmbeddedBoard) -> None:
+    board = apache_kafka_board
+    write(board)
+    before = shown(board)
+    admin = AdminClient({"bootstrap.servers": board.bootstrap_servers})
+    for done in admin.delete_records([TopicPartition("article-topic", number, OFFSET_END) for number in range(3)]).values():
+        done.result(TIMEOUT_SECONDS)
+    repair(board, {"article", "web"}, "the beginning of the log was deleted", before)
+    assert shown(board) == before
+    path = board.layout.database_file(SERVICES["comment"])
+    with closing(sqlite3.connect(path, timeout=30)) as database, closing(sqlite3.connect(":memory:")) as copy:
+        database.backup(copy)
+        write(board)
+        copy.backup(database)
+    repair(board, {"comment"}, "the database is older than the log", None)
+    assert board.must("verify").endswith("no difference\n")

@@ -288,3 +288,15 @@ def test_without_a_relay_it_says_so(stores: Stores, monkeypatch: pytest.MonkeyPa
     write()
     with pytest.raises(RepublishFailed, match="The worker of article must run"):
         run.republish()
+
+
+@either_database
+def test_without_the_former_log_a_lost_database_has_no_copy_to_protect(stores: Stores) -> None:
+    """As when a backup that was made after the loss is restored."""
+    write()
+    stores.send()
+    stores.restore_database(stores.new_database)
+    assert stores.fault() == "lost database"
+    stores.lose_log()
+    assert stores.republish().deleted == 0
+    assert stores.fault() == ""

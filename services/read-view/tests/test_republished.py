@@ -37,3 +37,10 @@ def test_the_time_of_a_lost_comment_is_forgotten() -> None:
     assert projection.comments_counted(document, counted(1)) == document
     expected = projection.commented({}, kept) | {"comments": {"version": 3, "count": 1}}
     assert projection.comments_counted(document, counted(3)) == expected
+
+
+def test_a_dropped_text_stays_dropped() -> None:
+    created = History("100").create()
+    document = projection.written({}, again(created))
+    del document[projection.TEXT]
+    assert projection.written(document, again(created)) == document

@@ -10,6 +10,7 @@ import re
 import subprocess
 import sys
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 from demo import address, lock
@@ -93,14 +94,16 @@ def _detach(layout: Layout, terminal: Terminal) -> int:
     with log_path.open("ab") as log:  # a purge empties it
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
     try:
-        return _follow(process, log_path, terminal)
+        return _follow(process, log_path, terminal, layout.republish_marker.exists)
     except BaseException:
         process.terminate()  # also after Ctrl-C: nothing half-started is left
         process.wait(END_TIMEOUT_SECONDS)
         raise
 
 
-def _follow(process: "subprocess.Popen[bytes]", log_path: Path, terminal: Terminal) -> int:
+def _follow(
+    process: "subprocess.Popen[bytes]", log_path: Path, terminal: Terminal, is_republishing: Callable[[], bool] = lambda: False
+) -> int:
     """Show the supervisor's lines; 0 once one of them is "ready", its exit status when it has ended before."""
     began, seconds = time.monotonic(), DETACH_TIMEOUT_SECONDS
     with log_path.open(encoding="utf-8", errors="replace") as log:
@@ -114,5 +117,7 @@ def _follow(process: "subprocess.Popen[bytes]", log_path: Path, terminal: Termin
                     seconds = REPUBLISH_TIMEOUT_SECONDS
             if ended:
                 return process.returncode or 1
+            if is_republishing():  # which takes as long as the board is large, and has its own time-outs
+                deadline = time.monotonic() + DETACH_TIMEOUT_SECONDS
             time.sleep(POLL_SECONDS)
     raise DemoError(f"the board was not ready within {seconds:.0f} s; see {log_path}")

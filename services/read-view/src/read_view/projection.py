@@ -35,6 +35,9 @@ NOTHING: dict[str, Any] = {"version": 0}
 
 
 def written(document: Document, envelope: Envelope) -> Document:
+    # Otherwise each republish would bring back all texts that were dropped to save memory.
+    if envelope.republished is not None and envelope.data["version"] == version(document.get("content")):
+        return document
     return take_content(document, envelope.data)
 
 

@@ -23,6 +23,9 @@ from servicekit.republishing.reading import Records, records
 from servicekit.republishing.tables import Publisher
 
 BATCH = 200
+# How long a command tries again: longer than the election of a leader.
+PATIENCE_SECONDS = 20.0
+RETRY_SECONDS = 0.5
 
 
 class Found(Exception):
@@ -61,14 +64,29 @@ class Examiner:
                 self._check_last_event(positions[partition], offsets)
             if not self._check_new_records(standing, positions, ranges, seconds):
                 return False
+            # Read again: a republish may have ended, and the log been cut, since the positions were read.
+            positions |= ledger.positions()
             for (topic, number), offsets in ranges.items():
-                # Read again: a republish may have ended, and the log been cut, since the positions were read.
-                if offsets.start > positions[topic, number].covered and offsets.start > ledger.positions()[topic, number].covered:
+                if offsets.start > positions[topic, number].covered:
                     raise Found(Fault.CUT_LOG, f"{topic}-{number} begins at offset {offsets.start}")
         except Found as found:
             ledger.notice(standing, found.fault, str(found))
         ledger.note_examined(standing)
         return True
+
+    def examine_patiently(self) -> None:
+        """To the end, also while a broker fails. TopicMissing, KafkaException, DatabaseError."""
+        deadline = time.monotonic() + PATIENCE_SECONDS
+        while time.monotonic() < deadline:
+            with suppress(KafkaException):
+                self.examine()
+                return
+            time.sleep(RETRY_SECONDS)
+        self.examine()
+
+    def has_same_topic(self) -> bool:
+        """Whether the last examination found any topic that the database has known."""
+        return any(self.topic_ids.get(partition) == known.topic_id for partition, known in ledger.positions().items())
 
     def _ranges(self) -> dict[Partition, range]:
         topics = self._topics.describe(self._publisher.topics)

@@ -76,9 +76,10 @@ def republish(*, routine: bool = False, accept_loss: bool = False, progress: Pro
         raise RepublishFailed(f"{service_name()} has no setting REPUBLISH")
     try:
         with correlated(require_id()), closing(Examiner(publisher)) as examiner, closing(Summary(publisher.tables)) as summary:
-            examiner.examine()
+            examiner.examine_patiently()
             standing = ledger.standing()
-            if standing.fault and (routine or (standing.fault == Fault.LOST_DATABASE and not accept_loss)):
+            is_only_copy = standing.fault == Fault.LOST_DATABASE and examiner.has_same_topic()
+            if (standing.fault and routine) or (is_only_copy and not accept_loss):
                 raise RepublishFailed(f"nothing was published: {ledger.describe(standing)}")
             return _Run(publisher, examiner, summary, progress).run(standing)
     except KafkaException as error:
@@ -107,7 +108,7 @@ class _Run:
         for table in self._publisher.tables:
             self._publish_table(table)
         ledger.cover(self._result.begins)
-        self._examiner.examine()
+        self._examiner.examine_patiently()
         if ledger.standing().revision != standing.revision:
             raise RepublishFailed("the log or the database was replaced meanwhile; run it again")
         self._mark(marks.ENDED)

@@ -48,7 +48,7 @@ class Command(BaseCommand):
             raise CommandError(f"{service_name()} has no setting REPUBLISH")
         try:
             with closing(Examiner(publisher)) as examiner:
-                examiner.examine()
+                examiner.examine_patiently()
         except (KafkaException, TopicMissing) as error:
             raise CommandError(f"the log cannot be read: {error}") from error
         if fault := ledger.describe(ledger.standing()):
