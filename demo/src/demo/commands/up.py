@@ -10,7 +10,6 @@ import re
 import subprocess
 import sys
 import time
-from collections.abc import Callable
 from pathlib import Path
 
 from demo import address, lock
@@ -94,16 +93,14 @@ def _detach(layout: Layout, terminal: Terminal) -> int:
     with log_path.open("ab") as log:  # a purge empties it
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
     try:
-        return _follow(process, log_path, terminal, layout.republish_marker.exists)
+        return _follow(process, log_path, terminal)
     except BaseException:
         process.terminate()  # also after Ctrl-C: nothing half-started is left
         process.wait(END_TIMEOUT_SECONDS)
         raise
 
 
-def _follow(
-    process: "subprocess.Popen[bytes]", log_path: Path, terminal: Terminal, is_republishing: Callable[[], bool] = lambda: False
-) -> int:
+def _follow(process: "subprocess.Popen[bytes]", log_path: Path, terminal: Terminal) -> int:
     """Show the supervisor's lines; 0 once one of them is "ready", its exit status when it has ended before."""
     began, seconds = time.monotonic(), DETACH_TIMEOUT_SECONDS
     with log_path.open(encoding="utf-8", errors="replace") as log:
@@ -117,7 +114,5 @@ def _follow(
                     seconds = REPUBLISH_TIMEOUT_SECONDS
             if ended:
                 return process.returncode or 1
-            if is_republishing():  # which takes as long as the board is large, and has its own time-outs
-                deadline = time.monotonic() + DETACH_TIMEOUT_SECONDS
             time.sleep(POLL_SECONDS)
     raise DemoError(f"the board was not ready within {seconds:.0f} s; see {log_path}")
