@@ -5,6 +5,7 @@ from typing import Any
 from django.conf import settings
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
+from rest_framework.permissions import AllowAny
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
@@ -25,6 +26,7 @@ class SiteView(APIView):
     """The board as a whole."""
 
     authentication_classes = ()
+    permission_classes = (AllowAny,)
 
     @extend_schema(responses=SiteOutput)
     def get(self, request: Request) -> Response:
