@@ -86,7 +86,7 @@ def _attempt(layout: Layout, record: Record, terminal: Terminal, *, is_job: bool
         terminal.say("nothing was deleted or edited since the last purge")
         return
     record.note(replace(history, is_needed=True))
-    purge = Purge(layout, history.tried_at, terminal)
+    purge = Purge(layout, terminal)
     purge.run()
     record.note(History(erased_until=history.tried_at, is_needed=purge.has_left_some))
     terminal.say(f"purged in {time.time() - history.tried_at:.0f} s: what was deleted or edited away before is erased")

@@ -5,8 +5,8 @@ purge that is killed anywhere is completed by the next one. What is deleted whil
 """
 
 import time
-from collections.abc import Iterable
-from datetime import datetime
+from collections.abc import Collection
+from datetime import UTC, datetime
 from functools import partial
 
 from demo import containers
@@ -27,9 +27,8 @@ STALL_SECONDS = 60.0
 class Purge:
     """One purge. `run` raises DemoError, KafkaException, RedisError and OSError."""
 
-    def __init__(self, layout: Layout, began: float, terminal: Terminal) -> None:
+    def __init__(self, layout: Layout, terminal: Terminal) -> None:
         self._layout, self._terminal = layout, terminal
-        self._began = datetime.fromtimestamp(began).astimezone().isoformat()
         self._servers = layout.bootstrap_servers
         self._topics = Topics(self._servers, Record(layout.data).directory / "settings.json")
         # Whether something was deleted meanwhile, before the cut: no event is left to tell the next purge.
@@ -40,25 +39,38 @@ class Purge:
     def run(self) -> None:
         cluster.ranges(self._servers, [*TOPICS, *dead_letter_topics()])
         self._topics.restore_settings()
-        starts = cluster.ends(self._servers, TOPICS)
         # A service whose database is lost would call everything deleted.
         for service in publishers():
             republish_service(self._layout, service, "--check")
-        self._in_services(publishers(), "before")
-        ends = self._topics.roll(TOPICS)
+        starts = self._complete_deletions()
+        rolled_at, ends = _now(), self._topics.roll(TOPICS)
         cuts = self._republish()
-        unread = partial(cluster.unread, self._servers, cluster.ends(self._servers, TOPICS))
-        wait_for(self._terminal, "waiting for the groups", unread, STALL_SECONDS)
+        self._wait_for_groups(TOPICS)
         self.has_left_some = reading.has_deletions(self._servers, {key: range(starts[key], cut) for key, cut in cuts.items()})
         letter_ends, letter_cuts = self._roll_letters(cuts)
         self._cut({**cuts, **letter_cuts}, {**ends, **letter_ends})
-        self._in_services(SERVICES.values(), "after")
+        for service in SERVICES.values():
+            self._in_service(service, "after", rolled_at)
         valkey_url = self._layout.service_env(publishers()[0])["VALKEY_URL"]
         valkey.rewrite(valkey_url, self._layout.data / "valkey", self._terminal)
         files.empty_logs(self._layout)
         files.remove_drill_report(self._layout)
         if containers.is_inside():
             self.remains.append("what errors have quoted in the containers' logs; docker compose up --force-recreate --wait")
+
+    def _complete_deletions(self) -> Offsets:
+        """An account takes its posts along, and a post its comments. Returns the log ends up to which all of that is done."""
+        ends: dict[tuple[str, int], int] = {}
+        for service in publishers():
+            self._in_service(service, "before", _now())
+            ends |= self._wait_for_groups(service.topics)
+        return ends
+
+    def _wait_for_groups(self, topics: Collection[str]) -> Offsets:
+        """Until they have read up to the present ends, which are returned."""
+        ends = cluster.ends(self._servers, topics)
+        wait_for(self._terminal, "waiting for the groups", partial(cluster.unread, self._servers, ends), STALL_SECONDS)
+        return ends
 
     def _republish(self) -> dict[tuple[str, int], int]:
         """Where each partition may begin: at the earliest mark of the services that write to it."""
@@ -91,7 +103,10 @@ class Purge:
             deleted_at = time.monotonic() + seconds
             wait_for(self._terminal, "waiting for the brokers to delete", left, seconds + STALL_SECONDS)
 
-    def _in_services(self, services: Iterable[Service], step: str) -> None:
-        for service in services:
-            done = follow(self._layout, service, ("purge", step, "--began", self._began), check=lambda: None)
-            self.remains += [f"{service.name}: {line}" for line in done["remains"]]
+    def _in_service(self, service: Service, step: str, began: str) -> None:
+        done = follow(self._layout, service, ("purge", step, "--began", began), check=lambda: None)
+        self.remains += [f"{service.name}: {line}" for line in done["remains"]]
+
+
+def _now() -> str:
+    return datetime.now(UTC).isoformat()

@@ -1,0 +1,265 @@
+"""Deleted means erased: a search through the bytes of a real board's files, before and after a purge.
+
+Each board is the test's own, because the other tests read logs from offset 0.
+"""
+
+import base64
+import json
+import re
+import shutil
+import signal
+import subprocess
+import threading
+import time
+import zlib
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+import pytest
+import requests
+from confluent_kafka import Producer
+from confluent_kafka.admin import AdminClient, ConfigResource, ConfigSource, ResourceType
+from demo.groups import wait_for_groups
+from demo.purging import cluster, reading
+from demo.purging.record import Record
+from demo.services import GROUPS, SERVICES, TOPICS
+from peers.apache_kafka import ApacheKafka
+from running_board import EmbeddedBoard, embedded_board, given_board
+from waiting import wait_until
+
+pytestmark = pytest.mark.skipif(given_board() is not None, reason="the board that runs is not the launcher's")
+PASSWORD = "outbox before broker"
+NAME = "leaving-member"
+DELETED, EDITED, COMMENT, BELOW, LETTER, HERS = SECRETS = tuple(f"전화 010-5555-000{number}" for number in range(6))
+OWN = ConfigSource.DYNAMIC_TOPIC_CONFIG.value
+ENGLISH = {"Accept-Language": "en"}
+KEPT = "a text that stays"
+# What Django signs: compressed and in base64, so that a plain search would miss it.
+SESSION = re.compile(rb"\.(eJ[\w-]+):")
+
+
+def places(text: str, *directories: Path) -> set[str]:
+    """The first directory, below these, of each file that has the text: in UTF-8, escaped as in JSON, or in a session."""
+    forms, found = {text.encode(), json.dumps(text)[1:-1].encode()}, set[str]()
+    for directory in directories:
+        for path in directory.rglob("*"):
+            with suppress(FileNotFoundError, IsADirectoryError):
+                data = path.read_bytes()
+                if any(form in one for one in (data, *_sessions(data)) for form in forms):
+                    found.add(path.relative_to(directory).parts[0])
+    return found
+
+
+def _sessions(data: bytes) -> Iterator[bytes]:
+    for packed in SESSION.findall(data):
+        with suppress(ValueError, zlib.error):
+            yield zlib.decompress(base64.urlsafe_b64decode(packed + b"=="))
+
+
+class Member:
+    """A browser without JavaScript."""
+
+    def __init__(self, board: EmbeddedBoard, name: str) -> None:
+        self._url, self._session = board.urls["web"], requests.Session()
+        self._session.trust_env = False
+        self._session.headers["Connection"] = "close"
+        assert board.ask("web", "POST", "accounts", {"name": name, "password": PASSWORD}).ok
+        self.send("/login", name=name, password=PASSWORD)
+
+    def send(self, path: str, **fields: str) -> str:
+        """Open the form and send it; returns where that leads."""
+        token = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', self._session.get(self._url + path, timeout=30).text)[0]
+        answer = self._session.post(self._url + path, {"csrfmiddlewaretoken": token, **fields}, allow_redirects=False, timeout=30)
+        assert answer.status_code == 303, answer.text
+        return answer.headers["Location"].partition("?")[0]
+
+
+def settle(board: EmbeddedBoard) -> None:
+    wait_until(lambda: not any(board.made(name, "GET", "outbox")["unsent"] for name in ("article", "comment")), "empty outboxes")
+    assert wait_for_groups(board.bootstrap_servers, GROUPS, 120) == []
+
+
+def write_and_delete(board: EmbeddedBoard) -> str:
+    """All SECRETS and NAME, each in another way. Returns the id of the post that stays."""
+    staying, leaving = Member(board, "staying-member"), Member(board, NAME)
+    deleted = staying.send("/b/free/new", board="free", title=DELETED, content=DELETED)
+    leaving.send("/b/free/new", board="free", title="hers", content=HERS)
+    kept = board.made("article", "POST", "articles", {"board_id": "1", "title": EDITED, "content": EDITED * 500})["id"]
+    comment = board.made("comment", "POST", "comments", {"article_id": kept, "content": COMMENT})["id"]
+    board.made("comment", "POST", "comments", {"article_id": deleted.removeprefix("/a/"), "content": BELOW})
+    board.comment(kept, comment)
+    board.like(kept, 2)
+    producer = Producer({"bootstrap.servers": board.bootstrap_servers})
+    producer.produce("article-topic", json.dumps({"type": "article.created", "specversion": [LETTER]}, ensure_ascii=False))
+    assert producer.flush(30) == 0
+    settle(board)
+    board.made("article", "PATCH", f"articles/{kept}", {"title": KEPT, "content": KEPT})
+    board.made("comment", "DELETE", f"comments/{comment}")
+    headers = {"Authorization": f"Bearer {board.staff_token()}"}
+    assert board.ask("article", "DELETE", f"articles/{deleted.removeprefix('/a/')}", headers=headers).ok
+    leaving.send("/settings/delete", password=PASSWORD)
+    settle(board)
+    return str(kept)
+
+
+@contextmanager
+def somebody_writes(board: EmbeddedBoard) -> Iterator[list[int]]:
+    """Posts of staff, who have no limit; the statuses of the answers."""
+    statuses, stop = list[int](), threading.Event()
+    headers = {"Authorization": f"Bearer {board.staff_token()}"}
+
+    def write() -> None:
+        while not stop.wait(0.5):
+            body = {"board_id": "1", "title": "meanwhile", "content": ""}
+            statuses.append(0)  # unless there is an answer
+            statuses[-1] = board.ask("article", "POST", "articles", body, headers=headers).status_code
+
+    thread = threading.Thread(target=write)
+    thread.start()
+    try:
+        yield statuses
+    finally:
+        stop.set()
+        thread.join()
+
+
+def assert_erased(board: EmbeddedBoard, kept: str, *others: Path) -> None:
+    assert {text: found for text in (*SECRETS, NAME) if (found := places(text, board.layout.data, *others))} == {}
+    assert own_settings(board) == {"cleanup.policy", "retention.ms", "retention.bytes"}
+    assert board.must("verify").endswith("no difference\n")
+    assert_shown(board, kept)
+
+
+def assert_shown(board: EmbeddedBoard, kept: str) -> None:
+    shown = board.call("read-view", "GET", f"articles/{kept}")
+    assert (shown.headers["X-Source"], shown.json()["content"], shown.json()["like_count"]) == ("projection", KEPT, 1)
+
+
+def own_settings(board: EmbeddedBoard) -> set[str]:
+    """The names of those that are set for an event topic."""
+    admin = AdminClient({"bootstrap.servers": board.bootstrap_servers})
+    futures = admin.describe_configs([ConfigResource(ResourceType.TOPIC, topic) for topic in TOPICS])
+    return {name for future in futures.values() for name, entry in future.result().items() if entry.source == OWN}
+
+
+def test_what_was_deleted_is_in_no_file_and_all_else_stays(tmp_path: Path) -> None:
+    with embedded_board(tmp_path) as board:
+        kept, brokers = write_and_delete(board), set(board.broker_names())
+        assert places(DELETED, tmp_path) >= brokers | {"article", "valkey", "web"}
+        assert places(EDITED, tmp_path) >= brokers | {"article", "valkey"}
+        assert places(HERS, tmp_path) >= brokers | {"article", "valkey"}
+        assert places(COMMENT, tmp_path) == places(BELOW, tmp_path) == brokers | {"comment"}
+        assert places(NAME, tmp_path) == brokers | {"web", "valkey"}
+        assert places(LETTER, tmp_path) == brokers | {"log"}
+        assert "article-topic.read-view.dlt" in " ".join(places(LETTER, tmp_path / "broker-1"))
+        assert not any(starts(board)) and deletions_are_seen(board)
+
+        with somebody_writes(board) as statuses:
+            assert board.must("purge").startswith("purged in ")
+        assert set(statuses) == {201}
+        assert_erased(board, kept)
+        assert places(KEPT, tmp_path) >= brokers | {"article", "valkey"}
+        assert any(starts(board))
+        assert board.must("purge", "--job").startswith("nothing was deleted")
+        records = reading.records(board.bootstrap_servers, cluster.ranges(board.bootstrap_servers, TOPICS))
+        assert "article.updated" in {json.loads(record.value() or b"")["type"] for record in records}
+        assert "a purge has cut" in requests.get(f"{board.urls['web']}/console/journey/{kept}", headers=ENGLISH, timeout=30).text
+        assert KEPT in "".join(board.page(f"/console/topics/article-topic/{number}?offset=0") for number in range(3))
+
+        rebuild(board, "read-view")
+        assert_shown(board, kept)
+
+
+def starts(board: EmbeddedBoard) -> list[int]:
+    return [offsets.start for offsets in cluster.ranges(board.bootstrap_servers, TOPICS).values()]
+
+
+def deletions_are_seen(board: EmbeddedBoard) -> bool:
+    """Whether the job would purge."""
+    return reading.has_deletions(board.bootstrap_servers, cluster.ranges(board.bootstrap_servers, TOPICS))
+
+
+def rebuild(board: EmbeddedBoard, name: str) -> None:
+    service = SERVICES[name]
+    subprocess.run(board.layout.manage("rebuild"), cwd=service.directory, env=board.layout.service_env(service), check=True)
+
+
+def refusal(board: EmbeddedBoard) -> str:
+    done = board.run("purge")
+    assert done.returncode == 1, done.stdout
+    return done.stderr
+
+
+@pytest.mark.soak
+def test_a_purge_that_is_killed_anywhere_is_completed_by_the_next(tmp_path: Path) -> None:
+    with embedded_board(tmp_path) as board:
+        kept, record = write_and_delete(board), Record(tmp_path)
+
+        def is_set(name: str) -> bool:
+            return name in own_settings(board)
+
+        moments: dict[str, Callable[[], bool]] = {
+            "the roll": lambda: is_set("segment.ms"),
+            "a republish": lambda: bool(places("log.republish-began", tmp_path / "broker-1")),
+            "the cut": lambda: any(starts(board)),
+        }
+        for what, has_come in moments.items():
+            with subprocess.Popen(board.command("purge"), env=board.environment) as purge:
+                wait_until(has_come, what)
+                purge.send_signal(signal.SIGSTOP)
+                try:
+                    assert "another purge is running" in refusal(board)
+                finally:
+                    purge.kill()
+            status = board.run("status")
+            assert status.returncode == 1 and "it was interrupted" in status.stdout and record.history().is_needed
+        board.must("purge")
+        assert_erased(board, kept)
+        assert board.must("status").endswith("\nhealthy\n")
+
+
+@pytest.mark.soak
+def test_nothing_is_cut_without_a_broker_a_group_or_a_database(tmp_path: Path) -> None:
+    with embedded_board(tmp_path) as board:
+        write_and_delete(board)
+        with board.stopped("broker-3"):
+            assert "broker 3 is down or behind" in refusal(board)
+        with board.stopped("popular worker"):
+            assert "the group popular does not read it" in refusal(board)
+        board.down()
+        shutil.rmtree(tmp_path / "article")
+        board.up()
+        assert "board: article: " in refusal(board)
+        assert not any(starts(board))
+        assert "purge: failed at " in board.run("status").stdout
+
+
+@pytest.mark.soak
+def test_the_job_purges_when_something_was_deleted_also_after_a_restart(tmp_path: Path) -> None:
+    with embedded_board(tmp_path, brokers=1, environment={"BOARD_PURGE_SECONDS": "5"}) as board:
+        record, post = Record(tmp_path), board.post(DELETED)
+        posted_at = time.time()
+        wait_until(lambda: record.history().erased_until > posted_at, "the job")
+        assert not any(starts(board)) and "broker" in places(DELETED, tmp_path)
+        board.made("article", "DELETE", f"articles/{post['id']}")
+        deleted_at = time.time()
+        board.down()
+        board.up()
+        wait_until(lambda: record.history().erased_until > deleted_at, "the purge", 300)
+        assert not places(DELETED, tmp_path)
+
+
+@pytest.mark.soak
+@pytest.mark.usefixtures("kafka_jars")
+def test_on_apache_kafka(tmp_path: Path) -> None:
+    with (
+        ApacheKafka(heap="512m", overrides={"log.retention.check.interval.ms": "5000"}) as kafka,
+        embedded_board(tmp_path, external_broker=kafka.bootstrap_servers) as board,
+    ):
+        kept = write_and_delete(board)
+        assert all(places(text, kafka.data_directory()) for text in (*SECRETS, NAME))
+        board.must("purge")
+        assert_erased(board, kept, kafka.data_directory())
+        rebuild(board, "read-view")
+        assert_shown(board, kept)
