@@ -4,6 +4,7 @@ For the eyes of whoever changes the pages; what can be measured is in tests/brow
 """
 
 import argparse
+import getpass
 import itertools
 import sys
 from pathlib import Path
@@ -14,23 +15,26 @@ sys.path[:0] = [str(TESTS), str(TESTS / "support")]
 from browser.visitor import BrowserMissing, Visitor, open_chromium  # noqa: E402
 
 LANGUAGES, THEMES, WIDTHS = ("ko", "en"), ("light", "dark"), (1280, 360)
-# What only those see who are logged in.
-FOR_MEMBERS = {"write": "/b/free/new", "settings": "/settings", "password": "/settings/password"}
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="./board pictures", description=__doc__)
     parser.add_argument("directory", type=Path, nargs="?", default=Path("data/pictures"))
     parser.add_argument("--url", default="http://127.0.0.1:8000", help="the board's address (default: %(default)s)")
+    parser.add_argument("--staff", metavar="NAME", help="log in as this member of staff, and take their pages too")
     arguments = parser.parse_args()
     arguments.directory.mkdir(parents=True, exist_ok=True)
     try:
         with open_chromium() as chromium, Visitor(chromium, arguments.url) as member:
-            member.sign_up()
+            if arguments.staff:
+                member.log_in(arguments.staff, getpass.getpass())
+            else:
+                member.sign_up()
             for language, theme, width in itertools.product(LANGUAGES, THEMES, WIDTHS):
                 with Visitor(chromium, arguments.url, language=language, theme=theme, width=width) as one:
                     pages = one.paths()
-                    for name, path in (pages | FOR_MEMBERS).items():
+                    further = one.further_paths(pages) | (one.staff_paths(pages) if arguments.staff else {})
+                    for name, path in (pages | further).items():
                         if name not in pages:
                             one.is_also(member)
                         picture = arguments.directory / f"{name}-{language}-{theme}-{width}.png"

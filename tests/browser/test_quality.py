@@ -8,6 +8,7 @@ from browser.conftest import NewVisitor
 from browser.visitor import Theme
 from playwright.sync_api import Page
 from repeats import soak_after
+from running_board import EmbeddedBoard
 
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
 RULES = ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-practice"]
@@ -15,6 +16,13 @@ LIST_BYTES_MAX, ARTICLE_BYTES_MAX = 35_000, 40_000
 FIRST_REQUESTS_MAX = 5
 # The first two have every theme, width and language between them.
 PROFILES = dict.fromkeys([("light", 1280, "ko"), ("dark", 360, "en"), *product(("light", "dark"), (1280, 360), ("ko", "en"))])
+# Puts another page into the open one, as it is without its script. Loading axe anew would take longer than its checks.
+SHOW = """async path => {
+    const answer = await fetch(path);
+    const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+    [document.title, document.body] = [page.title, page.body];
+    return answer.status;
+}"""
 
 
 @pytest.mark.parametrize(("theme", "width", "language"), soak_after(2, PROFILES))
@@ -25,6 +33,27 @@ def test_accessible_and_no_wider_than_the_screen(visitor: NewVisitor, theme: The
         assert page.locator("html").get_attribute("lang") == language
         found = Axe().run(page, options={"runOnly": RULES})
         assert found.violations_count == 0, f"{name}: {found.generate_report()}"
+        assert page.evaluate("document.documentElement.scrollWidth") <= width, name
+
+
+@pytest.mark.parametrize(("theme", "width", "language"), soak_after(1, sorted(PROFILES)))
+def test_so_are_the_pages_of_members_and_staff(
+    visitor: NewVisitor, board: EmbeddedBoard, theme: Theme, width: int, language: str
+) -> None:
+    staff, one = visitor(script=False), visitor(theme=theme, width=width, language=language)
+    paths = staff.paths()
+    board.must("token", staff.sign_up(), "--staff", "--existing")
+    # A member with a report in the queue. The person of `paths` may be staff, for whom some pages do not exist.
+    member = visitor(script=False)
+    paths["person"] = f"/u/{member.sign_up()}"
+    member.open(member.further_paths(paths)["report"])
+    member.press("신고")
+    one.is_also(staff)
+    page, axe = one.open("/settings"), Axe()
+    page.evaluate(axe.axe_script)
+    for name, path in (one.further_paths(paths) | one.staff_paths(paths)).items():
+        assert page.evaluate(SHOW, path) == 200, name
+        assert page.evaluate("rules => axe.run({runOnly: rules}).then(found => found.violations)", RULES) == [], name
         assert page.evaluate("document.documentElement.scrollWidth") <= width, name
 
 

@@ -113,6 +113,14 @@ class Visitor:
         self.page.get_by_role("button", name="로그아웃").wait_for()
         return self.name
 
+    def log_in(self, name: str, password: str) -> None:
+        self.name = name
+        self.open("/login")
+        self.page.get_by_label("닉네임").fill(name)
+        self.page.get_by_label("비밀번호").fill(password)
+        self.press("로그인")
+        self.page.get_by_role("button", name="로그아웃").wait_for()
+
     def is_also(self, other: "Visitor") -> None:
         """The same person at another browser."""
         self._context.add_cookies(other._context.cookies())
@@ -152,6 +160,38 @@ class Visitor:
             "lesson": "/learn/12",
             "sign-up": "/signup",
             "log-in": "/login",
+        }
+
+    @staticmethod
+    def further_paths(paths: dict[str, str]) -> dict[str, str]:
+        """Beyond what `paths` gave: the other pages that a member sees."""
+        return {
+            "write": "/b/free/new",
+            "settings": "/settings",
+            "password": "/settings/password",
+            "blocks": "/settings/blocks",
+            "report": paths["post"].replace("/a/", "/report/article/"),
+            "post-for-members": paths["post"],
+            "person-for-members": paths["person"],
+            "modlog": "/modlog",
+            "rules": "/rules",
+            "forgot": "/forgot",
+            "e-mail": "/settings/email",
+            "leave": "/settings/delete",
+        }
+
+    @staticmethod
+    def staff_paths(paths: dict[str, str]) -> dict[str, str]:
+        return {
+            "queue": "/mod",
+            "decide": paths["post"].replace("/a/", "/mod/article/"),
+            "accounts": "/mod/u",
+            "account": f"/mod{paths['person']}",
+            "reset-link": paths["person"].replace("/u/", "/mod/reset/"),
+            "delete-account": paths["person"].replace("/u/", "/mod/delete/"),
+            "admission": "/mod/sign-up",
+            "boards": "/mod/boards",
+            "site": "/mod/site",
         }
 
     def comment_of(self, text: str) -> Locator:

@@ -1,0 +1,54 @@
+"""A spammer comes, is reported and blocked, and staff get rid of him: staff without JavaScript, on a phone."""
+
+import pytest
+from browser.conftest import NewVisitor
+from playwright.sync_api import expect
+from running_board import EmbeddedBoard
+from waiting import wait_until
+
+pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
+
+
+def test_a_spammer_is_reported_and_removed(visitor: NewVisitor, board: EmbeddedBoard) -> None:
+    member, spammer, staff = visitor(), visitor(script=False), visitor(script=False, width=360)
+    # First, because the first person of a board is staff in any case.
+    board.must("token", staff.sign_up(), "--staff", "--existing")
+    member.sign_up()
+    spam = f"싸게 팝니다 {spammer.sign_up()}"
+    path = member.write(f"모임 안내 {member.name}")
+    spammer.comment(path, spam)
+
+    # The member's open page follows the decisions about the comment.
+    member.comment_of(spam).get_by_role("link", name="신고").click()
+    member.press("신고")
+    member.page.get_by_role("link", name="글로 돌아가기").click()
+    staff.open("/mod").locator(".entries > li", has_text=spam).get_by_role("link", name="관리", exact=True).click()
+    staff.page.get_by_label("사유").fill("광고")
+    staff.press("숨기기")
+    expect(staff.page.locator("main")).not_to_contain_text(spam)
+    expect(member.page.locator(".thread")).to_contain_text("운영진이 숨긴 댓글입니다. 사유: 광고")
+    expect(member.page.locator(".thread")).not_to_contain_text(spam)
+    staff.open(path).locator(".thread").get_by_role("link", name="관리").click()
+    staff.press("숨김 해제")
+    expect(member.comment_of(spam)).to_be_visible()
+
+    # Of two new posts, the member is told about one.
+    member.open(f"/u/{spammer.name}")
+    member.press("차단")
+    member.page.get_by_role("button", name="차단 해제").wait_for()
+    member.open("/b/django")
+    spammer.write(spam, board="django")
+    staff.write(f"안내 {staff.name}", board="django")
+    expect(member.page.locator(".news")).to_contain_text("1")
+    wait_until(lambda: spam in staff.open("/b/django").content(), "the spam in the list")
+    expect(member.page.locator(".news")).to_contain_text("1")
+    expect(member.open("/b/django").locator("main")).not_to_contain_text(spam)
+
+    staff.open(f"/mod/u/{spammer.name}").get_by_label("사유").first.fill("스팸")
+    staff.page.get_by_label("모두 삭제").check()
+    staff.press("정지")
+    expect(staff.page.locator("main")).to_contain_text("정지되었습니다")
+    wait_until(lambda: "글 1개, 댓글 1개" in staff.open(f"/mod/u/{spammer.name}").content(), "the end of the removal")
+    wait_until(lambda: spam not in spammer.open("/b/django").content(), "a list without the spam")
+    expect(spammer.page.get_by_role("link", name="로그인")).to_be_visible()
+    expect(spammer.open("/modlog").locator(".entries li", has_text=spammer.name)).to_have_count(3)
