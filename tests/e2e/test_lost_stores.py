@@ -69,7 +69,9 @@ def shown(board: EmbeddedBoard) -> dict[str, Any]:
     """The newest posts with their names and counts, and the popular lists of the past days."""
     days = [(datetime.now(ZONE) - timedelta(days=ago)).date().isoformat() for ago in range(1, 7)]
     lists = {day: board.made("popular", "GET", "popular", date=day)["items"] for day in days}
-    return {"posts": board.made("read-view", "GET", "articles", page_size=100)["items"], **lists}
+    posts = board.made("read-view", "GET", "articles", page_size=100)["items"]
+    # A republish gives each post a new last event.
+    return {"posts": [post | {"event": None} for post in posts], **lists}
 
 
 def rebuild(board: EmbeddedBoard, name: str) -> "subprocess.CompletedProcess[str]":
@@ -105,7 +107,8 @@ def test_a_store(board: EmbeddedBoard, tmp_path: Path, how: str, stores: str, wh
     assert board.must("verify").endswith("no difference\n")
     assert board.must("status").endswith("\nhealthy\n")
     after = shown(board)
-    assert after == before or stores in DATABASES
+    if stores not in DATABASES:
+        assert after == before
     for name in ("read-view", "popular"):
         assert rebuild(board, name).returncode == 0
     assert shown(board) == after
@@ -122,7 +125,8 @@ def repair(board: EmbeddedBoard, who: set[str], said: str, good: dict[str, Any] 
         assert "--accept-loss" in board.run("republish").stderr
     else:
         assert "board republish" in rebuild(board, "read-view").stderr
-    assert good in (None, shown(board))
+    if good is not None:
+        assert shown(board) == good
     board.must("republish", *(["--accept-loss"] if is_lost else []))
     wait_until(lambda: not noticed(board), "the warnings to end")
 
