@@ -19,15 +19,16 @@ from typing import Any
 
 import psycopg
 import pytest
+import requests
 from demo.__main__ import main
 from demo.backups import archive
 from demo.layout import Layout
-from demo.preconditions import check_data_directory
-from demo.services import ROOT, SERVICES
+from demo.services import SERVICES
 from peers.postgresql import PostgresMissing, postgresql
 from promises import stored
-from promises.stored import TESTDATA, Services
-from promises.test_data import check_account, check_answers, story_of, unpack
+from promises.stored import TESTDATA
+from promises.test_data import check_answers, story_of, unpack
+from running_board import embedded_board
 from waiting import TIMEOUT_SECONDS, wait_until
 
 from demo import containers, origin
@@ -97,6 +98,7 @@ def check_one_moment(path: Path, acknowledged: int) -> None:
 
 def test_a_backup_of_format_1_is_restored_also_after_a_killed_attempt(tmp_path: Path) -> None:
     layout, story = Layout(tmp_path / "새 게시판"), story_of("format-2", "board")
+    account = story["account"]
     with subprocess.Popen([*BOARD, "restore", FIXTURE, "--data", layout.data]) as killed:
         wait_until(layout.database_file(SERVICES["web"]).exists, "the first database")
         killed.kill()
@@ -108,11 +110,14 @@ def test_a_backup_of_format_1_is_restored_also_after_a_killed_attempt(tmp_path: 
     assert tables(layout.data) == tables(tmp_path / "original")
     assert (layout.data / "uploads/사진/첫 그림.png").read_bytes() == bytes(range(256))
     assert layout.republish_marker.exists() and origin.copied_from(layout.data, layout.port_base)
-    check_data_directory(layout)
-    urls = {name: f"sqlite:///{layout.database_file(SERVICES[name])}" for name in OWNERS}
-    with Services(ROOT, Path(sys.executable), urls, layout.data / "keys").serving() as served:
-        check_answers(served, {"answers": {name: one for name, one in story["answers"].items() if name in OWNERS}})
-        check_account(served, story)
+    with embedded_board(layout.data, brokers=1) as restored:
+        assert not layout.republish_marker.exists()
+        assert "no difference" in restored.must("verify")
+        # Those of read-view name offsets of the old log.
+        check_answers(restored, {"answers": {name: one for name, one in story["answers"].items() if name in OWNERS}})
+        (cookie,) = requests.get(f"{restored.urls['web']}/login", timeout=TIMEOUT_SECONDS).cookies
+        assert cookie.name.startswith("csrf_") and cookie.name not in account["cookies"]
+        assert restored.ask("web", "POST", "tokens", {name: account[name] for name in ("name", "password")}).ok
 
 
 def test_newer_migrations_are_refused_before_anything_changes(tmp_path: Path) -> None:
