@@ -25,10 +25,14 @@ from demo.purging import cluster, reading
 from demo.purging.record import Record
 from demo.services import GROUPS, SERVICES, TOPICS
 from peers.apache_kafka import ApacheKafka
+from redis import Redis
 from running_board import EmbeddedBoard, embedded_board, given_board
 from waiting import wait_until
 
-pytestmark = pytest.mark.skipif(given_board() is not None, reason="the board that runs is not the launcher's")
+pytestmark = [
+    pytest.mark.skipif(given_board() is not None, reason="the board that runs is not the launcher's"),
+    pytest.mark.timeout(900),
+]
 PASSWORD = "outbox before broker"
 NAME = "leaving-member"
 DELETED, EDITED, COMMENT, BELOW, LETTER, HERS = SECRETS = tuple(f"전화 010-5555-000{number}" for number in range(6))
@@ -43,7 +47,8 @@ def places(text: str, *directories: Path) -> set[str]:
     """The first directory, below these, of each file that has the text: in UTF-8, escaped as in JSON, or in a session."""
     forms, found = {text.encode(), json.dumps(text)[1:-1].encode()}, set[str]()
     for directory in directories:
-        for path in directory.rglob("*"):
+        # Indexes have only numbers, and Apache Kafka's are large.
+        for path in (one for one in directory.rglob("*") if one.suffix not in (".index", ".timeindex")):
             with suppress(FileNotFoundError, IsADirectoryError):
                 data = path.read_bytes()
                 if any(form in one for one in (data, *_sessions(data)) for form in forms):
@@ -82,6 +87,8 @@ def settle(board: EmbeddedBoard) -> None:
 
 def write_and_delete(board: EmbeddedBoard) -> str:
     """All SECRETS and NAME, each in another way. Returns the id of the post that stays."""
+    with Redis(port=board.layout.valkey_port) as valkey:
+        valkey.config_set("rdbcompression", "no")  # or the search would miss what a rewrite keeps
     staying, leaving = Member(board, "staying-member"), Member(board, NAME)
     deleted = staying.send("/b/free/new", board="free", title=DELETED, content=DELETED)
     leaving.send("/b/free/new", board="free", title="hers", content=HERS)

@@ -62,7 +62,7 @@ def _replaces(message: Message) -> bool:
 def is_about_kept_record(letter: Message, cuts: Offsets) -> bool:
     """Whether a dead letter is about a record that stays in the log."""
     try:
-        headers = {name: value.decode() for name, value in letter.headers() or () if isinstance(value, bytes)}
+        headers = {name: value.decode() for name, value in dict(letter.headers() or ()).items() if isinstance(value, bytes)}
         return int(headers["dlt.offset"]) >= cuts[headers["dlt.topic"], int(headers["dlt.partition"])]
     except (KeyError, ValueError, SystemError):
         return False
