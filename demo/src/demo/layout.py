@@ -252,6 +252,8 @@ class Layout:
             "controller.quorum.voters": ",".join(f"{one}@{HOST}:{self.controller_port(one)}" for one in self.broker_ids),
             "log.dir": str(self.data / name),
             "group.initial.rebalance.delay.ms": "0",
+            # Apache Kafka deletes the segments before a cut only at this check, and a purge waits for that.
+            "log.retention.check.interval.ms": "10000",
         }
         if self.brokers > 1:
             replicas = str(self.brokers)
@@ -259,8 +261,6 @@ class Layout:
             overrides["min.insync.replicas"] = str(self.brokers - 1)
         moved = apache_kafka.chosen(self.data)
         if moved is not None and broker_id in moved.brokers:
-            # It deletes the segments before a cut only at this check, and a purge waits for that.
-            overrides["log.retention.check.interval.ms"] = "10000"
             command = moved.command(overrides, self.log_directory)
             return ProcessSpec(name, command, self.data, inherited(), stage=0, port=port, kind="Apache Kafka")
         arguments = [argument for key, value in overrides.items() for argument in ("--override", f"{key}={value}")]
