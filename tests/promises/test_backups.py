@@ -4,6 +4,7 @@
 It is never changed: a later format adds its own.
 """
 
+import fcntl
 import itertools
 import json
 import os
@@ -11,6 +12,7 @@ import sqlite3
 import subprocess
 import sys
 import threading
+import time
 import zipfile
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
@@ -31,7 +33,7 @@ from promises.test_data import check_answers, story_of, unpack
 from running_board import embedded_board
 from waiting import TIMEOUT_SECONDS, wait_until
 
-from demo import containers, origin
+from demo import containers, lock, origin
 
 pytestmark = pytest.mark.full
 FIXTURE = TESTDATA / "backup-1.zip"
@@ -138,7 +140,13 @@ def test_a_backup_of_sqlite_is_of_one_moment_and_has_no_sent_event(tmp_path: Pat
         assert databases["article"].execute("SELECT id FROM outbox_event WHERE sent_at IS NOT NULL").fetchall()
         with writing_in_turns({name: one.execute for name, one in databases.items()}, "x'00ff'") as done:
             acknowledged = len(done)
-            assert board("backup", path, "--data", data).returncode == 0
+            # The snapshot of comment comes later than the others, as behind a writer. These writers skip the queue.
+            turn = stack.enter_context((data / "comment/db.sqlite3-turn").open("w"))
+            fcntl.flock(turn, fcntl.LOCK_EX)
+            with subprocess.Popen([*BOARD, "backup", path, "--data", data]) as backup, turn:
+                wait_until(lambda: lock.holder(data / "web/db.sqlite3-turn") is not None, "the turn of web's snapshot")
+                time.sleep(0.3)
+    assert backup.returncode == 0
     check_one_moment(path, acknowledged)
     assert path.stat().st_mode & 0o777 == 0o600
     events = members(path)["databases/article.jsonl"].partition(b'"outbox_event"')[2].partition(b'{"table"')[0].splitlines()[1:]
