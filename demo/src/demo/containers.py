@@ -8,7 +8,6 @@ import socket
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
-from demo import address
 from demo.errors import DemoError
 from demo.layout import Layout
 from demo.services import SERVICES, Service
@@ -34,6 +33,8 @@ class ComposeLayout(Layout):
         return os.environ[f"{service.variable}_URL"]
 
     def service_env(self, service: Service) -> dict[str, str]:
+        from demo import address  # noqa: PLC0415 - it needs requests, and --help runs before anything is installed
+
         # This container has the variables of the command's shell, which may lack those that the board was started with.
         links = address.variables_of(self.url(service)) if service.keys else {}
         return {**os.environ, **database_env(service), **links}
