@@ -61,7 +61,8 @@ class Purge:
     def _complete_deletions(self) -> Offsets:
         """An account takes its posts along, and a post its comments. Returns the log ends up to which all of that is done."""
         ends: dict[tuple[str, int], int] = {}
-        for service in publishers():
+        # From web to comment: each has to see what the one before it has deleted.
+        for service in reversed(publishers()):
             self._in_service(service, "before", _now())
             ends |= self._wait_for_groups(service.topics)
         return ends
