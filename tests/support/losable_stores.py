@@ -141,6 +141,11 @@ class Stores:
         found = [decode(message.value(), {*CATALOG, *marks.TYPES}) for _, message in self._read()[1]]
         return [event for event in found if event.type in CATALOG and (run is None or event.republished == run.run)]
 
+    def repaired(self) -> set[str | None]:
+        """The faults that the beginnings of republishes name."""
+        found = [decode(message.value(), {*CATALOG, *marks.TYPES}) for _, message in self._read()[1]]
+        return {mark.data.get("fault") for mark in found if mark.type == marks.BEGAN}
+
     def lacks(self) -> list[str]:
         """Why a rebuild would refuse."""
         ranges, found = self._read()

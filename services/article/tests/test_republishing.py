@@ -157,6 +157,8 @@ def test_a_lost_log_is_noticed_and_filled(stores: Stores) -> None:
     assert (stores.fault(), stores.lacks()) == ("", [])
     expected = {(kept, "article"): "kept", (later, "article"): "later", (deleted, "article"): "article.deleted"}
     assert as_read(stores.events()) == expected
+    # The log shows no deletion that is not republished, so the purge's job goes by this.
+    assert stores.repaired() == {"lost log"}
 
 
 @either_database

@@ -16,6 +16,8 @@ QUEUE_KILOBYTES = 4096
 # The ends of the types after which the log may have a text or a name that the databases have not. The edit of a hidden post
 # is published as `article.hidden`.
 REPLACING = (".updated", ".deleted", ".hidden")
+# Marks of `servicekit.republishing`. A log that was lost, cut or made by a restore does not show what was deleted before.
+INCOMPLETE, BEGAN = "log.incomplete", "log.republish-began"
 Ranges = Mapping[tuple[str, int], range]
 
 
@@ -47,13 +49,15 @@ def records(bootstrap_servers: str, ranges: Ranges) -> Iterator[Message]:
 
 
 def has_deletions(bootstrap_servers: str, ranges: Ranges) -> bool:
-    """Edits count, republished events do not. DemoError, KafkaException."""
+    """Edits and repairs count, republished events do not. DemoError, KafkaException."""
     return any(map(_replaces, records(bootstrap_servers, ranges)))
 
 
 def _replaces(message: Message) -> bool:
     try:
         event = json.loads(message.value() or b"")
+        if event["type"] == INCOMPLETE or (event["type"] == BEGAN and "fault" in event["data"]):
+            return True
         return bool(event["type"].endswith(REPLACING)) and not event.get("republished")
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
         return False

@@ -43,7 +43,7 @@ def write(producer: Producer, partitions: Iterable[Partition], mark: Envelope) -
 
 
 def make(mark_type: str, source: str, time: datetime, **data: str) -> Envelope:
-    """BEGAN and ENDED have the `run`, INCOMPLETE a `reason`, and the time when it was noticed."""
+    """BEGAN and ENDED have the `run` and, in a repair, the `fault`; INCOMPLETE a `reason`, and the time when it was noticed."""
     return Envelope(str(uuid.uuid4()), source, mark_type, 1, time, source, None, None, require_id(), dict(data))
 
 

@@ -117,7 +117,8 @@ class _Run:
         return self._result
 
     def _mark(self, mark_type: str) -> dict[Partition, int]:
-        mark = marks.make(mark_type, self._publisher.source, now(), run=format_time(self._result.run))
+        repaired = {"fault": self._result.fault} if self._result.fault else {}
+        mark = marks.make(mark_type, self._publisher.source, now(), run=format_time(self._result.run), **repaired)
         return marks.write(self._producer, self._examiner.topic_ids, mark)
 
     def _advance(self, count: int) -> None:
