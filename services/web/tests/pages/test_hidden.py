@@ -25,7 +25,9 @@ def test_no_page_has_the_comments_for_others(join: Callable[..., Visitor], servi
     services.now.deleted.add(deleted)
     for post, status in ((hidden, 403), (deleted, 410)):
         comment = services.comment(post, content="비밀 댓글", writer_id=member.id)["id"]
-        assert member.get(f"/a/{post}").status == 410
+        assert member.get(f"/a/{post}").status == Visitor().get(f"/a/{post}").status == status
+        written = member.post(f"/a/{post}/comments", form_at="/", content="긴 글")
+        assert written.status == status and "긴 글</textarea>" in written.html
         for path in (*(f"/c/{comment}{end}" for end in ("", "/reply", "/edit", "/delete")), f"/a/{post}/comments/latest"):
             page = member.get(path)
             assert (page.status, "비밀 댓글" in page.html) == (status, False)

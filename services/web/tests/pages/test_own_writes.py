@@ -65,6 +65,16 @@ def test_after_five_seconds_a_sentence_says_why(minji: Any, services: BoardServi
     assert "글이 저장되었습니다. 다른 사람에게는 조금 늦게" in minji.get("/b/free").text
 
 
+def test_what_staff_took_away_is_not_on_its_way(minji: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
+    hidden, moved = (services.now.articles[write(minji, title).removeprefix("/a/")] for title in ("숨긴 글", "옮긴 글"))
+    hidden.update(hidden_reason="광고", version=2)
+    moved.update(board_id="2", version=2)
+    monkeypatch.setattr("board_web.pages.own_writes.LATE_SECONDS", -1)
+    for path, titles in (("/b/free", []), ("/b/questions", ["옮긴 글"]), ("/", ["옮긴 글"])):
+        page = minji.get(path)
+        assert set(rows(page)) == set(titles) and "반영 중" not in page.text
+
+
 def test_an_edit_is_visible_at_once(minji: Any, guest: Any, services: BoardServices) -> None:
     path = write(minji, "처음 제목")
     services.hold()

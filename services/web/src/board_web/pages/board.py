@@ -9,7 +9,6 @@ import threading
 import time
 import uuid
 from collections.abc import Callable
-from contextlib import suppress
 from datetime import date
 from http import HTTPStatus
 from typing import Any
@@ -129,11 +128,14 @@ def article(article_id: int, *, user: User | None, at_least: int | None = None, 
     try:
         return _from_read_view(lambda: ask("GET", url, user=user, query=query).body, source)
     except Refused as refusal:
-        if user is None or refusal.status not in (HTTPStatus.GONE, HTTPStatus.NOT_FOUND):
+        if refusal.status != HTTPStatus.GONE and (user is None or refusal.status != HTTPStatus.NOT_FOUND):
             raise
-        # To read-view a hidden article is gone, but its author and staff may read it.
-        with suppress(Refused, Unavailable):
+        # To read-view a hidden article is gone, but its author and staff may read it, and others are told that it is hidden.
+        try:
             return source()
+        except (Refused, Unavailable) as error:
+            if isinstance(error, Refused) and error.status == HTTPStatus.FORBIDDEN:
+                raise
         raise
 
 

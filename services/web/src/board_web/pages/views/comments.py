@@ -20,7 +20,7 @@ from board_web.pages.own_writes import OwnWrites
 from board_web.pages.upstream import Refused
 from board_web.pages.views.answers import form_page, see_other
 from board_web.pages.views.articles import COMMENTS
-from board_web.pages.views.errors import is_about_the_post
+from board_web.pages.views.errors import HIDDEN, is_about_the_post
 from board_web.pages.views.signed_in import signed_in, user_of
 
 # Says that no page has both the comment and the one it answers.
@@ -121,6 +121,8 @@ def _require_article(article_id: int, user: User) -> None:
     try:
         board.article_source(article_id, user)
     except Refused as refusal:
+        if refusal.status == HTTPStatus.FORBIDDEN:
+            raise Refused(HTTPStatus.FORBIDDEN, {"code": HIDDEN}) from refusal
         raise Refused(HTTPStatus.GONE, {}) from refusal
     except Unavailable:
         return  # The comment service has another way to know.

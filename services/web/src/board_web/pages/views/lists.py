@@ -48,7 +48,7 @@ def home(request: HttpRequest) -> HttpResponse:
     popular, newest = part_or_none(asked[0]), part_or_none(asked[1])
     popular = _without(blocked, popular)[:HOME_POPULAR] if popular is not None else None
     own = OwnWrites(request.session)
-    items = own.complete_list(_without(blocked, newest["items"])[:HOME_NEWEST], None) if newest is not None else None
+    items = _with_own(own, _without(blocked, newest["items"])[:HOME_NEWEST], None) if newest is not None else None
     _complete([*(popular or []), *(items or [])])
     add_views(items or [])
     context = {
@@ -60,6 +60,20 @@ def home(request: HttpRequest) -> HttpResponse:
         "behind_seconds": _behind(newest) if newest is not None else 0,
     }
     return render(request, "pages/home.html", context)
+
+
+def _with_own(own: OwnWrites, items: list[dict[str, Any]], board_id: str | None) -> list[dict[str, Any]]:
+    """The newest articles, with those of this visitor that are on their way.
+
+    One that is late may never come, because staff have hidden, moved or deleted it. Only then is the article service asked.
+    """
+    known, listed = {item["id"] for item in items}, own.complete_list(items, board_id)
+    late = [item["id"] for item in listed if item["id"] not in known and own.is_late(int(item["id"]))]
+    found = part_or_none(part(lambda: board.article_states(late))) if late else None
+    if found is None:
+        return listed
+    gone = set(late) - {one["id"] for one in found if board_id in (None, one["board_id"])}
+    return [item for item in listed if item["id"] not in gone]
 
 
 def _without(blocked: frozenset[str], items: list[dict[str, Any]]) -> list[dict[str, Any]]:
@@ -94,7 +108,7 @@ def show_board(request: HttpRequest, slug: str) -> HttpResponse:
         return see_other(request.path + place.address_of(number - 1, sort))
     own = OwnWrites(request.session)
     has_newest = sort == board.NEWEST and number == 1 and not cursor
-    items = (own.complete_list if has_newest else own.complete_items)(found["items"], shown["id"])
+    items = _with_own(own, found["items"], shown["id"]) if has_newest else own.complete_items(found["items"], shown["id"])
     if number == 1 and not cursor:
         pinned = own.complete_pinned(found.get("pinned", []) + found["items"], shown["id"])
         items = [item | {"is_on_top": True} for item in pinned] + [item for item in items if not item.get("pinned")]
@@ -145,7 +159,7 @@ def show_person(request: HttpRequest, person: User, cursor: str | None) -> HttpR
     posts = part_or_none(part(lambda: board.articles_by(person.id, page_size=PERSON_ROWS, cursor=cursor)))
     own = OwnWrites(request.session)
     items = posts["items"] if posts is not None else []
-    items = own.complete_list(items, None) if has_newest_of_mine and posts is not None else own.complete_items(items)
+    items = _with_own(own, items, None) if has_newest_of_mine and posts is not None else own.complete_items(items)
     hidden = {post["id"]: post for post in (asked and part_or_none(asked)) or []}
     # The session also has what staff decided about the posts of others, and does not know what others decided.
     items = [item for item in items if item["writer_id"] == str(person.id) and item["id"] not in hidden]
