@@ -7,7 +7,7 @@ from board_services import BoardServices
 from board_web.accounts import standing
 from board_web.accounts.models import Departure, Revocation, User
 from board_web.accounts.services import sign_up
-from board_web.moderation.models import Block
+from board_web.moderation.models import Block, Report
 from board_web.personal import leaving
 from django.db import connection
 from page_visitor import PASSWORD, Visitor
@@ -31,6 +31,7 @@ def test_an_account_goes_with_its_name_and_address(join: Join) -> None:
     elsewhere.post("/login", name="minji", password=PASSWORD)
     User.objects.filter(id=minji.id).update(email="kim@example.org")
     Block.objects.create(user_id=jun.id, blocked_id=minji.id, created_at=now())
+    Report.objects.create(reporter_id=jun.id, writer_id=minji.id, subject_id=5, note="Minji again", created_at=now())
     assert minji.post("/settings/delete", password="wrong").status == 422 and "minji" in rows()
     assert minji.post("/settings/delete", password=PASSWORD).location == "/deleted"
     assert elsewhere.get("/settings/delete").status == 302

@@ -78,6 +78,13 @@ def test_a_link_works_once_and_ends_sessions_tokens_and_limits(join: Join, caplo
     assert "/reset" in caplog.text and link.rpartition("-")[2] not in caplog.text
 
 
+def test_a_link_works_in_a_browser_whose_session_has_ended(join: Join) -> None:
+    minji = join("minji")
+    assert use(link_of("minji"), "chosen by a thief").location == "/reset/done"
+    assert minji.get(link_of("minji")).location == "/reset"
+    assert minji.post("/reset", new_password=NEW).location == "/reset/done"
+
+
 def test_a_link_expires_and_cannot_be_altered(join: Join, monkeypatch: pytest.MonkeyPatch) -> None:
     minji, jun = join("minji"), join("jun")
     link = link_of("minji")

@@ -8,6 +8,7 @@ from servicekit.problems import FieldForbidden
 
 from board_web.accounts import events, limits, selectors, standing
 from board_web.accounts.models import Departure, FirstStaff, User
+from board_web.moderation import reports
 
 
 def account_delete(user: User, *, by: User | None, reason: str = "") -> None:
@@ -31,6 +32,8 @@ def account_delete(user: User, *, by: User | None, reason: str = "") -> None:
         limits.forget(user.name)
         Departure.objects.create(user_id=user_id, left_at=now(), due_at=now())
         publish(events.deleted(user_id, user.version + 1))
+        # Their notes may quote what is about to be erased.
+        reports.close_about(user)
         # Rows that name the person go with it.
         User.objects.filter(id=user_id).delete()
     selectors.forget_names()

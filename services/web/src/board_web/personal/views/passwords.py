@@ -17,7 +17,7 @@ from board_web.accounts.models import User
 from board_web.accounts.selectors import user_by_name
 from board_web.pages.views.answers import form_page, see_other
 from board_web.pages.views.errors import nobody
-from board_web.pages.views.signed_in import for_staff
+from board_web.pages.views.signed_in import for_staff, user_of
 from board_web.personal import mail, resetting
 from board_web.personal.forms import ForgotForm, ResetForm
 from board_web.personal.views.notices import notice
@@ -62,6 +62,8 @@ def reset(request: HttpRequest) -> HttpResponse:
             # Mail and chat programs may take a full stop or a bracket for a part of the link.
             key = request.GET["key"].strip(" .,)>")
             resetting.owner_of(key)
+            # Django empties a session that has ended when it first looks for its user: the key must not be in it by then.
+            user_of(request)
             request.session[KEY] = key
             return see_other(resetting.PATH)
         return _choose_password(request, request.session.get(KEY, ""))
