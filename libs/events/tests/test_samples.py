@@ -27,6 +27,7 @@ DIGESTS = {
     "comment.deleted.v1": "bdc5d1a1f6686211",
     "comment.updated.v1": "94a4101a3e3f014e",
     "user.created.v1": "7fc6a60b3e119b8c",
+    "user.decided.v1": "cadc463477ea41a0",
     "user.deleted.v1": "6d953831df5ba52b",
     "user.updated.v1": "09b66bdafe81a638",
 }

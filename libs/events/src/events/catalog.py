@@ -67,6 +67,7 @@ CATALOG: dict[str, Kind] = {
     **_kinds(COMMENT_TOPIC, "decision", comment.DECIDED),
     **_kinds(COMMENT_TOPIC, "article", comment.CREATED, comment.UPDATED, comment.DELETED, comment.COUNTED),
     **_kinds(USER_TOPIC, "user", user.CREATED, user.UPDATED, user.DELETED),
+    **_kinds(USER_TOPIC, "decision", user.DECIDED),
 }
 KINDS.update(CATALOG)
 SOURCES.update({ARTICLE_TOPIC: (article.SOURCE, user.SOURCE), COMMENT_TOPIC: (comment.SOURCE,), USER_TOPIC: (user.SOURCE,)})

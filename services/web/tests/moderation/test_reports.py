@@ -10,6 +10,8 @@ from board_web.moderation.models import Report
 from board_web.moderation.views import staff as staff_views
 from django.db.models import F
 from page_visitor import Visitor
+from servicekit.envelope import decode
+from servicekit.outbox.models import OutboxEvent
 
 Join = Callable[..., Visitor]
 
@@ -63,7 +65,11 @@ def test_the_queue(join: Join, services: BoardServices, monkeypatch: pytest.Monk
     services.down.clear()
 
     assert staff.post(f"/mod/comment/{comment}?queue=1", action="hide", reason="Be kind").location == "/mod"
-    assert staff.post(f"/mod/article/{gone}/dismiss", form_at="/").location == "/mod"
+    for _ in range(2):
+        assert staff.post(f"/mod/article/{gone}/dismiss", form_at="/").location == "/mod"
+    events = [decode(bytes(row.value)) for row in OutboxEvent.objects.all()]
+    decided = [(one.data["action"], one.data["subject_id"]) for one in events if one.type == "user.decided"]
+    assert decided == [("dismiss", gone)] and "Reports about a post dismissed olga" in staff.get("/modlog").text
     assert staff.post(f"/a/{post['id']}/delete", reason="Advertising").status == 303
     assert "No reports are waiting" in staff.get("/mod").text
     assert set(Report.objects.values_list("note", flat=True)) == {""}

@@ -8,6 +8,9 @@ from django.db import transaction
 from django.db.models import Count, F, Min, Q, QuerySet, Window
 from django.db.models.functions import RowNumber
 from django.utils import timezone
+from events import user as types
+from servicekit.decisions import log
+from servicekit.outbox.publishing import NewEvent, publish, unit_of_work
 
 from board_web.accounts.limits import TooMany
 from board_web.accounts.models import User
@@ -74,6 +77,16 @@ def _cases(among: QuerySet[Report], part: slice) -> list[Case]:
     return list(found.values())
 
 
+def dismiss(kind: Kind, subject_id: int, *, by: User) -> None:
+    """Close those about a post or a comment, and leave it as it is. It is a decision unless none was open."""
+    decision = log.draft("dismiss", kind, subject_id, staff_id=by.id, article_id=subject_id if kind == Kind.ARTICLE else None)
+    event = NewEvent(types.DECIDED, decision.id, log.as_data(decision), source=types.SOURCE, aggregate=(types.DECISION, 1))
+    with unit_of_work():
+        if _close(Q(kind=kind, subject_id=subject_id)):
+            decision.save(force_insert=True)
+            publish(event, time=decision.created_at)
+
+
 def close(kind: Kind, subject_id: int) -> None:
     """Those about a post or a comment."""
     _close(Q(kind=kind, subject_id=subject_id))
@@ -84,8 +97,8 @@ def close_about(writer: User) -> None:
     _close(Q(writer=writer))
 
 
-def _close(which: Q) -> None:
-    _open().filter(which).update(is_open=False, note="")
+def _close(which: Q) -> int:
+    return _open().filter(which).update(is_open=False, note="")
 
 
 def _open() -> QuerySet[Report]:

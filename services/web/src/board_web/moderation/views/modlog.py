@@ -30,6 +30,8 @@ ACTIONS = {
     (log.ARTICLE, "unpin"): _("Post unpinned"),
     (log.ARTICLE, "move"): _("Post moved"),
     (log.ARTICLE, "delete"): _("Post deleted"),
+    (log.ARTICLE, "dismiss"): _("Reports about a post dismissed"),
+    (log.COMMENT, "dismiss"): _("Reports about a comment dismissed"),
     (log.COMMENT, "hide"): _("Comment hidden"),
     (log.COMMENT, "restore"): _("Comment shown again"),
     (log.COMMENT, "delete"): _("Comment deleted"),

@@ -65,7 +65,7 @@ def _subjects_of(cases: list[reports.Case], user: User) -> dict[str, dict[str, J
 @for_staff
 def dismiss(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> HttpResponse:
     """Close the reports, and leave their subject as it is."""
-    reports.close(kind, subject_id)
+    reports.dismiss(kind, subject_id, by=user)
     return see_other(QUEUE)
 
 
