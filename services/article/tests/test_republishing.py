@@ -13,6 +13,7 @@ from django.core.management import CommandError, call_command
 from django.db import connection
 from losable_stores import Stores, stores  # noqa: F401 - the fixture
 from repeats import soak_after
+from servicekit import dumps
 from servicekit.envelope import Envelope
 from servicekit.identity import Caller
 from servicekit.outbox import ledger
@@ -213,9 +214,12 @@ def test_the_only_copy_of_a_lost_database_is_not_deleted_unasked(stores: Stores,
     later = write("later")
     with pytest.raises(RepublishFailed, match=r"the database was lost.*from a backup.*--accept-loss"):
         stores.republish()
+    with pytest.raises(dumps.BadDump, match="a backup would be incomplete"):
+        next(dumps.dump())
     assert as_read(stores.events()) == {(lost, "article"): "제목", (later, "article"): "later"}
     assert stores.republish(accept_loss=True).deleted == 1
     assert stores.fault() == ""
+    assert b"later" in b"".join(dumps.dump())
     assert as_read(stores.events()) == {(lost, "article"): "article.deleted", (later, "article"): "later"}
 
 

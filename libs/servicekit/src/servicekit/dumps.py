@@ -23,6 +23,8 @@ from django.db.migrations.loader import MigrationLoader
 from django.db.migrations.recorder import MigrationRecorder
 from django.db.models import Field, Model, QuerySet
 
+from servicekit.outbox.faults import Fault
+
 BATCH_ROWS = 200
 # Whose app it is, and its name.
 Migration = tuple[str, str]
@@ -55,6 +57,9 @@ def dump() -> Iterator[bytes]:
     if not migrations:
         raise BadDump("the database is empty: it was never migrated")
     tables = {name: _kept(model) for name, model in _tables(migrations).items()}
+    # A nightly job would go on until it had replaced every backup that has the lost rows.
+    if "log_standing" in tables and tables["log_standing"].filter(fault=Fault.LOST_DATABASE.value).exists():
+        raise BadDump("it was lost, so a backup would be incomplete; restore an earlier backup, or republish with --accept-loss")
     yield _line({"migrations": migrations, "rows": sum(rows.count() for rows in tables.values())})
     for name, rows in tables.items():
         fields = _fields(rows.model)
