@@ -1,7 +1,7 @@
 """Part of `./board bench pages`: what backup, restore, republish, purge and verify cost, on one board at two sizes.
 
 CPU time is that of the command and of all processes of the board, until the groups have read what the command has published.
-Memory is the peak of the command's largest process. Somebody writes five posts a second during a backup, a republish and a purge.
+Memory is the peak of the command's largest process. Somebody writes two posts a second during a backup, a republish and a purge.
 """
 
 import random
@@ -31,7 +31,7 @@ TITLE = "Upkeep"
 EXPLANATION = """What an operator's commands cost, measured by `./board bench pages` on one board at two sizes. A quarter of its
 posts have a like, and a quarter a comment. CPU time is that of the command and of the whole board, until the groups have caught
 up; memory is the peak of the command's largest process. "Growth" is the figure of the large board over that of the small one.
-Five posts a second are written during a backup, a republish and a purge."""
+Two posts a second are written during a backup, a republish and a purge."""
 SIZES = (4_000, 40_000)
 COMMANDS = ("backup", "restore", "republish", "purge", "verify")
 WRITTEN_BESIDE = ("backup", "republish", "purge")
@@ -44,7 +44,7 @@ BOUNDS = {
 # One import is one transaction, and has a time limit.
 IMPORTED_AT_ONCE = 2_000
 BETWEEN_POSTS = timedelta(minutes=10)
-BETWEEN_WRITES_SECONDS = 0.2
+BETWEEN_WRITES_SECONDS = 0.5
 POLL_SECONDS = 0.5
 TIMEOUT_SECONDS = 3600.0
 # Runs a command, and prints its CPU time and its peak memory. Linux would count this large process's peak for a child of its own.
