@@ -1,0 +1,84 @@
+"""The procedures of docs/operating.md under Compose: erasing, a public address, and a backup that becomes another project."""
+
+import re
+import subprocess
+import zipfile
+from pathlib import Path
+
+import pytest
+import requests
+from waiting import TIMEOUT_SECONDS, wait_until
+
+from .conftest import BROKERS, COMMAND_TIMEOUT_SECONDS, Project
+
+pytestmark = [pytest.mark.soak, pytest.mark.timeout(3000)]
+
+
+def piped(project: Project, *words: str, given: bytes = b"") -> "subprocess.CompletedProcess[bytes]":
+    command = project.command("run", "--rm", "--no-TTY", *words)
+    return subprocess.run(
+        command, env=project.environment, input=given, capture_output=True, timeout=COMMAND_TIMEOUT_SECONDS, check=False
+    )
+
+
+def holders(project: Project, text: str) -> set[str]:
+    """The containers that have the text in a file of their data."""
+    places = {**dict.fromkeys(BROKERS, "/var/lib/kafka/data"), "valkey": "/data", "postgres": "/var/lib/postgresql/data"}
+    found = {name: project.attempt("exec", "--no-TTY", name, "grep", "-rlaF", text, place) for name, place in places.items()}
+    assert all(done.returncode in (0, 1) or "No such file" in done.stderr for done in found.values()), found
+    return {name for name, done in found.items() if done.stdout}
+
+
+def test_a_deleted_account_is_in_no_volume(project: Project) -> None:
+    board, name, text = project.addresses(), "who-leaves-7391", "010-5555-0123"
+    headers = {"Authorization": f"Bearer {project.board('token', name).strip()}"}
+    post = board.ask("article", "POST", "articles", {"board_id": "1", "title": text, "content": text}, headers=headers).json()
+    board.comment(post["id"])
+    wait_until(lambda: holders(project, text) == {*BROKERS, "valkey", "postgres"}, "the text in every store")
+    project.board("delete-account", name)
+    project.board("purge")
+    project.inside("postgres", "psql", "-U", "board", "postgres", "-c", "SELECT pg_switch_wal()", "-c", "CHECKPOINT")
+    assert (holders(project, text), holders(project, name)) == (set(), set())
+    assert "댓글" in board.page(f"/a/{post['id']}")
+    assert "no difference" in project.board("verify")
+
+
+def test_a_proxy_on_the_host_is_trusted(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("BOARD_PUBLIC_URL", "https://board.example.org")
+    project.run("up", "--wait")
+    monkeypatch.undo()
+    try:
+        urls, proxied = project.addresses().urls, {"Host": "board.example.org", "X-Forwarded-Proto": "https"}
+        page = requests.get(f"{urls['web']}/login", headers=proxied, allow_redirects=False, timeout=TIMEOUT_SECONDS)
+        assert (page.status_code, "Secure" in page.headers["Set-Cookie"]) == (200, True)
+        assert requests.get(f"{urls['web']}/console", headers=proxied, timeout=TIMEOUT_SECONDS).status_code == 404
+        assert requests.get(f"{urls['article']}/v1/boards", headers=proxied, timeout=TIMEOUT_SECONDS).ok
+        assert "https://board.example.org/signup?" in project.board("invite")
+    finally:
+        project.run("up", "--wait")
+
+
+def test_a_backup_becomes_another_project(project: Project, tmp_path: Path) -> None:
+    board, copy = project.addresses(), Project(name=f"{project.name}-copy")
+    project.board("seed", "--small")
+    article_id = board.post("백업에 든 글")["id"]
+    board.comment(article_id)
+    backup = piped(project, "board", "backup", "-")
+    assert backup.returncode == 0, backup.stderr
+    (tmp_path / "board.zip").write_bytes(backup.stdout)
+    assert zipfile.is_zipfile(tmp_path / "board.zip")
+    assert b"would be gone with this container" in piped(project, "board", "backup", "board.zip").stderr
+    assert b"the database is not empty" in piped(project, "restore", "-", given=backup.stdout).stderr
+    project.run("stop", "--timeout", "15")
+    try:
+        assert b"is damaged" in piped(copy, "restore", "-", given=backup.stdout[:-100]).stderr
+        restored = piped(copy, "restore", "-", given=backup.stdout)
+        assert restored.returncode == 0, restored.stderr
+        copy.run("up", "--wait")
+        shown = copy.addresses().call("read-view", "GET", f"articles/{article_id}")
+        assert (shown.headers["X-Source"], shown.json()["comment_count"]) == ("projection", 1)
+        said = copy.board("verify")
+        assert int(re.findall(r"compared (\d+) articles", said)[0]) >= 30 and "no difference" in said
+    finally:
+        copy.run("down", "--volumes", "--timeout", "15")
+        project.run("up", "--wait")
