@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from demo.api import NoAnswer
+from demo.api import NoAnswer, Refused
 from demo.commands import seed
 from demo.errors import DemoError
 from demo.layout import Layout
@@ -66,6 +66,17 @@ def test_it_is_done_when_the_projections_show_it(
     assert len(board.imported["articles"]) == seed.SMALL_POSTS
     assert min(board.asked.values()) > 1
     assert "seeded 60 people, 30 posts, " in capsys.readouterr().out
+
+
+def test_a_view_that_is_busy_is_waited_for(run: Callable[[Shown, list[str]], int]) -> None:
+    class Busy(Shown):
+        def find(self, service: str, path: str) -> Any:
+            answer = super().find(service, path)
+            if answer.headers["X-Source"] == "origin":
+                raise Refused(503, path)
+            return answer
+
+    assert run(Busy(), []) == 0
 
 
 def test_groups_that_do_not_take_it_are_no_success(run: Callable[[Shown, list[str]], int]) -> None:

@@ -11,6 +11,7 @@ import tempfile
 import time
 from collections import Counter
 from datetime import datetime
+from http import HTTPStatus
 from typing import Any
 
 from demo.api import Board, NoAnswer, Refused
@@ -107,5 +108,11 @@ def _wait_shown(board: Board, life: Life) -> bool:
 
 
 def _projected(board: Board, article_id: str) -> dict[str, Any]:
-    answer = board.find("read-view", f"articles/{article_id}")
+    try:
+        answer = board.find("read-view", f"articles/{article_id}")
+    except Refused as refusal:
+        # Until the projection has the article, read-view asks its origin, which may be busy with the import.
+        if refusal.status != HTTPStatus.SERVICE_UNAVAILABLE:
+            raise
+        return {}
     return dict(answer.json()) if answer is not None and answer.headers.get("X-Source") == "projection" else {}
