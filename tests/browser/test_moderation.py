@@ -50,5 +50,5 @@ def test_a_spammer_is_reported_and_removed(visitor: NewVisitor, board: EmbeddedB
     expect(staff.page.locator("main")).to_contain_text("정지되었습니다")
     wait_until(lambda: "글 1개, 댓글 1개" in staff.open(f"/mod/u/{spammer.name}").content(), "the end of the removal")
     wait_until(lambda: spam not in spammer.open("/b/django").content(), "a list without the spam")
-    expect(spammer.page.get_by_role("link", name="로그인")).to_be_visible()
+    expect(spammer.page.get_by_role("link", name="로그인", exact=True)).to_be_visible()
     expect(spammer.open("/modlog").locator(".entries li", has_text=spammer.name)).to_have_count(3)
