@@ -16,12 +16,14 @@ from peers.postgresql import PostgresMissing, binaries, postgresql
 from promises import stored
 from promises.stored import TESTDATA, Services
 from redis import Redis
+from repeats import soak_after
 from running_board import EmbeddedBoard, RunningBoard, embedded_board
 from waiting import TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.full
 ROOT = Path(__file__).resolve().parents[2]
-FORMATS = sorted(path.stem for path in TESTDATA.glob("format-*.json"))
+# The first two pass through all migrations, so the later ones are left to the soak.
+FORMATS = soak_after(2, sorted(path.stem for path in TESTDATA.glob("format-*.json")))
 Json = dict[str, Any]
 
 

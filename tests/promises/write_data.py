@@ -125,8 +125,9 @@ def write_dumps(checkout: Path, data: Path, names: list[str]) -> Json:
 
 
 def portable(member: tarfile.TarInfo) -> tarfile.TarInfo | None:
-    """Without what describes the machine: process logs, process ids, owners."""
-    return None if member.name in ("./log", "./run") else member.replace(uid=0, gid=0, uname="", gname="", deep=False)
+    """Without what describes the machine: process logs, process ids, owners, and the paths by which a copy is recognised."""
+    member.uid, member.gid, member.uname, member.gname = 0, 0, "", ""
+    return None if member.name in ("./log", "./run") or member.name.endswith("/origin.json") else member
 
 
 def main() -> None:
