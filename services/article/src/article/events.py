@@ -1,7 +1,6 @@
 """Rows as events: the only place that knows both shapes."""
 
 from events import article as types
-from servicekit.decisions.log import as_data
 from servicekit.decisions.models import Decision
 from servicekit.envelope import format_time
 from servicekit.outbox.publishing import NewEvent
@@ -73,4 +72,4 @@ def moderated(article: Article) -> NewEvent:
 
 
 def decided(decision: Decision) -> NewEvent:
-    return NewEvent(types.DECIDED, decision.id, as_data(decision), source=types.SOURCE, aggregate=(types.DECISION, 1))
+    return NewEvent(types.DECIDED, decision.id, decision.as_data(), source=types.SOURCE, aggregate=(types.DECISION, 1))

@@ -6,7 +6,6 @@ The event of a hidden comment is always `comment.deleted`, which has no text.
 from typing import Any
 
 from events import comment as types
-from servicekit.decisions.log import as_data
 from servicekit.decisions.models import Decision
 from servicekit.envelope import format_time
 from servicekit.outbox.publishing import NewEvent
@@ -71,4 +70,4 @@ def _event(event_type: str, thread: Thread, data: dict[str, Any]) -> NewEvent:
 
 
 def decided(decision: Decision) -> NewEvent:
-    return NewEvent(types.DECIDED, decision.id, as_data(decision), source=types.SOURCE, aggregate=(types.DECISION, 1))
+    return NewEvent(types.DECIDED, decision.id, decision.as_data(), source=types.SOURCE, aggregate=(types.DECISION, 1))

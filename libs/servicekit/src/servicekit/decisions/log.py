@@ -1,10 +1,8 @@
 """Writing and reading the log of decisions."""
 
 from datetime import timedelta
-from typing import Any
 
 from servicekit.decisions.models import Decision
-from servicekit.envelope import format_time
 from servicekit.ids import made_at
 from servicekit.ids.generator import next_id
 
@@ -39,17 +37,3 @@ def newest(*, before_id: int | None, limit: int) -> list[Decision]:
     """Newest first, those with an id below `before_id`."""
     found = Decision.objects.all() if before_id is None else Decision.objects.filter(id__lt=before_id)
     return list(found.order_by("-id")[:limit])
-
-
-def as_data(decision: Decision) -> dict[str, Any]:
-    """The data of its event."""
-    return {
-        "decision_id": str(decision.id),
-        "action": decision.action,
-        "kind": decision.kind,
-        "subject_id": str(decision.subject_id),
-        "article_id": None if decision.article_id is None else str(decision.article_id),
-        "staff_id": None if decision.staff_id is None else str(decision.staff_id),
-        "reason": decision.reason,
-        "created_at": format_time(decision.created_at),
-    }

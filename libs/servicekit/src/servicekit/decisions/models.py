@@ -1,6 +1,10 @@
 """The table of decisions. A row has ids, and never a title or a name: it outlives what it is about."""
 
+from typing import Any
+
 from django.db import models
+
+from servicekit.envelope import format_time
 
 REASON_MAX = 200
 WORD_MAX = 30
@@ -24,3 +28,16 @@ class Decision(models.Model):
     class Meta:
         db_table = "decision"
         indexes = [models.Index(fields=["subject_id"], name="decision_subject")]  # noqa: RUF012 - Django's own shape
+
+    def as_data(self) -> dict[str, Any]:
+        """The data of its event."""
+        return {
+            "decision_id": str(self.id),
+            "action": self.action,
+            "kind": self.kind,
+            "subject_id": str(self.subject_id),
+            "article_id": None if self.article_id is None else str(self.article_id),
+            "staff_id": None if self.staff_id is None else str(self.staff_id),
+            "reason": self.reason,
+            "created_at": format_time(self.created_at),
+        }

@@ -80,7 +80,7 @@ def _cases(among: QuerySet[Report], part: slice) -> list[Case]:
 def dismiss(kind: Kind, subject_id: int, *, by: User) -> None:
     """Close those about a post or a comment, and leave it as it is. It is a decision unless none was open."""
     decision = log.draft("dismiss", kind, subject_id, staff_id=by.id, article_id=subject_id if kind == Kind.ARTICLE else None)
-    event = NewEvent(types.DECIDED, decision.id, log.as_data(decision), source=types.SOURCE, aggregate=(types.DECISION, 1))
+    event = NewEvent(types.DECIDED, decision.id, decision.as_data(), source=types.SOURCE, aggregate=(types.DECISION, 1))
     with unit_of_work():
         if _close(Q(kind=kind, subject_id=subject_id)):
             decision.save(force_insert=True)
