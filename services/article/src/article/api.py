@@ -1,6 +1,6 @@
 """The REST API: shapes in, shapes out. No business rules."""
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from drf_spectacular.extensions import OpenApiSerializerExtension
 from drf_spectacular.utils import extend_schema
@@ -9,6 +9,7 @@ from rest_framework.permissions import IsAuthenticated
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
+from servicekit.aliases import moved
 from servicekit.decisions.api import ReasonInput
 from servicekit.excerpts import excerpt
 from servicekit.fields import ID, BooleanField, IdField, IdInputField, IdsField, StringField, TextField, TimeField
@@ -323,3 +324,7 @@ class UserLikeView(MyLikeView):
 
 def _like(request: Request, article: Article, *, liked: bool) -> Response:
     return Response({**LikesOutput(article).data, "user_id": str(caller_of(request).id), "liked": liked})
+
+
+if not TYPE_CHECKING:
+    __getattr__ = moved(__name__, HiddenView="article.moderation_api.HiddenView", HideInput="servicekit.decisions.api.HideInput")

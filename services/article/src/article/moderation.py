@@ -15,8 +15,12 @@ from article.models import PINNED_MAX, Article, Board
 from article.services import article_for_update, decision_record
 
 
-def article_hide(*, article_id: int, by: Caller, hidden: bool, reason: str) -> Article:
-    """Hide an article from all but its author and staff, which needs a reason; or show it again."""
+def article_hide(*, article_id: int, by: Caller, reason: str, hidden: bool | None = None) -> Article:
+    """Hide an article from all but its author and staff, which needs a reason; or show it again.
+
+    Without `hidden`, an empty reason shows it.
+    """
+    hidden = bool(reason) if hidden is None else hidden
     decision = _draft("hide" if hidden else "restore", article_id, by, reason)
     hidden_reason = reason if hidden else ""
     with unit_of_work():

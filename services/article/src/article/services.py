@@ -1,9 +1,12 @@
 """Writing: each function is one transaction of rows and their event. Business rules live here, HTTP does not."""
 
+from typing import TYPE_CHECKING
+
 from django.core.exceptions import PermissionDenied
 from django.db import IntegrityError, transaction
 from rest_framework import status
 from rest_framework.exceptions import APIException
+from servicekit.aliases import moved
 from servicekit.decisions import log
 from servicekit.decisions.models import Decision
 from servicekit.identity import Caller
@@ -183,3 +186,7 @@ def article_for_update(article_id: int) -> Article:
     if article is None:
         raise NotFound(f"article not found: {article_id}")
     return article
+
+
+if not TYPE_CHECKING:
+    __getattr__ = moved(__name__, article_hide="article.moderation.article_hide")

@@ -1,12 +1,13 @@
 """The REST API: shapes in, shapes out. No business rules."""
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers, status
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
+from servicekit.aliases import moved
 from servicekit.decisions.api import ReasonInput
 from servicekit.fields import IdField, IdInputField, IdsField, TextField, TimeField
 from servicekit.identity import WriterInput, caller_of, reader_of
@@ -240,3 +241,7 @@ class CountsView(APIView):
 
 def _withheld(thread: Thread) -> dict[str, Any]:
     return {"article_id": thread.article_id, "comment_count": 0, "comment_version": 0, "last_comment_at": None, "withheld": True}
+
+
+if not TYPE_CHECKING:
+    __getattr__ = moved(__name__, WriterView="comment.writers_api.CommentsView", WriterQuery="comment.writers_api.WriterQuery")
