@@ -142,6 +142,11 @@ class Layout:
         """Exists from a restore until the databases have been republished."""
         return self.data / "republish-pending"
 
+    @property
+    def unfinished_republish_marker(self) -> Path:
+        """Exists while `republish` runs, and after an interruption: the log may be whole by then, but not the projections."""
+        return self.data / "republish-unfinished"
+
     def database_file(self, service: Service) -> Path:
         return self.data / service.name / "db.sqlite3"
 

@@ -66,6 +66,12 @@ def test_all_is_well(run: Callable[..., int], capsys: pytest.CaptureFixture[str]
     assert "not healthy" not in out
 
 
+def test_an_interrupted_republish_is_named(run: Callable[..., int], tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    Layout(tmp_path).unfinished_republish_marker.touch()
+    assert run() == 1
+    assert f"run {PROGRAM} republish again" in capsys.readouterr().out
+
+
 @pytest.mark.parametrize(
     ("trouble", "said"),
     [

@@ -13,6 +13,7 @@ from demo import containers, republishing
 from demo.broker_figures import look
 from demo.drills import turn
 from demo.groups import BrokerSilent, group_positions
+from demo.installation import PROGRAM
 from demo.layout import Layout, ProcessSpec
 from demo.loopback import probe
 from demo.purging.record import Record
@@ -43,6 +44,9 @@ def run(arguments: argparse.Namespace) -> int:
     for finding in findings:
         terminal.say(finding.text)
     healthy &= not problem and not any(finding.is_fault for finding in findings)
+    if layout.unfinished_republish_marker.exists():
+        terminal.say(f"republish: it has not ended; unless it is still running, run {PROGRAM} republish again")
+        healthy = False
     purge, is_fault = Record(layout.data).finding()
     if purge:
         terminal.say(purge)
