@@ -13,6 +13,7 @@ from django.core.management import CommandError, call_command
 from django.db import connection
 from losable_stores import Stores, stores  # noqa: F401 - the fixture
 from repeats import soak_after
+from safe_cuts import safe_cuts
 from servicekit import dumps
 from servicekit.envelope import Envelope
 from servicekit.identity import Caller
@@ -20,7 +21,6 @@ from servicekit.outbox import ledger
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import now, outbox_row
 from servicekit.republishing import run
-from servicekit.republishing.reading import safe_cuts
 from servicekit.republishing.run import RepublishFailed
 
 # ruff: noqa: F811 - the fixture

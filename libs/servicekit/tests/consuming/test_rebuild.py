@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 import pytest
 from board_events import History, posts
 from confluent_kafka import Producer, TopicPartition
+from safe_cuts import safe_cuts
 from servicekit.consuming import topic_watch
 from servicekit.consuming.positions import DependencyDown, Step, StoreFull
 from servicekit.consuming.projecting import DocumentProjection
@@ -15,7 +16,6 @@ from servicekit.consuming.store import Change, ProjectionStore, connect
 from servicekit.consuming.topics import Topics
 from servicekit.envelope import SOURCES, Envelope, encode
 from servicekit.republishing import marks
-from servicekit.republishing.reading import safe_cuts
 from waiting import wait_until
 
 

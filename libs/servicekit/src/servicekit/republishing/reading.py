@@ -1,14 +1,11 @@
 """Reading parts of the log without a consumer group."""
 
 import time
-from collections.abc import Generator, Mapping, Sequence
-from contextlib import closing
+from collections.abc import Generator, Mapping
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
-from servicekit.consuming.log_ends import log_ranges, reader
 from servicekit.consuming.positions import Partition
-from servicekit.republishing.marks import Coverage
 
 TIMEOUT_SECONDS = 30.0
 POLL_SECONDS = 0.2
@@ -37,16 +34,3 @@ def records(consumer: Consumer, ranges: Mapping[Partition, range], timeout_secon
                 left.pop(partition, None)
     finally:
         consumer.unassign()
-
-
-def safe_cuts(bootstrap_servers: str, topics: Sequence[str]) -> dict[Partition, int]:
-    """For each partition that every source has republished to, the offset before which no record is needed.
-
-    TopicMissing, KafkaException.
-    """
-    with closing(reader(bootstrap_servers, "republish")) as consumer:
-        ranges = log_ranges(consumer, topics, TIMEOUT_SECONDS)
-        coverages = {partition: Coverage(partition, offsets.start) for partition, offsets in ranges.items()}
-        for partition, message in records(consumer, ranges):
-            coverages[partition].take(message)
-    return {partition: cut for partition, coverage in coverages.items() if (cut := coverage.safe_cut()) is not None}
