@@ -26,7 +26,7 @@ from suites import FULL, QUICK, SOAK, SUITES, TIERS, Suite
 USAGE = """usage: ./board test [--quick | --full | --soak] [SUITE…] [pytest's options]
 
   --quick   the default: every part once, with nothing but Python; at most 5 minutes on two cores
-  --full    every distinct check; about 25 minutes. Needs Java, PostgreSQL, browsers, Node.js and Docker, and reports
+  --full    every distinct check; about 30 minutes. Needs Java, PostgreSQL, browsers, Node.js and Docker, and reports
             what lacks them as not run. The default when a suite or, by -k, a test is named
   --soak    all that, the remaining seeds and long runs, in random order and with a fresh seed; it takes hours.
             BOARD_SEED=N repeats one
