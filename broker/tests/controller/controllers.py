@@ -15,7 +15,7 @@ from tinykraft_wire.protocol.types import UUID
 from ..raft.quorum import CLUSTER_ID, PORT, Quorum, Voter
 from .cluster import codes, create, topic
 
-FEATURES = {"metadata.version": 30, "eligible.leader.replicas.version": 1}
+FEATURES = {"metadata.version": 30, "eligible.leader.replicas.version": 1, "transaction.version": 2}
 SESSION_MS = 9000
 
 

@@ -46,6 +46,8 @@ def able(name: str, lowest: int, highest: int) -> Feature:
 
 METADATA_FEATURE = able("metadata.version", 7, METADATA_VERSION)
 ELR_FEATURE = able("eligible.leader.replicas.version", 0, ELR_VERSION)
+TRANSACTION_FEATURE = able("transaction.version", 0, 2)
+OTHER_FEATURES = [ELR_FEATURE, TRANSACTION_FEATURE]
 
 
 def registration(broker_id: int = 1, life: int = 5, **changes: Any) -> BrokerRegistrationRequest:
@@ -54,7 +56,7 @@ def registration(broker_id: int = 1, life: int = 5, **changes: Any) -> BrokerReg
         "cluster_id": CLUSTER_ID,
         "incarnation_id": UUID(int=life),
         "listeners": [Listener(name="PLAINTEXT", host="h", port=9092)],
-        "features": [METADATA_FEATURE, ELR_FEATURE],
+        "features": [METADATA_FEATURE, ELR_FEATURE, TRANSACTION_FEATURE],
         "rack": "r",
         "log_dirs": [UUID(int=1000 + broker_id)],
     }
@@ -107,7 +109,11 @@ def partition(cluster: Cluster, number: int = 0) -> PartitionImage:
 def test_an_empty_log_begins_with_the_features_and_one_minimum_for_all() -> None:
     cluster = Cluster((), min_insync_replicas="2")
     cluster.replay(activation_records(cluster.image, cluster.config))
-    assert cluster.image.features == {"metadata.version": METADATA_VERSION, "eligible.leader.replicas.version": ELR_VERSION}
+    assert cluster.image.features == {
+        "metadata.version": METADATA_VERSION,
+        "eligible.leader.replicas.version": ELR_VERSION,
+        "transaction.version": 2,
+    }
     assert cluster.image.configs == {(BROKER_RESOURCE, ""): {"min.insync.replicas": "2"}}
     assert activation_records(cluster.image, Cluster((), min_insync_replicas="3").config) == [], "whatever another file says"
 
@@ -216,11 +222,11 @@ def test_directories_belong_to_one_broker(directories: list[int], code: ErrorCod
     [
         ([], ErrorCode.INVALID_REGISTRATION),
         ([ELR_FEATURE], ErrorCode.INVALID_REGISTRATION),
-        ([METADATA_FEATURE], ErrorCode.UNSUPPORTED_VERSION),
-        ([METADATA_FEATURE, able(ELR_FEATURE.name, 0, 0)], ErrorCode.UNSUPPORTED_VERSION),
-        ([able("metadata.version", METADATA_VERSION + 1, METADATA_VERSION + 2), ELR_FEATURE], ErrorCode.UNSUPPORTED_VERSION),
-        ([able("metadata.version", 7, METADATA_VERSION - 1), ELR_FEATURE], ErrorCode.UNSUPPORTED_VERSION),
-        ([METADATA_FEATURE, ELR_FEATURE], ErrorCode.NONE),
+        ([METADATA_FEATURE, TRANSACTION_FEATURE], ErrorCode.UNSUPPORTED_VERSION),
+        ([METADATA_FEATURE, able(ELR_FEATURE.name, 0, 0), TRANSACTION_FEATURE], ErrorCode.UNSUPPORTED_VERSION),
+        ([able("metadata.version", METADATA_VERSION + 1, METADATA_VERSION + 2), *OTHER_FEATURES], ErrorCode.UNSUPPORTED_VERSION),
+        ([able("metadata.version", 7, METADATA_VERSION - 1), *OTHER_FEATURES], ErrorCode.UNSUPPORTED_VERSION),
+        ([METADATA_FEATURE, ELR_FEATURE, TRANSACTION_FEATURE], ErrorCode.NONE),
     ],
     ids=["none", "no metadata.version", "no ELR", "ELR too old", "too new", "too old", "right"],
 )

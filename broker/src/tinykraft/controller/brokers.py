@@ -40,7 +40,14 @@ from tinykraft.controller.context import DecisionContext
 from tinykraft.controller.elections import changes_with, changes_without, leads_any
 from tinykraft.core import Result
 from tinykraft.metadata.image import BROKER_RESOURCE, BrokerImage, MetadataImage
-from tinykraft.metadata.records import ELR_FEATURE, ELR_VERSION, METADATA_VERSION, METADATA_VERSION_FEATURE
+from tinykraft.metadata.records import (
+    ELR_FEATURE,
+    ELR_VERSION,
+    METADATA_VERSION,
+    METADATA_VERSION_FEATURE,
+    TRANSACTION_FEATURE,
+    TRANSACTION_VERSION,
+)
 
 log = logging.getLogger("tinykraft.controller")
 PRODUCER_ID_BLOCK = 1000
@@ -66,6 +73,7 @@ def activation_records(image: MetadataImage, config: BrokerConfig) -> list[Recor
         records += [
             FeatureLevelRecord(name=METADATA_VERSION_FEATURE, feature_level=METADATA_VERSION),
             FeatureLevelRecord(name=ELR_FEATURE, feature_level=ELR_VERSION),
+            FeatureLevelRecord(name=TRANSACTION_FEATURE, feature_level=TRANSACTION_VERSION),
         ]
     eligible = not image.features or image.features.get(ELR_FEATURE, 0) > 0
     if eligible and MIN_INSYNC_REPLICAS not in image.config(BROKER_RESOURCE, ""):

@@ -17,10 +17,13 @@ METADATA_VERSION_FEATURE = "metadata.version"
 METADATA_VERSION = 30
 ELR_FEATURE = "eligible.leader.replicas.version"
 ELR_VERSION = 1
+TRANSACTION_FEATURE = "transaction.version"
+TRANSACTION_VERSION = 2
 # The levels that this release could finalise: no more than what is built. Apache Kafka 4.3 begins with 3.3-IV3 as well.
 SUPPORTED_FEATURES = {
     METADATA_VERSION_FEATURE: (7, METADATA_VERSION),
     "kraft.version": (0, 0),
+    TRANSACTION_FEATURE: (0, TRANSACTION_VERSION),
     ELR_FEATURE: (0, ELR_VERSION),
 }
 TYPES: dict[int, type[Record]] = {

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from tinykraft.metadata.records import ELR_FEATURE, ELR_VERSION, METADATA_VERSION, METADATA_VERSION_FEATURE
+from tinykraft.metadata.records import SUPPORTED_FEATURES
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.broker_heartbeat import BrokerHeartbeatRequest
 from tinykraft_wire.protocol.messages.broker_registration import BrokerRegistrationRequest, Feature, Listener
@@ -10,7 +10,7 @@ from tinykraft_wire.protocol.types import UUID
 
 from ..world import Node
 
-FEATURES = {METADATA_VERSION_FEATURE: METADATA_VERSION, ELR_FEATURE: ELR_VERSION}
+FEATURES = {name: highest for name, (_, highest) in SUPPORTED_FEATURES.items()}
 
 
 def registration(node: Node, broker_id: int, **changes: Any) -> BrokerRegistrationRequest:

@@ -1,0 +1,34 @@
+"""What the feature levels in an image allow (KIP-584). The controller changes them in `controller/features.py`.
+
+Transactions work at every `transaction.version`: 1 selects the flexible records of `__transaction_state`, and 2 lets clients use
+the protocol of KIP-890. They need every broker, since any of them may come to lead a partition of a transaction.
+"""
+
+from collections.abc import Iterable
+
+from tinykraft.metadata.image import FeatureRange, MetadataImage
+from tinykraft.metadata.records import TRANSACTION_FEATURE
+
+
+def supported_levels(features: Iterable[FeatureRange], name: str) -> tuple[int, int]:
+    """The lowest and highest level that a node has registered; one that does not know the feature supports only 0."""
+    return next(((one.lowest, one.highest) for one in features if one.name == name), (0, 0))
+
+
+def transaction_version(image: MetadataImage) -> int:
+    """The finalised `transaction.version`: 0, 1 or 2."""
+    return image.features.get(TRANSACTION_FEATURE, 0)
+
+
+def why_no_transactions(image: MetadataImage) -> str | None:
+    """Why transactional ids have to be refused, for a log or an error message; None when every registered broker has them."""
+    if transaction_version(image):
+        # No broker can register that does not support a finalised level.
+        return None
+    lacking = sorted(key for key, one in image.brokers.items() if supported_levels(one.features, TRANSACTION_FEATURE) == (0, 0))
+    if not lacking:
+        return None
+    return (
+        f"the release of broker {', '.join(map(str, lacking))} has no transactions: "
+        "restart it on this release, or remove it with `kafka-cluster.sh unregister` if it will not come back"
+    )
