@@ -74,6 +74,17 @@ class BrokerConfig:
     offsets_topic_num_partitions: int
     offsets_topic_replication_factor: int
     offsets_topic_segment_bytes: int
+    transaction_state_log_num_partitions: int
+    transaction_state_log_replication_factor: int
+    transaction_state_log_min_isr: int
+    transaction_state_log_segment_bytes: int
+    transaction_max_timeout_ms: int
+    transactional_id_expiration_ms: int
+    transaction_abort_timed_out_transaction_cleanup_interval_ms: int
+    transaction_remove_expired_transaction_cleanup_interval_ms: int
+    transaction_partition_verification_enable: bool
+    add_partitions_to_txn_retry_backoff_ms: int
+    add_partitions_to_txn_retry_backoff_max_ms: int
     broker_heartbeat_interval_ms: int
     broker_session_timeout_ms: int
     replica_lag_time_max_ms: int
@@ -96,6 +107,11 @@ class BrokerConfig:
         if values["queued.max.request.bytes"] <= 0:
             # In Kafka that is no bound; here everything has one.
             values["queued.max.request.bytes"] = BY_NAME["queued.max.request.bytes"].default
+        # A cluster that is set up for groups is set up for transactions: on one broker, and as safely on three.
+        replicas = self.given.get("transaction.state.log.replication.factor", values["offsets.topic.replication.factor"])
+        values["transaction.state.log.replication.factor"] = replicas
+        if "transaction.state.log.min.isr" not in self.given:
+            values["transaction.state.log.min.isr"] = min(values["transaction.state.log.min.isr"], replicas)
         self._take(values)
         self._check()
 

@@ -9,7 +9,7 @@ import sys
 from tinykraft.config.setting import Setting
 
 _NAMES = """
-add.partitions.to.txn.retry.backoff.max.ms add.partitions.to.txn.retry.backoff.ms alter.config.policy.class.name
+alter.config.policy.class.name
 alter.log.dirs.replication.quota.window.num alter.log.dirs.replication.quota.window.size.seconds authorizer.class.name
 background.threads client.quota.callback.class
 config.providers connection.failed.authentication.delay.ms connections.max.reauth.ms
@@ -87,10 +87,7 @@ ssl.enabled.protocols ssl.endpoint.identification.algorithm ssl.engine.factory.c
 ssl.keymanager.algorithm ssl.keystore.certificate.chain ssl.keystore.key ssl.keystore.location ssl.keystore.password
 ssl.keystore.type ssl.principal.mapping.rules ssl.protocol ssl.provider ssl.secure.random.implementation
 ssl.trustmanager.algorithm ssl.truststore.certificates ssl.truststore.location ssl.truststore.password ssl.truststore.type
-telemetry.max.bytes transaction.abort.timed.out.transaction.cleanup.interval.ms transaction.max.timeout.ms
-transaction.partition.verification.enable transaction.remove.expired.transaction.cleanup.interval.ms
-transaction.state.log.load.buffer.size transaction.state.log.num.partitions transaction.state.log.segment.bytes
-transaction.two.phase.commit.enable transactional.id.expiration.ms unstable.api.versions.enable
+telemetry.max.bytes transaction.state.log.load.buffer.size transaction.two.phase.commit.enable unstable.api.versions.enable
 unstable.feature.versions.enable
 """
 # Refused: they restrict access, protect records, say where data is stored, or load the user's own classes.
@@ -149,7 +146,6 @@ _DYNAMIC = (
     ("remote.log.manager.follower.thread.pool.size", "int", 2, 1),
     ("remote.log.reader.threads", "int", 10, 1),
     ("share.coordinator.cached.buffer.max.bytes", "int", 1048588, 524288),
-    ("transaction.partition.verification.enable", "boolean", True, None),
 )
 NO_FEATURE = "only Apache Kafka has its feature"
 DYNAMIC_TUNING = {

@@ -13,7 +13,8 @@ from tinykraft.config.files import parse_properties
 from tinykraft.config.later import LATER, can_do_without
 from tinykraft.config.setting import ConfigError, nearest, shown
 
-# The values of Kafka's shipped server.properties that differ from the built-in defaults.
+# The values of Kafka's shipped server.properties that differ from the built-in defaults. `__transaction_state`
+# follows `__consumer_offsets`.
 SHIPPED = {
     "node.id": "1",
     "process.roles": "broker,controller",
@@ -21,8 +22,6 @@ SHIPPED = {
     "controller.listener.names": "CONTROLLER",
     "controller.quorum.voters": "1@localhost:9093",
     "offsets.topic.replication.factor": "1",
-    "transaction.state.log.replication.factor": "1",
-    "transaction.state.log.min.isr": "1",
     "share.coordinator.state.topic.replication.factor": "1",
     "share.coordinator.state.topic.min.isr": "1",
 }
