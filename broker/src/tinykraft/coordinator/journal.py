@@ -1,0 +1,178 @@
+"""How a state machine changes: its records are appended first, then replayed, and the response waits for their commit.
+
+Invariants: memory is the replay of the log, committed or not. So nothing is ever undone: a write that is refused changes neither,
+and one that times out stays in both. A journal serves one leader epoch; after that it writes nothing, none of its timers fires,
+and whoever still waits gets NOT_COORDINATOR. Source: ``CoordinatorRuntime``, ``CoordinatorOperationExceptionHelper``.
+"""
+
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.record.batch import NO_PRODUCER_EPOCH, NO_PRODUCER_ID
+from tinykraft_wire.record.builder import RecordBatchBuilder
+from tinykraft_wire.record.records import Record
+
+from tinykraft.clock.port import Clock, Timer
+from tinykraft.coordinator.ports import CoordinatorLog, Done, KeyValue, StateMachine
+
+# The error that clients get when an append to an internal topic fails.
+APPEND_ERRORS = {
+    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: ErrorCode.COORDINATOR_NOT_AVAILABLE,
+    ErrorCode.NOT_ENOUGH_REPLICAS: ErrorCode.COORDINATOR_NOT_AVAILABLE,
+    ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND: ErrorCode.COORDINATOR_NOT_AVAILABLE,
+    ErrorCode.REQUEST_TIMED_OUT: ErrorCode.COORDINATOR_NOT_AVAILABLE,
+    ErrorCode.NOT_LEADER_OR_FOLLOWER: ErrorCode.NOT_COORDINATOR,
+    ErrorCode.KAFKA_STORAGE_ERROR: ErrorCode.NOT_COORDINATOR,
+    ErrorCode.MESSAGE_TOO_LARGE: ErrorCode.UNKNOWN_SERVER_ERROR,
+    ErrorCode.RECORD_LIST_TOO_LARGE: ErrorCode.UNKNOWN_SERVER_ERROR,
+    ErrorCode.INVALID_FETCH_SIZE: ErrorCode.UNKNOWN_SERVER_ERROR,
+}
+
+
+class Producer(NamedTuple):
+    """In whose transaction records are written."""
+
+    producer_id: int
+    epoch: int
+
+
+NO_PRODUCER = Producer(NO_PRODUCER_ID, NO_PRODUCER_EPOCH)
+
+
+class Journal:
+    """See the module. `epoch` is the leader epoch of the partition, and so the coordinator epoch of transaction markers."""
+
+    # Set by whoever makes the machine, which needs its journal first.
+    machine: StateMachine
+
+    def __init__(self, log: CoordinatorLog, partition: int, epoch: int, clock: Clock) -> None:
+        self.partition = partition
+        self.epoch = epoch
+        self.is_open = True
+        self._log = log
+        self._clock = clock
+        self._timers: dict[_JournalTimer, None] = {}
+        # Between an append and its replay the log is ahead of memory.
+        self._is_appending = False
+
+    def __repr__(self) -> str:
+        return f"{self._log.name}-{self.partition}"
+
+    def close(self) -> None:
+        self.is_open = False
+        for timer in list(self._timers):
+            timer.cancel()
+
+    # Writing.
+
+    def write(
+        self,
+        records: Sequence[KeyValue],
+        done: Done | None = None,
+        *,
+        producer: Producer = NO_PRODUCER,
+        apply: Callable[[], None] | None = None,
+    ) -> ErrorCode:
+        """Append the records as one batch and replay them. Returns NONE, or why they were refused.
+
+        `done` gets the refusal too, or else the outcome of the commit: on a single node before this returns.
+        `apply` is called in place of the replay, by a machine that has the new state at hand already.
+        """
+        if not records:
+            return self._finish(ErrorCode.NONE, done)
+        now = self._clock.wall_ms()
+        producer_id, epoch = producer
+        builder = RecordBatchBuilder(producer_id=producer_id, producer_epoch=epoch, transactional=producer_id != NO_PRODUCER_ID)
+        for key, value in records:
+            builder.append(now, key, value)
+        try:
+            first_offset = self._append(builder.build())
+        except KafkaError as error:
+            return self._finish(APPEND_ERRORS.get(error.code, error.code), done)
+        if apply is not None:
+            apply()
+        else:
+            for offset, (key, value) in enumerate(records, start=first_offset):
+                self.machine.replay(Record(offset, now, key, value), producer_id)
+        return self._finish(ErrorCode.NONE, done)
+
+    def _append(self, batch: bytes) -> int:
+        if not self.is_open:
+            raise KafkaError(ErrorCode.NOT_COORDINATOR)
+        self._is_appending = True
+        try:
+            return self._log.append(self.partition, self.epoch, batch)
+        finally:
+            self._is_appending = False
+
+    def _finish(self, code: ErrorCode, done: Done | None) -> ErrorCode:
+        if done is not None and code is ErrorCode.NONE:
+            self.when_committed(done)
+        elif done is not None:
+            done(code)
+        return code
+
+    # Waiting.
+
+    def when_committed(self, done: Done) -> None:
+        """Call `done` once: with NONE when all that was written so far is committed, else with the error for the client.
+
+        A response that was read from memory waits here, so that no failover takes back what a client has seen.
+        """
+
+        def answer(code: ErrorCode) -> None:
+            if self._is_appending:
+                self._clock.call_soon(lambda: answer(code))
+            else:
+                done(APPEND_ERRORS.get(code, code) if self.is_open else ErrorCode.NOT_COORDINATOR)
+
+        if self.is_open:
+            self._log.when_committed(self.partition, answer)
+        else:
+            done(ErrorCode.NOT_COORDINATOR)
+
+    def on_commit(self, committed: Callable[[], None]) -> None:
+        """Call `committed` when all that was written so far is, however long it takes; never once the journal is closed."""
+
+        def call() -> None:
+            if self._is_appending:
+                self._clock.call_soon(call)
+            elif self.is_open:
+                committed()
+
+        if self.is_open:
+            self._log.on_commit(self.partition, call)
+
+    def after(self, delay_ms: int, callback: Callable[[], None]) -> Timer:
+        """A timer that ends with the journal."""
+        timer = _JournalTimer(self._timers, callback)
+        if self.is_open:
+            timer.start(self._clock, delay_ms)
+        return timer
+
+
+class _JournalTimer:
+    """It is in `running` from its start until it fires or is cancelled."""
+
+    __slots__ = ("_callback", "_running", "_timer")
+
+    def __init__(self, running: dict["_JournalTimer", None], callback: Callable[[], None]) -> None:
+        self._running = running
+        self._callback = callback
+        self._timer: Timer | None = None
+
+    def start(self, clock: Clock, delay_ms: int) -> None:
+        self._running[self] = None
+        self._timer = clock.call_at(clock.monotonic_ms() + delay_ms, self._fire)
+
+    def cancel(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+            del self._running[self]
+
+    def _fire(self) -> None:
+        self._timer = None
+        del self._running[self]
+        self._callback()

@@ -1,0 +1,164 @@
+"""Runs one state machine for each partition of an internal topic that this node leads, and finds the machine of a key.
+
+Invariant: a machine serves only while this node leads its partition in the epoch in which it was loaded, and only after all that
+it loaded is committed. Leaves out: how it changes from then on (`journal`). Source: ``CoordinatorRuntime``,
+``CoordinatorLoaderImpl``.
+"""
+
+import logging
+import struct
+from collections.abc import Callable, Iterator
+from functools import lru_cache
+from typing import Generic, TypeVar
+
+from tinykraft_wire.protocol.codec import MalformedMessage
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.record.batch import NO_PRODUCER_ID, BatchHeader
+from tinykraft_wire.record.builder import ControlType, control_type
+from tinykraft_wire.record.records import Record, iter_records
+
+from tinykraft.clock.slices import Slices
+from tinykraft.coordinator.journal import Journal
+from tinykraft.coordinator.ports import CoordinatorLog, StateMachine
+from tinykraft.metadata.image import MetadataImage
+
+log = logging.getLogger("tinykraft.coordinator")
+# A partition that cannot be read, for lack of room to make it, is tried again after this time.
+LOAD_RETRY_MS = 1000
+# How many records or batches are read in one step of background work.
+RECORDS_PER_STEP = 50
+M = TypeVar("M", bound=StateMachine)
+
+
+# Every request needs it, and the hash takes a step for each character.
+@lru_cache(maxsize=128)
+def partition_of(key: str, count: int) -> int:
+    """Which partition keeps a group or a transactional id: Java's hash of its name, as Kafka has it."""
+    hashed = 0
+    for (unit,) in struct.iter_unpack(">H", key.encode("utf-16-be", "surrogatepass")):
+        hashed = (hashed * 31 + unit) & 0xFFFFFFFF
+    signed = hashed - 2**32 if hashed >= 2**31 else hashed
+    # The one number without an absolute value counts as 0 (``Utils.abs``).
+    return 0 if signed == -(2**31) else abs(signed) % count
+
+
+class CoordinatorRuntime(Generic[M]):
+    """See the module. `make_machine(journal)` makes an empty machine."""
+
+    def __init__(self, topic: CoordinatorLog, slices: Slices, make_machine: Callable[[Journal], M]) -> None:
+        self.topic = topic
+        # To read only: the machines that serve, by partition.
+        self.machines: dict[int, M] = {}
+        self._slices = slices
+        self._make_machine = make_machine
+        # Of those, and of the ones that load.
+        self._journals: dict[int, Journal] = {}
+
+    # Finding.
+
+    def leader_of(self, key: str) -> int:
+        """The node that coordinates a key; KafkaError(COORDINATOR_NOT_AVAILABLE) while there is none. Creates the topic."""
+        count = self.topic.partition_count()
+        if count == 0:
+            self.topic.ensure_topic()
+            raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+        leader = self.topic.leader_id(partition_of(key, count))
+        if leader < 0:
+            raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+        return leader
+
+    def find(self, key: str) -> M:
+        """The machine that keeps a key. KafkaError: NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS."""
+        count = self.topic.partition_count()
+        return self.machine_at(partition_of(key, count) if count else -1)
+
+    def machine_at(self, partition: int) -> M:
+        """As `find`, by partition."""
+        machine = self.machines.get(partition)
+        if machine is None:
+            raise KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS if partition in self._journals else ErrorCode.NOT_COORDINATOR)
+        return machine
+
+    @property
+    def is_loading(self) -> bool:
+        """Whether this node leads a partition whose machine does not serve: a listing would be incomplete."""
+        return any(self.topic.is_leader(one) and one not in self.machines for one in range(self.topic.partition_count()))
+
+    # Which partitions are ours.
+
+    def follow(self, before: MetadataImage, after: MetadataImage, *, may_lead: bool = True) -> None:
+        """Load the partitions that this node leads in a new epoch, and drop those that it has lost."""
+        was, now = before.topics.get(self.topic.name), after.topics.get(self.topic.name)
+        if was is now:
+            return
+        if was is None or now is None or was.topic_id != now.topic_id:
+            self.close()
+            was = None
+        for index, partition in sorted(now.partitions.items()) if now is not None else ():
+            earlier = was.partitions.get(index) if was is not None else None
+            if earlier is not None and earlier.leader_epoch == partition.leader_epoch:
+                continue
+            if may_lead and self.topic.is_leader(index):
+                self.on_elected(index, partition.leader_epoch)
+            else:
+                self.on_resigned(index)
+
+    def on_elected(self, partition: int, epoch: int) -> None:
+        """This node leads the partition in `epoch`: load it in slices."""
+        self.on_resigned(partition)
+        journal = self._journals[partition] = Journal(self.topic, partition, epoch, self._slices.clock)
+        journal.machine = machine = self._make_machine(journal)
+        self._slices.add(_while_open(journal, self._load(journal, machine)))
+
+    def on_resigned(self, partition: int) -> None:
+        """Another node leads the partition, or this one stops."""
+        self.machines.pop(partition, None)
+        journal = self._journals.pop(partition, None)
+        if journal is not None:
+            journal.close()
+            journal.machine.on_unloaded()
+
+    def close(self) -> None:
+        for partition in list(self._journals):
+            self.on_resigned(partition)
+
+    # Loading.
+
+    def _load(self, journal: Journal, machine: M) -> Iterator[None]:
+        read = 0
+        try:
+            for header, batch in self.topic.read_batches(journal.partition):
+                # Compaction leaves batches without records, which take time too.
+                for record in iter_records(batch, header) if header.records_count else (None,):
+                    if record is not None:
+                        _replay(journal, header, record)
+                    read += 1
+                    if read % RECORDS_PER_STEP == 0:
+                        yield
+        except KafkaError as error:
+            log.warning("failed to load %s, will retry: %s", journal, error)
+            journal.after(LOAD_RETRY_MS, lambda: self.on_elected(journal.partition, journal.epoch))
+            return
+        journal.on_commit(lambda: self._slices.add(_while_open(journal, self._activate(journal, machine))))
+
+    def _activate(self, journal: Journal, machine: M) -> Iterator[None]:
+        yield from machine.on_loaded()
+        if journal.is_open:
+            self.machines[journal.partition] = machine
+
+
+def _replay(journal: Journal, header: BatchHeader, record: Record) -> None:
+    if header.is_control:
+        kind = control_type(record.key)
+        if kind in (ControlType.COMMIT, ControlType.ABORT):
+            journal.machine.replay_marker(header.producer_id, committed=kind == ControlType.COMMIT)
+    elif record.key is not None:
+        try:
+            journal.machine.replay(record, header.producer_id if header.is_transactional else NO_PRODUCER_ID)
+        except MalformedMessage as error:
+            log.warning("skipped record %d of %s: %s", record.offset, journal, error)
+
+
+def _while_open(journal: Journal, steps: Iterator[None]) -> Iterator[None]:
+    while journal.is_open and next(steps, steps) is None:
+        yield
