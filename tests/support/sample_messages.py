@@ -29,7 +29,7 @@ BOUNDS = {
 }
 # Milliseconds that are dates before the year 2100: readers with calendar types refuse others.
 MOMENT_MAX = 4_000_000_000_000
-MOMENTS = frozenset({"log_append_time_ms", "retention_time_ms"})
+MOMENTS = frozenset({"log_append_time_ms", "retention_time_ms", "transaction_start_time_ms"})
 TEXTS = ("", "a", "article-topic", "하나", "🐝 bee", "x" * 130)
 STRING_BYTES_MAX = 2**15 - 1
 HOSTILE_NUMBERS = (b"\x7f\xff\xff\xff", b"\x80\x00\x00\x00", b"\xff\xff\xff\xff", b"\xff\xff\xff\x7f", b"\x00\xff\xff\xff")

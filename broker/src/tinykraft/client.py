@@ -17,6 +17,8 @@ from tinykraft.network.port import Network
 SCRATCH_BYTES = 64 << 10
 # Kafka's socket.connection.setup.timeout.ms.
 CONNECT_MS = 10_000
+# How long a connection attempt between nodes lasts: after a cut the next one gets through, the old one may not.
+PEER_CONNECT_MS = 2_000
 
 
 class _Link(asyncio.BufferedProtocol):

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from tinykraft_wire.protocol.messages.broker_registration import BrokerRegistrationRequest
 from tinykraft_wire.protocol.types import UUID
 
-from tinykraft.client import ClientConnection
+from tinykraft.client import PEER_CONNECT_MS, ClientConnection
 from tinykraft.clock.port import Clock
 from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.slices import Slices, WorkPool
@@ -29,7 +29,7 @@ from tinykraft.metadata.publisher import MetadataPublisher
 from tinykraft.metadata.snapshot import image_batches
 from tinykraft.metadata.topic_names import CLUSTER_METADATA, CONSUMER_OFFSETS
 from tinykraft.network.port import Network
-from tinykraft.node.controller_channel import PEER_CONNECT_MS, ControllerChannel
+from tinykraft.node.controller_channel import ControllerChannel
 from tinykraft.node.disk_watch import DiskWatch
 from tinykraft.node.doors import Doors
 from tinykraft.node.identity import identify
@@ -39,6 +39,7 @@ from tinykraft.node.offsets_log import NodeOffsetsLog
 from tinykraft.node.origin import check_origin
 from tinykraft.node.registration import ControllerRegistration, controller_registration_request, registration_request
 from tinykraft.node.upkeep import Upkeep
+from tinykraft.peers import Peers
 from tinykraft.raft.driver import RaftDriver
 from tinykraft.raft.election_store import ElectionStateError, ElectionStore
 from tinykraft.replication.fetcher import FetchLimits, ReplicaFetcher
@@ -47,6 +48,7 @@ from tinykraft.replication.manager import ReplicaManager, dynamic_broker_setting
 from tinykraft.server.acceptor import Acceptor
 from tinykraft.server.api_table import BROKER, CONTROLLER
 from tinykraft.server.fetch_sessions import FetchSessions
+from tinykraft.server.local import run_locally
 from tinykraft.server.producer_ids import ProducerIds
 from tinykraft.server.services import BrokerServices
 from tinykraft.storage.port import Storage
@@ -89,6 +91,14 @@ class Broker:
         self.disk_watch = DiskWatch(self.world.storage, self.world.clock, self.config.log_directory, self.logs.fail)
         self.metadata = MetadataPublisher()
         self._slices = Slices(self.world.clock)
+        self.peers = Peers(
+            self.config,
+            self.world.network,
+            self.world.clock,
+            self.metadata,
+            lambda request, on_done: run_locally(request, on_done, self.services),
+        )
+        self.metadata.subscribe(self.peers.follow)
         self._on_ready: Callable[[], None] = lambda: None
         self._incarnation_id = self.world.randomness.uuid4()
         self._begun = False
@@ -378,6 +388,7 @@ class Broker:
         self.lifecycle.leave(LEAVE_TIMEOUT_MS if leave else 0, lambda: self._close(on_stopped))
 
     def _close(self, on_stopped: Callable[[], None]) -> None:
+        self.peers.stop()
         self.upkeep.stop()
         self.controller_registration.stop()
         self.services.groups.close()
@@ -407,6 +418,7 @@ class Broker:
     def abandon(self, reason: str) -> None:
         """End at once, after a failure at any time: clients are cut off, and nothing more is written or promised."""
         self._stopping = True
+        self.peers.stop()
         self.disk_watch.stop()
         if hasattr(self, "channel"):
             self.controller.stop()

@@ -24,7 +24,7 @@ from tinykraft_wire.protocol.messages.broker_registration import BrokerRegistrat
 from tinykraft_wire.protocol.messages.controller_registration import ControllerRegistrationRequest
 from tinykraft_wire.protocol.messages.envelope import EnvelopeRequest, EnvelopeResponse
 
-from tinykraft.client import ClientConnection
+from tinykraft.client import PEER_CONNECT_MS, ClientConnection
 from tinykraft.clock.port import Clock
 from tinykraft.controller.manager import ControllerManager, is_undecided, refuse
 from tinykraft.network.port import Network
@@ -36,8 +36,6 @@ OWN_REQUESTS = (*SIGNS_OF_LIFE, AlterPartitionRequest, AllocateProducerIdsReques
 OWN_TIMEOUT_MS = 4_000
 FORWARD_TIMEOUT_MS = 30_000
 RETRY_MS = 50
-# How long a connection attempt between nodes lasts: after a cut the next one gets through, the old one may not.
-PEER_CONNECT_MS = 2_000
 # Kafka's ``DefaultPrincipalData``, version 0, `User:ANONYMOUS` without a token: its controllers refuse an envelope that has no
 # principal. And a host nobody checks.
 ANONYMOUS = b"\0\0\x05User\x0aANONYMOUS\0\0"

@@ -1,0 +1,168 @@
+"""Requests to other brokers, addressed by node id: transaction markers, and questions to a transaction's coordinator.
+
+A broker runs the requests of a connection one after another, so each kind of request has its own connection, with one request
+in flight. Those that gather meanwhile leave as one, and each sender gets its own part of the response. A request to this node
+goes straight to its handler. After a failure the sender tries again, because only it can tell who leads by then.
+Bounds: `WAITING_MAX`, `MERGED_MAX`, and a time-out for each kind. Source: ``InterBrokerSendThread``.
+"""
+
+from collections import deque
+from collections.abc import Callable
+from functools import partial
+from typing import Any, NamedTuple
+
+from tinykraft_wire.client.exchange import ConnectionFailed, OnDone, Outcome, RequestFailed
+from tinykraft_wire.protocol.api_keys import ApiKey
+from tinykraft_wire.protocol.message import Request, Response
+
+from tinykraft.client import PEER_CONNECT_MS, ClientConnection
+from tinykraft.clock.port import Clock
+from tinykraft.config import BrokerConfig
+from tinykraft.metadata.image import MetadataImage
+from tinykraft.metadata.publisher import MetadataPublisher
+from tinykraft.network.port import Network
+
+# Requests of one kind that wait for one broker, and how many of them leave as one.
+WAITING_MAX, MERGED_MAX = 10_000, 100
+RunLocally = Callable[[Request, OnDone], None]
+
+
+class Purpose(NamedTuple):
+    """A kind of request: its list of `items`, the response's list of `results`, and the field that pairs them."""
+
+    name: str
+    items: str
+    results: str
+    key: str
+    timeout_ms: int
+
+
+PURPOSES: dict[int, Purpose] = {
+    ApiKey.WRITE_TXN_MARKERS: Purpose("txn-markers", "markers", "markers", "producer_id", 30_000),
+    ApiKey.ADD_PARTITIONS_TO_TXN: Purpose("txn-verifier", "transactions", "results_by_transaction", "transactional_id", 10_000),
+}
+
+
+class _Asked(NamedTuple):
+    """One sender's request, and the keys of its items."""
+
+    request: Request
+    keys: set[Any]
+    on_done: OnDone
+
+
+class Peers:
+    """See the module. `run_locally(request, on_done)` hands a request to this node's handler."""
+
+    def __init__(
+        self, config: BrokerConfig, network: Network, clock: Clock, metadata: MetadataPublisher, run_locally: RunLocally
+    ) -> None:
+        self._config = config
+        self._network = network
+        self._clock = clock
+        self._run_locally = run_locally
+        self._metadata = metadata
+        self._lines: dict[tuple[int, int], _Line] = {}
+        self._stopped = False
+
+    def send(self, node_id: int, request: Request, on_done: OnDone) -> None:
+        """Send it once, in the newest version that both brokers know.
+
+        `on_done` gets the response or a `RequestFailed`: once, in a later turn of the loop, and not after `stop`.
+        """
+        answer = partial(self._unless_stopped, on_done)
+        if node_id == self._config.node_id:
+            self._clock.call_soon(partial(self._unless_stopped, self._run_locally, request, answer))
+        elif (line := self._lines.get((node_id, request.API_KEY)) or self._open(node_id, request.API_KEY)) is None:
+            self._clock.call_soon(partial(answer, ConnectionFailed(f"broker {node_id} is not alive")))
+        else:
+            line.add(request, answer)
+
+    def follow(self, before: MetadataImage, after: MetadataImage) -> None:
+        """Stop waiting for a broker that was fenced or has started again."""
+        for key in list(self._lines) if after.brokers is not before.brokers else ():
+            was, now = before.brokers.get(key[0]), after.brokers.get(key[0])
+            if was is None or now is None or now.fenced or now.epoch != was.epoch:
+                # Later: those who hear of the failure look for a new leader, and others may not have this image yet.
+                self._clock.call_soon(self._lines.pop(key).close)
+
+    def stop(self) -> None:
+        self._stopped = True
+        while self._lines:
+            self._lines.popitem()[1].close()
+
+    def _unless_stopped(self, call: Callable[..., None], *arguments: object) -> None:
+        if not self._stopped:
+            call(*arguments)
+
+    def _open(self, node_id: int, api_key: int) -> "_Line | None":
+        known = None if self._stopped else self._metadata.image.brokers.get(node_id)
+        endpoint = known.endpoint(self._config.inter_broker_listener_name) if known is not None and not known.fenced else None
+        if endpoint is None:
+            return None
+        purpose = PURPOSES[api_key]
+        client_id = f"broker-{self._config.node_id}-{purpose.name}"
+        connection = ClientConnection(
+            self._network, self._clock, endpoint.host, endpoint.port, client_id, connect_ms=PEER_CONNECT_MS
+        )
+        line = self._lines[node_id, api_key] = _Line(purpose, connection, self._clock)
+        return line
+
+
+class _Line:
+    """The connection to one broker for one purpose, and the requests that wait for it."""
+
+    def __init__(self, purpose: Purpose, connection: ClientConnection, clock: Clock) -> None:
+        self._purpose = purpose
+        self._connection = connection
+        self._clock = clock
+        self._waiting: deque[_Asked] = deque()
+        # A request is in flight, or leaves after this turn of the loop.
+        self._busy = False
+
+    def add(self, request: Request, on_done: OnDone) -> None:
+        if len(self._waiting) >= WAITING_MAX:
+            self._clock.call_soon(partial(on_done, RequestFailed(f"{WAITING_MAX} requests are already waiting for this broker")))
+            return
+        keys = {getattr(item, self._purpose.key) for item in getattr(request, self._purpose.items)}
+        self._waiting.append(_Asked(request, keys, on_done))
+        if not self._busy:
+            self._busy = True
+            self._clock.call_soon(self._send_next)
+
+    def close(self) -> None:
+        self._connection.close()
+        self._fail([], ConnectionFailed("this side closed the connection"))
+
+    def _send_next(self) -> None:
+        """Merge those in front, up to one that repeats a key: the response could not tell the two apart."""
+        merged: list[_Asked] = []
+        keys: set[Any] = set()
+        while self._waiting and len(merged) < MERGED_MAX and keys.isdisjoint(self._waiting[0].keys):
+            keys |= self._waiting[0].keys
+            merged.append(self._waiting.popleft())
+        self._busy = bool(merged)
+        if merged:
+            name = self._purpose.items
+            request = type(merged[0].request)(**{name: [item for asked in merged for item in getattr(asked.request, name)]})
+            self._connection.submit(request, self._purpose.timeout_ms, partial(self._answered, merged))
+
+    def _answered(self, merged: list[_Asked], outcome: Outcome) -> None:
+        # Not at once: a connection that has failed is dropped only after this call.
+        self._clock.call_soon(self._send_next)
+        if isinstance(outcome, RequestFailed):
+            self._fail(merged, outcome)
+            return
+        for asked in merged:
+            asked.on_done(outcome if len(merged) == 1 else self._part_of(outcome, asked.keys))
+
+    def _fail(self, merged: list[_Asked], failure: RequestFailed) -> None:
+        """Those that wait fail as well, so none waits for more than two time-outs of a silent broker."""
+        waiting, self._waiting = self._waiting, deque()
+        for asked in (*merged, *waiting):
+            asked.on_done(failure)
+
+    def _part_of(self, response: Response, keys: set[Any]) -> Response:
+        values = {field.name: getattr(response, field.name) for field in response.FIELDS}
+        values[self._purpose.results] = [one for one in values[self._purpose.results] if getattr(one, self._purpose.key) in keys]
+        return type(response)(**values)

@@ -1,0 +1,29 @@
+"""Runs a request that this node sends to itself: straight to its handler, without bytes or a connection."""
+
+from collections.abc import Iterator
+from types import GeneratorType
+
+from tinykraft_wire.client.exchange import OnDone, RequestFailed
+from tinykraft_wire.protocol.message import Request, Response
+
+from tinykraft.server.api_table import BY_KEY
+from tinykraft.server.services import BrokerServices, RequestContext, closing_reason
+
+
+def run_locally(request: Request, on_done: OnDone, broker: BrokerServices) -> None:
+    """In its newest version. `on_done` gets a `RequestFailed` where a connection would have been closed."""
+    api = BY_KEY[request.API_KEY]
+    context = RequestContext(api.last, f"broker-{broker.node_id}", "this node", broker.config.inter_broker_listener_name, on_done)
+
+    def steps() -> Iterator[None]:
+        try:
+            reply = api.handler(request, context, broker)
+            if isinstance(reply, GeneratorType):
+                reply = yield from reply
+        except Exception as error:  # noqa: BLE001 - it fails this request, not the node
+            on_done(RequestFailed(closing_reason(error, request, context)))
+            return
+        if isinstance(reply, Response):
+            on_done(reply)
+
+    broker.slices.add(steps())
