@@ -2,6 +2,7 @@
 
 from uuid import UUID
 
+import pytest
 from simulation.replicas import Change, Disk
 from tinykraft.clock.simulated import SimulatedClock
 from tinykraft.storage.port import File
@@ -52,6 +53,21 @@ def test_what_was_read_once_is_not_told_again() -> None:
     log = lab.disk.logs[KEY]
     assert (log.start, log.end, log.records) == (0, 4, {0: b"a", 1: b"b", 2: b"c", 3: b"d"})
     assert [batch.epoch for batch in log.between(0, 4)] == [0, 3, 0]
+
+
+def test_compaction_is_no_cut_and_a_cut_of_a_compacted_log_is_one(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("simulation.replicas.WITH_GAPS", {"t"})
+    lab = Lab()
+    for segment, offset in ((0, 0), (0, 1), (0, 2), (3, 3)):
+        lab.append(segment, offset, b"%d" % offset)
+    lab.look()
+    lab.segment(0).truncate(0)
+    lab.append(0, 1, b"1")
+    assert lab.look() == []
+    log = lab.disk.logs[KEY]
+    assert (log.end, log.compactions, [batch.base for batch in log.between(0, 4)]) == (4, 1, [1, 3])
+    lab.segment(3).truncate(0)
+    assert lab.look() == [([], 3)]
 
 
 def test_a_cut_is_told_also_when_as_much_was_written_again() -> None:

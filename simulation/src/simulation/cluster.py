@@ -3,6 +3,7 @@
 Each is broker and controller, on a host of its own. Time-outs are shorter than the defaults, so that a minute is enough.
 """
 
+from collections import Counter
 from collections.abc import Mapping
 
 from simulation import cluster_faults as faults
@@ -162,6 +163,9 @@ class Cluster:
 
     def occurrences(self) -> dict[str, int]:
         found = self.audit.occurred + self.audit.view.occurred + disk_faults.occurrences(self.hosts)
+        for disk in self.audit.disks.values():
+            for log in disk.logs.values():
+                found += Counter({f"{log.topic} compacted": log.compactions})
         return {**found, "acks=1 record lost": self.ledger.weak_lost()}
 
     @property

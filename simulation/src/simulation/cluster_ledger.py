@@ -237,7 +237,9 @@ class ClusterLedger(Ledger):
             first, where = logs[0], self._where(*key)
             for log in logs[1:]:
                 start = max(first.start, log.start)
-                if {o: v for o, v in first.records.items() if o >= start} != {o: v for o, v in log.records.items() if o >= start}:
+                # Each replica compacts at its own time.
+                offsets = first.records.keys() & log.records if log.has_gaps else first.records.keys() | log.records
+                if any(first.records.get(offset) != log.records.get(offset) for offset in offsets if offset >= start):
                     raise broken(f"{where}: the replicas differ at the end")
             if key in self.partitions and key[0] not in self.doomed:
                 self._finish(key, first.records, first.start)

@@ -14,7 +14,7 @@ from tinykraft_wire.protocol import codec
 from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft_wire.protocol.messages.group_records import OffsetCommitKey, OffsetCommitValue
 from tinykraft_wire.protocol.types import uuid_from_base64
-from tinykraft_wire.record.batch import crc_is_right, iter_batches
+from tinykraft_wire.record.batch import BatchHeader, crc_is_right, iter_batches
 from tinykraft_wire.record.records import Record, iter_records
 
 PARTITION_DIRECTORY = re.compile(r".+-[0-9]+")
@@ -48,18 +48,24 @@ def read_partitions(files: Mapping[str, bytes], data: str) -> dict[Key, Contents
     return found
 
 
+def follows(header: BatchHeader, end: int, *, with_gaps: bool) -> bool:
+    """Whether a batch can be the next one of a log with this end; compaction leaves gaps."""
+    return header.base_offset == end or (with_gaps and header.base_offset > end)
+
+
 def _contents(topic: str, inside: Mapping[str, bytes]) -> Contents:
     segments = sorted((int(name[:-4]), content) for name, content in inside.items() if name.endswith(".log"))
     start = end = segments[0][0] if segments else 0
     records: dict[int, Record] = {}
+    with_gaps = topic == OFFSETS_TOPIC
     for base, content in segments:
-        if base != end:
+        if base != end and not with_gaps:
             break
         whole = 0
         # A torn tail may have any bytes: the log ends where they are no batch.
         with contextlib.suppress(KafkaError):
             for header, batch in iter_batches(content):
-                if header.base_offset != end or not crc_is_right(batch, header):
+                if not follows(header, end, with_gaps=with_gaps) or not crc_is_right(batch, header):
                     break
                 if not header.is_control:
                     records |= {record.offset: record for record in iter_records(batch, header)}

@@ -2,7 +2,7 @@
 
 A `LogView` is one replica of one partition; batches are read once, unless the log was truncated. `Disk.look` reports new and
 removed batches. A torn tail is no part of a log; a disk is read only while a broker runs on it, which removed such tails when it
-started.
+started. Of a compacted log the view has the batches that compaction has left as they were.
 """
 
 import contextlib
@@ -11,17 +11,21 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Any, NamedTuple
 
+from tinykraft.metadata.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from tinykraft.storage.simulated import SimulatedStorage
 from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft_wire.protocol.types import uuid_from_base64
 from tinykraft_wire.record.batch import BatchHeader, crc_is_right, iter_batches
 from tinykraft_wire.record.records import iter_records
 
-from simulation.disk_view import IDENTITY, PARTITION_DIRECTORY, Key
+from simulation.disk_view import IDENTITY, PARTITION_DIRECTORY, Key, follows
 from simulation.world import DATA
 
 # This topic is not read here (`compacted`).
 COMPACTED = "compacted"
+# The compacted topic that transactions write to.
+LATEST = "latest"
+WITH_GAPS = frozenset({CONSUMER_OFFSETS, TRANSACTION_STATE, LATEST})
 DECODED_MAX = 1024
 
 
@@ -41,6 +45,10 @@ def _decoded(header: BatchHeader, data: bytes) -> Batch:
     """The replicas of a partition have the same bytes, which are decoded once."""
     values = tuple(record.value or b"" for record in iter_records(data, header))
     return Batch(header.base_offset, header.next_offset, header.partition_leader_epoch, header.crc, values, header.is_control)
+
+
+def _is_as_written(header: BatchHeader) -> bool:
+    return header.records_count == header.last_offset_delta + 1 and header.delete_horizon_ms is None
 
 
 @dataclass
@@ -68,9 +76,15 @@ class LogView:
     end: int = 0
     # How often the log restarted beyond its previous end.
     restarts: int = 0
+    # How often compaction has taken batches out of it.
+    compactions: int = 0
     _segments: dict[int, _Segment] = field(default_factory=dict)
     # The entries of the directory at the last look.
     _files: dict[str, Any] = field(default_factory=dict)
+
+    @property
+    def has_gaps(self) -> bool:
+        return self.topic in WITH_GAPS
 
     def look(self, inside: Mapping[str, Any]) -> tuple[list[Batch], int | None]:
         """The batches appended since the last call, and the offset of the first truncated one, or None."""
@@ -83,7 +97,9 @@ class LogView:
         for base, file in files:
             segment = self._segments.get(base)
             if segment is None:
-                if base != self.end:
+                if self.has_gaps:
+                    self.end = max(self.end, base)
+                elif base != self.end:
                     # The log restarted after a snapshot or at the leader's start offset, or this is its first read.
                     self.restarts += self.end > 0
                     self.batches, self.records, self.end, before = {}, {}, base, {}
@@ -91,6 +107,10 @@ class LogView:
             self._read(segment, came)
         self.begin_at(files[0][0] if files else self.end)
         gone = [base for base, batch in before.items() if self.batches.get(base) != batch]
+        if self.has_gaps:
+            cut = [base for base in gone if base in self.batches or base >= self.end]
+            self.compactions += gone != cut
+            gone = cut
         return [batch for batch in came if before.get(batch.base) != batch], min(gone, default=None)
 
     def begin_at(self, start: int) -> None:
@@ -126,6 +146,9 @@ class LogView:
 
     def between(self, start: int, end: int) -> Iterator[Batch]:
         """The batches from the base offset `start` up to `end`."""
+        if self.has_gaps:
+            yield from (batch for batch in self.batches.values() if start <= batch.base < end)
+            return
         while start < end and (batch := self.batches.get(start)) is not None:
             yield batch
             start = batch.end
@@ -137,14 +160,16 @@ class LogView:
         # A torn tail may have any bytes: the log ends where they are no batch.
         with contextlib.suppress(KafkaError):
             for header, data in iter_batches(bytes(content[segment.position :])):
-                if header.base_offset != self.end or not crc_is_right(data, header):
+                if not follows(header, self.end, with_gaps=self.has_gaps) or not crc_is_right(data, header):
                     break
+                self.end = header.next_offset
+                segment.position += header.size
+                if self.has_gaps and not _is_as_written(header):
+                    continue
                 batch = _decoded(header, bytes(data))
                 self.batches[batch.base] = batch
                 if not batch.is_control:
                     self.records.update(enumerate(batch.values, batch.base))
-                self.end = batch.end
-                segment.position += header.size
                 came.append(batch)
 
 
