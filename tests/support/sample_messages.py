@@ -29,7 +29,8 @@ BOUNDS = {
 }
 # Milliseconds that are dates before the year 2100: readers with calendar types refuse others.
 MOMENT_MAX = 4_000_000_000_000
-MOMENTS = frozenset({"log_append_time_ms", "retention_time_ms", "transaction_start_time_ms"})
+# Each with its lowest value: -1 where such readers take it for no date.
+MOMENTS = {"log_append_time_ms": -1, "retention_time_ms": -1, "transaction_start_time_ms": 0}
 TEXTS = ("", "a", "article-topic", "하나", "🐝 bee", "x" * 130)
 STRING_BYTES_MAX = 2**15 - 1
 HOSTILE_NUMBERS = (b"\x7f\xff\xff\xff", b"\x80\x00\x00\x00", b"\xff\xff\xff\xff", b"\xff\xff\xff\x7f", b"\x00\xff\xff\xff")
@@ -103,7 +104,7 @@ def _number(name: str, kind: str, rng: random.Random, style: str) -> int:
         if style == "plain":
             return rng.choice(ERROR_CODES)
     if name in MOMENTS:
-        low, high = -1, MOMENT_MAX
+        low, high = MOMENTS[name], MOMENT_MAX
     if style in ("lowest", "defaults"):
         return low
     return high if style == "highest" else rng.choice((low, high, max(low, -1), 0, 1, rng.randint(low, high)))

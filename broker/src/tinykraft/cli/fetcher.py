@@ -9,11 +9,11 @@ from collections import deque
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
+from tinykraft_wire.client.aborted import AbortedBatches
 from tinykraft_wire.client.retriable import STALE_METADATA, error_of
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData
-from tinykraft_wire.record.batch import BatchHeader, check_crc, iter_batches
-from tinykraft_wire.record.builder import ControlType, control_type
+from tinykraft_wire.record.batch import check_crc, iter_batches
 from tinykraft_wire.record.records import iter_records
 
 from tinykraft.cli.cluster import Cluster
@@ -154,33 +154,22 @@ class Fetcher:
         check(code, f"{topic}-{data.partition_index}")
         if data.records:
             assert isinstance(data.records, memoryview), "records are a view of the frame they came in"
-            aborted = data.aborted_transactions if self._settings.read_committed else None
-            starts = sorted((one.first_offset, one.producer_id) for one in aborted or [])
-            self._ready.append(self._records(partition, data.records, starts))
+            aborted = AbortedBatches(data.aborted_transactions if self._settings.read_committed else None)
+            self._ready.append(self._records(partition, data.records, aborted))
 
-    def _records(self, partition: TopicPartition, data: memoryview, aborted: list[tuple[int, int]]) -> Iterator[Consumed]:
-        """The records from the position on. `aborted`: first offset and producer of transactions that were aborted."""
-        dropping: set[int] = set()
-        starts = deque(aborted)
+    def _records(self, partition: TopicPartition, data: memoryview, aborted: AbortedBatches) -> Iterator[Consumed]:
+        """The records from the position on."""
         for header, batch in iter_batches(data):
-            while starts and starts[0][0] <= header.last_offset:
-                dropping.add(starts.popleft()[1])
+            check_crc(batch, header)
+            is_aborted = aborted.is_aborted(header, batch)
             if header.next_offset <= self.positions[partition]:
                 continue
-            check_crc(batch, header)
-            if header.is_control:
-                _end_transaction(header, batch, dropping)
-            elif not (header.is_transactional and header.producer_id in dropping):
+            if not (header.is_control or is_aborted):
                 for record in iter_records(batch, header):
                     if record.offset >= self.positions[partition]:
                         yield Consumed(*partition, header.timestamp_type, record)
             # Also over records that were passed over.
             self.positions[partition] = header.next_offset
-
-
-def _end_transaction(header: BatchHeader, batch: memoryview, dropping: set[int]) -> None:
-    if any(control_type(record.key) == ControlType.ABORT for record in iter_records(batch, header)):
-        dropping.discard(header.producer_id)
 
 
 def _names(partitions: Iterable[TopicPartition]) -> str:
