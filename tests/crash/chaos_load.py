@@ -33,9 +33,10 @@ QUIET = {"log_level": 2, "reconnect.backoff.ms": 50, "reconnect.backoff.max.ms":
 class Load:
     """Producers, a group, and the ledger. Numbers of a partition's records are 0, 1, 2, … in the order of sending."""
 
-    def __init__(self, bootstrap_servers: str, *, dense: bool = True, per_second: int = 200) -> None:
-        """`per_second`: records of each partition."""
+    def __init__(self, bootstrap_servers: str, *, dense: bool = True, per_second: int = 200, pipelined: bool = True) -> None:
+        """`per_second`: records of each partition. Unless `pipelined`, librdkafka has one record of each in flight."""
         self._bootstrap = bootstrap_servers
+        self._pipelined = pipelined
         self._pause_seconds = DENSE_SECONDS if dense else SPARSE_SECONDS
         self._burst = round(per_second * self._pause_seconds)
         self.sent = [0] * PARTITIONS
@@ -108,6 +109,8 @@ class Load:
         while not self._producing_ends.is_set():
             for partition, producer in enumerate(producers):
                 for _ in range(self._burst):
+                    if len(producer) and not self._pipelined:
+                        break
                     number = self.sent[partition]
                     try:
                         producer.produce(TOPIC, value_of(partition, number), partition=partition, on_delivery=self._delivered)

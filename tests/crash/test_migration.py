@@ -81,7 +81,9 @@ def test_there_and_back_under_load(nodes: tuple[Cluster, EitherKind], tmp_path: 
     cluster, either = nodes
     say(f"BOARD_SEED={SEED} BOARD_MIGRATIONS={migrations}")
     per_second = 200 if migrations else 20  # Kafka's dump-log reads every record of every replica
-    load = Load(cluster.bootstrap_servers, dense=migrations > 0, per_second=per_second)
+    # A node of Apache Kafka that becomes leader between two requests makes librdkafka write a record twice (docs/reliability.md).
+    # Java's producer is not misled, and keeps its five requests in flight.
+    load = Load(cluster.bootstrap_servers, dense=migrations > 0, per_second=per_second, pipelined=False)
     java = JavaProducer(cluster.bootstrap_servers, JAVA_TOPIC, tmp_path, per_second)
     load.start()
     try:
