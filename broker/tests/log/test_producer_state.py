@@ -1,4 +1,4 @@
-"""Idempotent producers: duplicates, gaps, wrapping, epochs, expiry, and open transactions of a log that Kafka wrote."""
+"""Idempotent producers: duplicates, gaps, wrapping, epochs, expiry, and open transactions."""
 
 from typing import Any
 
@@ -137,6 +137,9 @@ def test_a_transaction_is_open_until_its_marker(kind: ControlType) -> None:
     assert state.expire(10**15, 1) == 0, "an open transaction does not expire"
     head, content = marker(kind, 14)
     state.update(head, content)
+    state.transactions.replicated(14)
+    assert state.first_unstable_offset == 10, "the marker is not replicated yet"
+    state.transactions.replicated(15)
     assert state.first_unstable_offset == 13
     entry = state.producers[7]
     assert (entry.coordinator_epoch, entry.last_timestamp, entry.txn_first_offset) == (5, 9000, -1)

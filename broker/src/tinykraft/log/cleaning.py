@@ -54,8 +54,7 @@ class DirtyPart(NamedTuple):
 def dirty_part(log: PartitionLog, high_watermark: int, now_ms: int) -> DirtyPart | None:
     """The part of a log that is to be cleaned; None when there is too little. `now_ms` is wall time."""
     start = max(log.first_dirty_offset, log.log_start_offset)
-    first_unstable = log.producers.first_unstable_offset
-    bound = min(high_watermark, log.persisted_end_offset, high_watermark if first_unstable is None else first_unstable)
+    bound = min(log.last_stable_offset(high_watermark), log.persisted_end_offset)
     config = log.config
     overdue_before_ms = now_ms - config.max_compaction_lag_ms
     end, clean_bytes, dirty_bytes, is_overdue = start, 0, 0, False

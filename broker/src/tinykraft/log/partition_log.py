@@ -38,7 +38,9 @@ from tinykraft.log.reader import LogReader, Search
 from tinykraft.log.recovery import LogLoader, drop_snapshot, drop_snapshots_before, load_producers
 from tinykraft.log.retention import Retention
 from tinykraft.log.segment import Segment
+from tinykraft.log.transactions import TxnMarker
 from tinykraft.log.validation import ValidationRules, leader_batches, only_batch, validate_client_batch
+from tinykraft.log.verification import VerificationGuard
 from tinykraft.storage.port import ReadError
 
 log = logging.getLogger("tinykraft.log")
@@ -145,29 +147,46 @@ class PartitionLog:
 
     # Appending.
 
-    def append_as_leader(self, buffer: Buffer, leader_epoch: int, now_ms: int) -> AppendInfo:
+    def append_as_leader(
+        self, buffer: Buffer, leader_epoch: int, now_ms: int, guard: VerificationGuard | None = None
+    ) -> AppendInfo:
         """Check, give offsets to and write the one batch of a produce request. KafkaError when it is refused.
 
-        `now_ms` is wall time.
+        `now_ms` is wall time. `guard`: see `ProducerState.check`.
         """
         header, batch = only_batch(buffer)
         if repaired := validate_client_batch(batch, header, self.rules, now_ms):
             header, batch = repaired
         if header.producer_id >= 0:
-            known = self.producers.check(header)
+            known = self.producers.check(header, guard=guard)
             if known is not None:
                 return AppendInfo(known.first_offset, known.last_offset, known.timestamp, duplicate=True)
+        return self._write_stamped(header, batch, leader_epoch, now_ms)
+
+    def append_own(self, batch: Buffer, leader_epoch: int, now_ms: int, guard: VerificationGuard | None = None) -> AppendInfo:
+        """Write a batch this node made itself: the records of internal topics, and the control batches of the metadata log.
+
+        KafkaError when it is written in the name of a producer that may not write.
+        """
+        settled = read_header(batch).placed(self.log_end_offset, leader_epoch)
+        if settled.producer_id >= 0 and not settled.is_control:
+            self.producers.check(settled, sequences=False, guard=guard)
+        self._write(settled, patch(batch, settled.base_offset, leader_epoch), now_ms)
+        return AppendInfo(settled.base_offset, settled.last_offset, -1)
+
+    def append_marker(self, marker: TxnMarker, leader_epoch: int, now_ms: int) -> AppendInfo:
+        """End a producer's transaction. KafkaError when the marker is late."""
+        self.producers.check_marker(marker)
+        batch = marker.batch(now_ms)
+        return self._write_stamped(read_header(batch), batch, leader_epoch, now_ms)
+
+    def _write_stamped(self, header: BatchHeader, batch: Buffer, leader_epoch: int, now_ms: int) -> AppendInfo:
+        """Write a batch with the kind of timestamp that the topic asks for."""
         settled = header.placed(self.log_end_offset, leader_epoch)
         if self.rules.timestamp_type is TimestampType.LOG_APPEND_TIME:
             settled, buffers = stamp(batch, settled, timestamp_type=TimestampType.LOG_APPEND_TIME, max_timestamp=now_ms)
             self._write(settled, buffers, now_ms)
             return AppendInfo(settled.base_offset, settled.last_offset, now_ms)
-        self._write(settled, patch(batch, settled.base_offset, leader_epoch), now_ms)
-        return AppendInfo(settled.base_offset, settled.last_offset, -1)
-
-    def append_own(self, batch: Buffer, leader_epoch: int, now_ms: int) -> AppendInfo:
-        """Write a batch this node made itself: control batches and the records of internal topics."""
-        settled = read_header(batch).placed(self.log_end_offset, leader_epoch)
         self._write(settled, patch(batch, settled.base_offset, leader_epoch), now_ms)
         return AppendInfo(settled.base_offset, settled.last_offset, -1)
 
@@ -210,7 +229,7 @@ class PartitionLog:
         self._roll_for(header, header.size, now_ms)
         self._append((header,), buffers)
         if header.producer_id >= 0:
-            self.producers.update(header)
+            self.producers.update(header, b"".join(buffers) if header.is_control else None)
         self.assign_epoch(header.partition_leader_epoch, header.base_offset)
 
     def _is_due(self, header: BatchHeader, size: int, now_ms: int) -> bool:
@@ -490,6 +509,13 @@ class PartitionLog:
         self._reader.forget()
 
     # Reading.
+
+    def last_stable_offset(self, high_watermark: int) -> int:
+        """Below it every transaction has ended, with a marker below the high watermark."""
+        transactions = self.producers.transactions
+        transactions.replicated(high_watermark)
+        first = transactions.first_unstable_offset
+        return high_watermark if first is None else min(high_watermark, max(first, self.log_start_offset))
 
     def slice(
         self, offset: int, max_bytes: int, upper_offset: int, *, at_least_one: bool = True, skip_empty: bool = False

@@ -1,10 +1,10 @@
 """What a partition remembers of its idempotent producers.
 
 Per producer: its epoch and its last five batches. A batch that is among them is answered with its first offset again;
-a gap is refused; an unknown producer may begin anywhere (its state may have been lost to retention). Transactions of a log
-that Kafka wrote are followed as far as the last stable offset needs it: where one begins, and that a marker ends it.
+a gap is refused; an unknown producer may begin anywhere (its state may have been lost to retention). A marker is refused when
+its producer epoch or its coordinator epoch is stale. A producer with an open transaction never expires.
+Leaves out: what transactions hold back (`transactions`), the guards of their first writes (`verification`).
 Source: ``ProducerAppendInfo``, ``ProducerStateEntry``, ``ProducerStateManager``.
-Not done: the rules of transactions (verification, coordinator fencing) and the index of aborted ones.
 """
 
 from collections import deque
@@ -20,12 +20,15 @@ from tinykraft_wire.record.batch import (
     BatchHeader,
     Buffer,
 )
-from tinykraft_wire.record.builder import ControlType, control_type
-from tinykraft_wire.record.records import iter_records
+from tinykraft_wire.record.markers import read_marker
+
+from tinykraft.log.transactions import EPOCH_BUMP_SINCE, AbortedTransaction, Transactions, TxnMarker
+from tinykraft.log.verification import ONGOING, VerificationGuard, Verifications
 
 BATCHES_KEPT = 5
 NO_OFFSET = -1
 NO_COORDINATOR_EPOCH = -1
+EPOCH_MAX = 2**15 - 1
 
 
 class ProducedBatch(NamedTuple):
@@ -86,50 +89,90 @@ class ProducerEntry:
 class ProducerState:
     """All producers of one partition, as of the end of its log."""
 
-    __slots__ = ("_open_transactions", "producers")
+    __slots__ = ("producers", "transactions", "verifications")
 
     def __init__(self) -> None:
         self.producers: dict[int, ProducerEntry] = {}
-        # First offsets of open transactions, by producer.
-        self._open_transactions: dict[int, int] = {}
+        self.transactions = Transactions()
+        self.verifications = Verifications()
 
     def __len__(self) -> int:
         return len(self.producers)
 
     @property
     def first_unstable_offset(self) -> int | None:
-        """Where the earliest open transaction begins: the last stable offset when there is one."""
-        return min(self._open_transactions.values(), default=None)
+        """Where the earliest transaction begins that is open, or whose marker is not known to be replicated."""
+        return self.transactions.first_unstable_offset
+
+    @property
+    def has_transactions(self) -> bool:
+        """Whether one of the producers has written in a transaction."""
+        return bool(self.transactions.open) or any(one.coordinator_epoch >= 0 for one in self.producers.values())
+
+    def has_ongoing_transaction(self, producer_id: int, epoch: int) -> bool:
+        return producer_id in self.transactions.open and self.producers[producer_id].epoch == epoch
 
     def add(self, producer_id: int, entry: ProducerEntry) -> None:
         """Take over a producer from a snapshot."""
         self.producers[producer_id] = entry
         if entry.txn_first_offset != NO_OFFSET:
-            self._open_transactions[producer_id] = entry.txn_first_offset
+            self.transactions.open[producer_id] = entry.txn_first_offset
 
-    def check(self, header: BatchHeader, *, sequences: bool = True) -> ProducedBatch | None:
+    def start_verification(
+        self, producer_id: int, epoch: int, sequence: int, *, supports_epoch_bump: bool, now_ms: int
+    ) -> VerificationGuard:
+        """The guard for a write in a transaction; `ONGOING` when the coordinator need not be asked. KafkaError: a stale epoch."""
+        if (entry := self.producers.get(producer_id)) is not None and epoch < entry.epoch:
+            raise _stale_epoch(producer_id, epoch, entry)
+        if self.has_ongoing_transaction(producer_id, epoch):
+            return ONGOING
+        return self.verifications.start(producer_id, epoch, sequence, supports_epoch_bump=supports_epoch_bump, now_ms=now_ms)
+
+    def check(
+        self, header: BatchHeader, *, sequences: bool = True, guard: VerificationGuard | None = None
+    ) -> ProducedBatch | None:
         """The remembered batch when this one is a duplicate, None when it may be appended; KafkaError when it may not.
 
         `sequences`: whether it comes from a client; a coordinator's batches have epochs only.
+        `guard`: from `start_verification`; None where transactions are not verified.
         """
-        entry = self.producers.get(header.producer_id)
+        producer_id = header.producer_id
+        entry = self.producers.get(producer_id)
+        if entry is not None:
+            if sequences and (found := entry.find(header)) is not None:
+                return found
+            if header.producer_epoch < entry.epoch:
+                raise _stale_epoch(producer_id, header.producer_epoch, entry)
+        if guard is not None and header.is_transactional and not self.has_ongoing_transaction(producer_id, header.producer_epoch):
+            self.verifications.check_guard(producer_id, guard)
+        if sequences and self.verifications.guards:
+            self.verifications.check_sequence(header, has_batches=entry is not None and bool(entry.batches))
         if entry is None:
             return None
-        if sequences and (found := entry.find(header)) is not None:
-            return found
-        if header.producer_epoch < entry.epoch:
-            raise KafkaError(
-                ErrorCode.INVALID_PRODUCER_EPOCH,
-                f"producer {header.producer_id} has the stale epoch {header.producer_epoch}, the current one is {entry.epoch}",
-            )
         if sequences:
             self._check_sequence(header, entry)
-        if entry.txn_first_offset != NO_OFFSET and not header.is_transactional and header.producer_epoch == entry.epoch:
+        if entry.txn_first_offset != NO_OFFSET and not header.is_transactional:
             raise KafkaError(
-                ErrorCode.INVALID_TXN_STATE,
-                f"producer {header.producer_id} has an open transaction, and this batch is not part of it",
+                ErrorCode.INVALID_TXN_STATE, f"producer {producer_id} has an open transaction, and this batch is not part of it"
             )
         return None
+
+    def check_marker(self, marker: TxnMarker) -> None:
+        """KafkaError when the marker is late: it is meant for an earlier transaction, or comes from an earlier coordinator."""
+        entry = self.producers.get(marker.producer_id) or ProducerEntry()
+        if marker.producer_epoch < entry.epoch:
+            raise _stale_epoch(marker.producer_id, marker.producer_epoch, entry)
+        # With nothing open, the same epoch is a retry, which does no harm. The last epoch cannot be raised.
+        is_repeated = marker.transaction_version >= EPOCH_BUMP_SINCE and marker.producer_epoch == entry.epoch < EPOCH_MAX
+        if is_repeated and entry.txn_first_offset != NO_OFFSET:
+            why = f"the marker of producer {marker.producer_id} needs a higher epoch than {entry.epoch}, that of its transaction"
+            raise KafkaError(ErrorCode.INVALID_PRODUCER_EPOCH, why)
+        if marker.coordinator_epoch < entry.coordinator_epoch:
+            raise KafkaError(
+                ErrorCode.TRANSACTION_COORDINATOR_FENCED,
+                f"the marker of producer {marker.producer_id} has the stale coordinator epoch {marker.coordinator_epoch}, "
+                f"the current one is {entry.coordinator_epoch}",
+            )
 
     @staticmethod
     def _check_sequence(header: BatchHeader, entry: ProducerEntry) -> None:
@@ -148,22 +191,26 @@ class ProducerState:
             f"producer {header.producer_id} sent sequence number {sequence}, but {why}",
         )
 
-    def update(self, header: BatchHeader, batch: Buffer | None = None) -> None:
-        """Remember a batch that was appended (its offsets are settled). A control batch brings its bytes."""
+    def update(self, header: BatchHeader, batch: Buffer | None = None) -> AbortedTransaction | None:
+        """Remember a batch that was appended (its offsets are settled); the transaction that it aborts, if any.
+
+        A control batch brings its bytes.
+        """
         entry = self.producers.get(header.producer_id)
         if entry is None:
             entry = self.producers[header.producer_id] = ProducerEntry(header.producer_epoch)
         else:
             entry.set_epoch(header.producer_epoch)
         if header.is_control:
-            self._end_transaction(header, entry, batch)
-            return
+            return self._end_transaction(header, entry, batch)
         entry.batches.append(
             ProducedBatch(header.last_sequence, header.last_offset, header.last_offset_delta, header.max_timestamp)
         )
         entry.last_timestamp = header.max_timestamp
-        if header.is_transactional and entry.txn_first_offset == NO_OFFSET:
-            entry.txn_first_offset = self._open_transactions[header.producer_id] = header.base_offset
+        if header.is_transactional:
+            self.verifications.appended(header)
+            entry.txn_first_offset = self.transactions.open.setdefault(header.producer_id, header.base_offset)
+        return None
 
     def recall(self, header: BatchHeader) -> None:
         """Know again a batch from before a snapshot, which has the last one of each producer alone. To be called in order."""
@@ -177,26 +224,32 @@ class ProducerState:
             )
         entry.batches.append(last)
 
-    def _end_transaction(self, header: BatchHeader, entry: ProducerEntry, batch: Buffer | None) -> None:
-        record = next(iter_records(batch, header), None) if batch is not None else None
-        if record is None or control_type(record.key) not in (ControlType.ABORT, ControlType.COMMIT):
-            return
-        if record.value is not None and len(record.value) >= 6:
-            entry.coordinator_epoch = int.from_bytes(record.value[2:6], "big", signed=True)
-        entry.last_timestamp = record.timestamp
+    def _end_transaction(self, header: BatchHeader, entry: ProducerEntry, batch: Buffer | None) -> AbortedTransaction | None:
+        marker = read_marker(batch, header) if batch is not None else None
+        if marker is None:
+            return None
+        self.verifications.appended(header)
+        entry.coordinator_epoch = marker.coordinator_epoch
+        entry.last_timestamp = header.max_timestamp
         entry.txn_first_offset = NO_OFFSET
-        self._open_transactions.pop(header.producer_id, None)
+        return self.transactions.end(header.producer_id, header.base_offset, committed=marker.committed)
 
     def expire(self, now_ms: int, expiration_ms: int) -> int:
         """Forget producers that were silent for `expiration_ms` and have nothing open; how many. `now_ms` is wall time."""
         expired = [producer_id for producer_id, entry in self.producers.items() if _is_expired(entry, now_ms, expiration_ms)]
         for producer_id in expired:
             del self.producers[producer_id]
+        self.verifications.expire(now_ms - expiration_ms)
         return len(expired)
 
     def items(self) -> Iterator[tuple[int, ProducerEntry]]:
         """By ascending producer id."""
         yield from sorted(self.producers.items())
+
+
+def _stale_epoch(producer_id: int, epoch: int, entry: ProducerEntry) -> KafkaError:
+    why = f"producer {producer_id} has the stale epoch {epoch}, the current one is {entry.epoch}"
+    return KafkaError(ErrorCode.INVALID_PRODUCER_EPOCH, why)
 
 
 def _is_expired(entry: ProducerEntry, now_ms: int, expiration_ms: int) -> bool:

@@ -17,6 +17,8 @@ from tinykraft.config import BrokerConfig
 from tinykraft.log.file_slice import Batches
 from tinykraft.log.log_manager import LogManager
 from tinykraft.log.partition_log import AppendInfo
+from tinykraft.log.transactions import MARKER_BYTES, TxnMarker
+from tinykraft.log.verification import VerificationGuard
 from tinykraft.metadata.image import MetadataImage
 from tinykraft.replication.fetchers import Fetchers, MakeFetcher
 from tinykraft.replication.figures import PartitionFigures
@@ -107,18 +109,37 @@ class ReplicaManager:
 
     # Appending.
 
-    def append(self, partition: Partition, batch: Buffer, required_acks: int) -> AppendInfo:
-        """Append for a client. KafkaError when it is refused. Whether it is committed, `when_committed` says."""
-        info = partition.append(batch, required_acks, self._clock.monotonic_ms(), self._clock.wall_ms())
-        self.figures.appended(info, len(batch))
-        self._purgatory.appended(partition)
-        self._flusher.check(partition)
-        return info
+    def start_verification(
+        self, partition: Partition, producer_id: int, epoch: int, sequence: int, *, supports_epoch_bump: bool
+    ) -> VerificationGuard:
+        """The guard that a write in a transaction brings to its append. Unless it is `ONGOING`, ask the coordinator before.
 
-    def append_own(self, partition: Partition, batch: Buffer) -> AppendInfo:
+        KafkaError when this node does not lead, or the epoch is stale.
+        """
+        partition.leading()
+        return partition.log.producers.start_verification(
+            producer_id, epoch, sequence, supports_epoch_bump=supports_epoch_bump, now_ms=self._clock.wall_ms()
+        )
+
+    def append(
+        self, partition: Partition, batch: Buffer, required_acks: int, guard: VerificationGuard | None = None
+    ) -> AppendInfo:
+        """Append for a client. KafkaError when it is refused. Whether it is committed, `when_committed` says."""
+        info = partition.append(batch, required_acks, self._clock.monotonic_ms(), self._clock.wall_ms(), guard)
+        return self._appended(partition, info, len(batch))
+
+    def append_own(self, partition: Partition, batch: Buffer, guard: VerificationGuard | None = None) -> AppendInfo:
         """Append what this node made itself, to be acknowledged by all."""
-        info = partition.append_own(batch, ALL_REPLICAS, self._clock.monotonic_ms(), self._clock.wall_ms())
-        self.figures.appended(info, len(batch))
+        info = partition.append_own(batch, ALL_REPLICAS, self._clock.monotonic_ms(), self._clock.wall_ms(), guard)
+        return self._appended(partition, info, len(batch))
+
+    def append_marker(self, partition: Partition, marker: TxnMarker) -> AppendInfo:
+        """End a producer's transaction, to be acknowledged by all. KafkaError when it is refused."""
+        info = partition.append_marker(marker, self._clock.monotonic_ms(), self._clock.wall_ms())
+        return self._appended(partition, info, MARKER_BYTES)
+
+    def _appended(self, partition: Partition, info: AppendInfo, size: int) -> AppendInfo:
+        self.figures.appended(info, size)
         self._purgatory.appended(partition)
         self._flusher.check(partition)
         return info

@@ -16,6 +16,8 @@ from tinykraft_wire.protocol.types import ZERO_UUID
 
 from tinykraft.log.file_slice import Batches
 from tinykraft.log.partition_log import AppendInfo, PartitionLog
+from tinykraft.log.transactions import TxnMarker
+from tinykraft.log.verification import VerificationGuard
 from tinykraft.metadata.image import PartitionImage
 from tinykraft.replication.follower_session import FollowerSession, PartitionKeys
 from tinykraft.replication.leader_state import PartitionLeader
@@ -194,17 +196,28 @@ class Partition:
 
     # Appending.
 
-    def append(self, batch: Buffer, required_acks: int, now_ms: int, wall_ms: int) -> AppendInfo:
+    def append(
+        self, batch: Buffer, required_acks: int, now_ms: int, wall_ms: int, guard: VerificationGuard | None = None
+    ) -> AppendInfo:
         """Append a client's batch. KafkaError when it is refused."""
         self._check_acks(required_acks)
-        info = self.log.append_as_leader(batch, self.leader_epoch, wall_ms)
+        info = self.log.append_as_leader(batch, self.leader_epoch, wall_ms, guard)
         self.advance(now_ms)
         return info
 
-    def append_own(self, batch: Buffer, required_acks: int, now_ms: int, wall_ms: int) -> AppendInfo:
+    def append_own(
+        self, batch: Buffer, required_acks: int, now_ms: int, wall_ms: int, guard: VerificationGuard | None = None
+    ) -> AppendInfo:
         """Append a batch this node made itself (an internal topic's)."""
         self._check_acks(required_acks)
-        info = self.log.append_own(batch, self.leader_epoch, wall_ms)
+        info = self.log.append_own(batch, self.leader_epoch, wall_ms, guard)
+        self.advance(now_ms)
+        return info
+
+    def append_marker(self, marker: TxnMarker, now_ms: int, wall_ms: int) -> AppendInfo:
+        """End a producer's transaction. KafkaError when it is refused."""
+        self._check_acks(ALL_REPLICAS)
+        info = self.log.append_marker(marker, self.leader_epoch, wall_ms)
         self.advance(now_ms)
         return info
 
@@ -236,6 +249,7 @@ class Partition:
         if after == self.high_watermark or (after := min(after, self.flushed_offset)) <= self.high_watermark:
             return False
         self.high_watermark = after
+        self.log.producers.transactions.replicated(after)
         self.mark()
         return True
 
@@ -257,6 +271,11 @@ class Partition:
             self.deletions.advance(self.leader.low_watermark(self.log.log_start_offset), ErrorCode.NONE)
 
     # Reading.
+
+    @property
+    def last_stable_offset(self) -> int:
+        """How far a consumer with read_committed may read."""
+        return self.log.last_stable_offset(self.high_watermark)
 
     def read(self, offset: int, max_bytes: int, *, at_least_one: bool) -> Batches | None:
         """What a consumer may see from `offset` on. KafkaError(OFFSET_OUT_OF_RANGE) outside the log."""
@@ -294,6 +313,7 @@ class Partition:
             self.log.append_as_follower(records)
         self.lag = max(0, high_watermark - self.log.log_end_offset)
         self.high_watermark = max(self.high_watermark, min(high_watermark, self.log.log_end_offset))
+        self.log.producers.transactions.replicated(self.high_watermark)
         if log_start_offset > self.log.log_start_offset:
             self.log.advance_start(min(log_start_offset, self.high_watermark))
 
