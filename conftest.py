@@ -4,9 +4,10 @@ pytest names the test module `demo/tests/x/test_y.py` `demo.tests.x.test_y`, and
 package if the real one were not imported first.
 """
 
+import pytest
+
 import demo
 import playground
-import pytest
 import simulation
 
 # A failed assertion in a helper of these suites shows its values, as one in a test does.
