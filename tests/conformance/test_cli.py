@@ -262,5 +262,5 @@ def test_what_stands_in_the_way_of_coming_back(target: Target) -> None:
     back = ours("migrate", target, "check", "--back")
     mending = re.findall(r"--feature (\S+)=0", back.stdout)
     assert (back.returncode, mending) == (
-        (0, []) if target.name == "ours" else (1, ["group.version", "share.version", "streams.version", "transaction.version"])
+        (0, []) if target.name == "ours" else (1, ["group.version", "share.version", "streams.version"])
     )

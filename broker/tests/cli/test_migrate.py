@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from tinykraft.cli.migrate import _others, _out_of_sync, _stand_still, _transactions
+from tinykraft.cli.migrate import _others, _out_of_sync, _stand_still
 from tinykraft_wire.protocol.messages.describe_configs import DescribeConfigsResourceResult
 from tinykraft_wire.protocol.messages.metadata import (
     MetadataResponse,
@@ -66,11 +66,11 @@ def test_a_file_that_this_broker_does_not_understand(run: Run, tmp_path: Path) -
     assert any(f"{file}: authorizer.class.name is not a setting of this broker" in line for line in found.lines)
 
 
-def metadata(isr: list[int], name: str = "t") -> MetadataResponse:
+def metadata(isr: list[int]) -> MetadataResponse:
     partition = MetadataResponsePartition(partition_index=0, leader_id=isr[0], replica_nodes=[1, 2, 3], isr_nodes=isr)
     return MetadataResponse(
         brokers=[MetadataResponseBroker(node_id=one) for one in isr],
-        topics=[MetadataResponseTopic(name=name, partitions=[partition])],
+        topics=[MetadataResponseTopic(name="t", partitions=[partition])],
     )
 
 
@@ -89,7 +89,5 @@ def test_a_topic_that_cannot_do_without_a_node_is_named(minimum: str) -> None:
 
 
 def test_what_this_broker_does_not_have() -> None:
-    assert list(_transactions(metadata([1], "__transaction_state")))
-    assert not list(_transactions(metadata([1])))
     (other,) = _others(metadata([1, 2, 3]), [1, 2])
     assert other.startswith("node 3 ")

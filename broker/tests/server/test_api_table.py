@@ -42,6 +42,7 @@ RANGES = {
     "ELECT_LEADERS": (0, 2),
     "DESCRIBE_PRODUCERS": (0, 0),
     "UNREGISTER_BROKER": (0, 0),
+    "UPDATE_FEATURES": (0, 2),
     # Between nodes.
     "VOTE": (0, 2),
     "BEGIN_QUORUM_EPOCH": (0, 1),
@@ -74,6 +75,7 @@ ON_BOTH = {
     "DESCRIBE_QUORUM",
     "DESCRIBE_CLUSTER",
     "UNREGISTER_BROKER",
+    "UPDATE_FEATURES",
 }
 BETWEEN_NODES = {
     "VOTE",
@@ -171,6 +173,7 @@ MESSAGES_AT_START = {
     "raft_records",
     "sync_group",
     "unregister_broker",
+    "update_features",
     "update_raft_voter",
     "vote",
 }

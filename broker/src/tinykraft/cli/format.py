@@ -4,6 +4,8 @@ import argparse
 import asyncio
 import sys
 
+from tinykraft.cli.failures import UsageError
+from tinykraft.cli.feature_options import first_levels
 from tinykraft.cli.start import load_config
 from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.real import RealClock
@@ -27,10 +29,16 @@ def main(argv: list[str]) -> int:
     parser.add_argument(
         "--standalone", action="store_true", help="accepted, and without effect: controller.quorum.voters names the voters"
     )
+    parser.add_argument(
+        "-r", "--release-version", help="a new cluster begins with the feature levels of this release, such as 4.1"
+    )
+    parser.add_argument("-f", "--feature", action="append", default=[], metavar="NAME=LEVEL", help="and with this level")
     options = parser.parse_args(argv)
     loop = asyncio.new_event_loop()
     storage = RealStorage(loop.call_soon_threadsafe)
     try:
+        chosen = options.release_version is not None or options.feature
+        levels = first_levels(options.release_version, options.feature) if chosen else None
         config = load_config(options.config, options.override)
         for line in config.doubtful_paths():
             print(f"tinykraft format: warning: {line}", file=sys.stderr)
@@ -40,10 +48,10 @@ def main(argv: list[str]) -> int:
             if logs.meta is not None and options.ignore_formatted:
                 print(f"{config.log_directory} is already formatted for cluster {logs.meta.cluster_id}")
                 return 0
-            format_directory(logs, storage, options.cluster_id, config.node_id, Randomness())
+            format_directory(logs, storage, options.cluster_id, config.node_id, Randomness(), levels=levels)
         finally:
             logs.release()
-    except (ConfigError, DirectoryError, OSError) as error:
+    except (ConfigError, DirectoryError, OSError, UsageError) as error:
         print(f"tinykraft format: {error}", file=sys.stderr)
         return 1
     finally:

@@ -14,6 +14,7 @@ COMMANDS = {
     "console-consumer": "print records",
     "consumer-groups": "list, describe, reset and delete groups and their offsets",
     "metadata-quorum": "describe the metadata quorum",
+    "features": "describe, raise and lower feature levels, such as transaction.version",
     "migrate": "check whether a cluster can move to Apache Kafka, or back",
     "leader-election": "elect leaders: preferred replicas, or any",
     "get-offsets": "print the offsets of partitions, the latest or at a time",

@@ -7,7 +7,6 @@ either kind answer; it changes nothing. Exit status 0 when the next node can mov
 import argparse
 from collections.abc import Iterator
 
-from tinykraft_wire.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from tinykraft_wire.protocol.messages.describe_configs import DescribeConfigsResourceResult
 from tinykraft_wire.protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse
 from tinykraft_wire.protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
@@ -17,25 +16,24 @@ from tinykraft_wire.protocol.messages.list_partition_reassignments import (
 )
 from tinykraft_wire.protocol.messages.metadata import MetadataResponse
 
-from tinykraft import __version__
 from tinykraft.cli.cluster import Cluster
 from tinykraft.cli.failures import check
+from tinykraft.cli.features import abilities
 from tinykraft.cli.metadata_quorum import MOVED, quorum_of
 from tinykraft.cli.options import Parser, client_settings, connect, make_parser, read_properties, run
 from tinykraft.cli.retrying import patiently
 from tinykraft.cli.start import load_config
 from tinykraft.cli.topics_describe import MIN_ISR, min_isr_of, topic_settings
-from tinykraft.cli.wire import Connection
 from tinykraft.config import ConfigError
 from tinykraft.config.definitions import parse_topic
 from tinykraft.config.entries import ConfigSource
 from tinykraft.config.sources import ANY_HOST
 from tinykraft.metadata.records import SUPPORTED_FEATURES
+from tinykraft.metadata.releases import KRAFT_FEATURE
 
 CHECK = "check"
-KRAFT_VERSION = "kraft.version"
+KRAFT_VERSION = KRAFT_FEATURE
 OTHER_GROUPS = ("Consumer", "Share", "Streams")
-TRANSACTIONS = "__transaction_state"
 # Each has a default that Apache Kafka lacks, or another one there.
 TOLD_TO_KAFKA = ("node.id", "process.roles", "listeners", "controller.listener.names", "controller.quorum.voters", "log.dirs")
 # Listeners with these names need no listener.security.protocol.map there.
@@ -73,7 +71,6 @@ def _run(options: argparse.Namespace) -> int:
                 *_features(cluster),
                 *_directories(cluster),
                 *_groups(cluster),
-                *_transactions(told),
             ]
             remarks += _settings_without_effect(settings)
         left = _still_to_move(cluster, voters, back=options.back)
@@ -133,17 +130,10 @@ def _still_to_move(cluster: Cluster, voters: list[int], *, back: bool) -> list[i
     """The nodes that are of the other kind, or not running. Apache Kafka knows features that this broker lacks."""
     left = set(voters)
     for node_id in cluster.node_ids():
-        features = {one.name for one in _abilities(cluster.node(node_id)).supported_features}
+        features = {one.name for one in abilities(cluster.node(node_id)).supported_features}
         if bool(features - SUPPORTED_FEATURES.keys()) != back:
             left.discard(node_id)
     return sorted(left)
-
-
-def _abilities(node: Connection) -> ApiVersionsResponse:
-    """With the features that the node has, and the levels that the cluster has agreed on."""
-    return node.ask(
-        ApiVersionsRequest(client_software_name="tinykraft", client_software_version=__version__), ApiVersionsResponse
-    )
 
 
 def _stand_still(told: MetadataResponse, settings: Settings) -> Iterator[str]:
@@ -196,7 +186,7 @@ def _others(told: MetadataResponse, voters: list[int]) -> Iterator[str]:
 
 def _features(cluster: Cluster) -> Iterator[str]:
     """Levels that the cluster has agreed on and this release lacks."""
-    levels = {one.name: one.max_version_level for one in _abilities(cluster.any()).finalized_features}
+    levels = {one.name: one.max_version_level for one in abilities(cluster.any()).finalized_features}
     if levels.pop(KRAFT_VERSION, 0):
         yield f"{KRAFT_VERSION} is 1, which Apache Kafka cannot downgrade: this cluster cannot move back"
     here = {name: SUPPORTED_FEATURES.get(name, (0, 0))[1] for name in sorted(levels)}
@@ -224,11 +214,6 @@ def _groups(cluster: Cluster) -> Iterator[str]:
             f"groups of unsupported types would lose their offsets: {_some(sorted(found))}; "
             "stop their members, and restart them with group.protocol=classic"
         )
-
-
-def _transactions(told: MetadataResponse) -> Iterator[str]:
-    if any(topic.name == TRANSACTIONS for topic in told.topics):
-        yield "the cluster has used transactions: tinykraft does not support them, and consumers would read aborted records"
 
 
 def _settings_without_effect(settings: Settings) -> Iterator[str]:

@@ -6,7 +6,7 @@ safe: the next heartbeat unfences the broker. Source: ``ClusterControlManager``,
 """
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -23,10 +23,8 @@ from tinykraft_wire.protocol.messages.metadata_records import (
     BrokerEndpoint,
     BrokerFeature,
     BrokerRegistrationChangeRecord,
-    ConfigRecord,
     ControllerEndpoint,
     ControllerFeature,
-    FeatureLevelRecord,
     ProducerIdsRecord,
     RegisterBrokerRecord,
     RegisterControllerRecord,
@@ -35,19 +33,13 @@ from tinykraft_wire.protocol.messages.metadata_records import (
 from tinykraft_wire.protocol.messages.unregister_broker import UnregisterBrokerRequest, UnregisterBrokerResponse
 
 from tinykraft.config import BrokerConfig
-from tinykraft.controller.configs import MIN_INSYNC_REPLICAS
 from tinykraft.controller.context import DecisionContext
 from tinykraft.controller.elections import changes_with, changes_without, leads_any
+from tinykraft.controller.features import level_records, one_minimum, room_for_older_voter
 from tinykraft.core import Result
-from tinykraft.metadata.image import BROKER_RESOURCE, BrokerImage, MetadataImage
-from tinykraft.metadata.records import (
-    ELR_FEATURE,
-    ELR_VERSION,
-    METADATA_VERSION,
-    METADATA_VERSION_FEATURE,
-    TRANSACTION_FEATURE,
-    TRANSACTION_VERSION,
-)
+from tinykraft.metadata.features import NEWEST_LEVELS, metadata_version
+from tinykraft.metadata.image import BrokerImage, MetadataImage
+from tinykraft.metadata.records import CONTROLLER_RECORDS_SINCE, DIRECTORY_RECORDS_SINCE, ELR_FEATURE, METADATA_VERSION_FEATURE
 
 log = logging.getLogger("tinykraft.controller")
 PRODUCER_ID_BLOCK = 1000
@@ -57,28 +49,20 @@ RESERVED_DIRECTORIES = 100
 FENCE, UNFENCE, IN_CONTROLLED_SHUTDOWN = 1, -1, 1
 
 
-def activation_records(image: MetadataImage, config: BrokerConfig) -> list[Record]:
-    """What an empty metadata log begins with: the features that are finalised, and one min.insync.replicas for all (KIP-966).
+def activation_records(image: MetadataImage, config: BrokerConfig, levels: Mapping[str, int] = NEWEST_LEVELS) -> list[Record]:
+    """What an empty metadata log begins with: the feature `levels`, and one min.insync.replicas for all (KIP-966).
 
     A transaction in which another controller of Apache Kafka was cut off is aborted before (KIP-868).
-
-    With eligible leader replicas every controller has to count with the same minimum, whatever its own file says: it is written
-    down once, and changed for all. Source: ``ActivationRecordsGenerator``, ``maybeGenerateElrSafetyRecords``.
+    Source: ``ActivationRecordsGenerator``.
     """
     records: list[Record] = []
     if image.before_transaction is not None:
         records.append(AbortTransactionRecord(reason="the controller was replaced"))
         image = image.before_transaction
     if not image.features:
-        records += [
-            FeatureLevelRecord(name=METADATA_VERSION_FEATURE, feature_level=METADATA_VERSION),
-            FeatureLevelRecord(name=ELR_FEATURE, feature_level=ELR_VERSION),
-            FeatureLevelRecord(name=TRANSACTION_FEATURE, feature_level=TRANSACTION_VERSION),
-        ]
-    eligible = not image.features or image.features.get(ELR_FEATURE, 0) > 0
-    if eligible and MIN_INSYNC_REPLICAS not in image.config(BROKER_RESOURCE, ""):
-        value = str(config.value(MIN_INSYNC_REPLICAS))
-        records.append(ConfigRecord(resource_type=BROKER_RESOURCE, resource_name="", name=MIN_INSYNC_REPLICAS, value=value))
+        records += level_records(levels)
+    if ELR_FEATURE in (image.features or levels):
+        records += one_minimum(image, config)
     return records
 
 
@@ -86,7 +70,8 @@ def register(request: BrokerRegistrationRequest, context: DecisionContext) -> Re
     """A broker registers; its epoch is the offset of the first record of its registration."""
     if request.cluster_id != context.cluster_id:
         return Result(BrokerRegistrationResponse(error_code=ErrorCode.INCONSISTENT_CLUSTER_ID))
-    refusal = _refusal_to_register(request, context)
+    lowered = room_for_older_voter(request, context)
+    refusal = _refusal_to_register(request, {**context.image.features, **lowered}, context)
     if refusal is not ErrorCode.NONE:
         return Result(BrokerRegistrationResponse(error_code=refusal))
     known = context.image.brokers.get(request.broker_id)
@@ -98,12 +83,14 @@ def register(request: BrokerRegistrationRequest, context: DecisionContext) -> Re
     if known is not None and has_moved and not known.fenced and known.broker_id != context.config.node_id:
         # The broker at the old address may be alive and not heard yet. Only of its own node does a controller know better.
         return Result(BrokerRegistrationResponse(error_code=ErrorCode.DUPLICATE_BROKER_REGISTRATION))
-    records: list[Record] = []
+    for name, level in lowered.items():
+        log.warning("this new cluster goes back to %s %d: voter %d has an older release", name, level, request.broker_id)
+    records = level_records(lowered)
     if not same_life:
         clean = known is None or request.previous_broker_epoch == known.epoch
         records += changes_without(context, request.broker_id, unclean_shutdown=not clean)
     epoch = known.epoch if known is not None and same_life else context.next_offset
-    records.append(_registration(request, known if same_life else None, epoch))
+    records.append(_registration(request, known if same_life else None, epoch, context))
     context.sessions.open(request.broker_id, epoch, context.now_ms)
     if has_moved:
         records += _fence_unheard(context, records)
@@ -136,7 +123,7 @@ def _fence_unheard(context: DecisionContext, decided: Sequence[Record]) -> list[
     return records
 
 
-def _refusal_to_register(request: BrokerRegistrationRequest, context: DecisionContext) -> ErrorCode:
+def _refusal_to_register(request: BrokerRegistrationRequest, levels: Mapping[str, int], context: DecisionContext) -> ErrorCode:
     """Log directories belong to one broker, and every broker must support the finalized features."""
     directories = request.log_dirs
     others = [known for known in context.image.brokers.values() if known.broker_id != request.broker_id]
@@ -152,7 +139,7 @@ def _refusal_to_register(request: BrokerRegistrationRequest, context: DecisionCo
     able = {one.name: (one.min_supported_version, one.max_supported_version) for one in request.features}
     if METADATA_VERSION_FEATURE not in able:
         return ErrorCode.INVALID_REGISTRATION
-    for name, level in sorted(context.image.features.items()):
+    for name, level in sorted(levels.items()):
         lowest, highest = able.get(name, (0, 0))
         if level and not lowest <= level <= highest:
             log.warning(
@@ -167,7 +154,9 @@ def _refusal_to_register(request: BrokerRegistrationRequest, context: DecisionCo
     return ErrorCode.NONE
 
 
-def _registration(request: BrokerRegistrationRequest, amended: BrokerImage | None, epoch: int) -> RegisterBrokerRecord:
+def _registration(
+    request: BrokerRegistrationRequest, amended: BrokerImage | None, epoch: int, context: DecisionContext
+) -> RegisterBrokerRecord:
     return RegisterBrokerRecord(
         broker_id=request.broker_id,
         incarnation_id=request.incarnation_id,
@@ -185,7 +174,7 @@ def _registration(request: BrokerRegistrationRequest, amended: BrokerImage | Non
         rack=request.rack,
         fenced=amended.fenced if amended is not None else True,
         in_controlled_shutdown=amended.in_controlled_shutdown if amended is not None else False,
-        log_dirs=list(request.log_dirs),
+        log_dirs=list(request.log_dirs) if metadata_version(context.image) >= DIRECTORY_RECORDS_SINCE else [],
     )
 
 
@@ -276,7 +265,10 @@ def register_controller(
     request: ControllerRegistrationRequest, context: DecisionContext
 ) -> Result[Record, ControllerRegistrationResponse]:
     """A controller makes its endpoints known. One that nobody votes for has other voters in its settings."""
-    voters = [voter.node_id for voter in context.config.voters] or [context.config.node_id]
+    if metadata_version(context.image) < CONTROLLER_RECORDS_SINCE:
+        message = f"controllers register from {METADATA_VERSION_FEATURE} {CONTROLLER_RECORDS_SINCE} on"
+        return Result(ControllerRegistrationResponse(error_code=ErrorCode.UNSUPPORTED_VERSION, error_message=message))
+    voters = context.voter_ids
     if request.controller_id not in voters:
         listed = ", ".join(map(str, voters))
         message = (

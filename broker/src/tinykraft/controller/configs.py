@@ -22,7 +22,9 @@ from tinykraft.config.later import DYNAMIC_TUNING, LATER, TUNING
 from tinykraft.config.setting import Setting
 from tinykraft.controller.context import DecisionContext
 from tinykraft.core import Result
+from tinykraft.metadata.features import has_elr, metadata_version
 from tinykraft.metadata.image import BROKER_RESOURCE, TOPIC_RESOURCE
+from tinykraft.metadata.records import ELR_RECORDS_SINCE
 
 MIN_INSYNC_REPLICAS = "min.insync.replicas"
 
@@ -54,7 +56,8 @@ def alter_configs(
         except KafkaError as error:
             answer.error_code, answer.error_message = error.code, error.message
         answers.append(answer)
-    records += _forgotten_elrs(records)
+    if metadata_version(context.image) >= ELR_RECORDS_SINCE:
+        records += _forgotten_elrs(records)
     return Result(IncrementalAlterConfigsResponse(responses=answers), [] if request.validate_only else records)
 
 
@@ -119,7 +122,8 @@ def _alter(resource: AlterConfigsResource, context: DecisionContext) -> list[Rec
     for item in resource.configs:
         value = after[item.name] = _new_value(kind, item, current, context)
         if value != current.get(item.name):
-            _check_minimum(kind, name, item.name, value)
+            if has_elr(context.image):
+                _check_minimum(kind, name, item.name, value)
             changed.append(ConfigRecord(resource_type=kind, resource_name=name, name=item.name, value=value))
     settings = {key: value for key, value in after.items() if value is not None}
     if kind == TOPIC_RESOURCE:

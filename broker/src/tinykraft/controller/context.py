@@ -43,6 +43,11 @@ class DecisionContext:
         return self.image.config(BROKER_RESOURCE, "")
 
     @property
+    def voter_ids(self) -> list[int]:
+        """The nodes of the metadata quorum."""
+        return [voter.node_id for voter in self.config.voters] or [self.config.node_id]
+
+    @property
     def usable_brokers(self) -> list[int]:
         """Ids of registered brokers that may hold new replicas."""
         return sorted(b.broker_id for b in self.image.brokers.values() if not b.in_controlled_shutdown)

@@ -19,13 +19,17 @@ from tinykraft_wire.protocol.types import UUID, ZERO_UUID
 from tinykraft.controller.context import DecisionContext
 from tinykraft.controller.elections import change_partition, is_active
 from tinykraft.core import Result
+from tinykraft.metadata.features import metadata_version
 from tinykraft.metadata.image import PartitionImage, TopicImage
+from tinykraft.metadata.records import DIRECTORY_RECORDS_SINCE
 
 
 def assign_replicas(
     request: AssignReplicasToDirsRequest, context: DecisionContext
 ) -> Result[Record, AssignReplicasToDirsResponse]:
     """Each replica is decided on its own; a broker with another epoch than it is registered under is refused as a whole."""
+    if metadata_version(context.image) < DIRECTORY_RECORDS_SINCE:
+        return Result(AssignReplicasToDirsResponse(error_code=ErrorCode.UNSUPPORTED_VERSION))
     broker = context.image.brokers.get(request.broker_id)
     if broker is None or broker.epoch != request.broker_epoch:
         return Result(AssignReplicasToDirsResponse(error_code=ErrorCode.STALE_BROKER_EPOCH))

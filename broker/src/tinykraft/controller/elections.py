@@ -3,7 +3,8 @@
 A leader comes from the ISR in the order of the replicas; when the ISR is empty, from the eligible leader replicas (KIP-966);
 then the last known leader when no replica is eligible, and any live replica only if unclean elections are allowed. In the last
 two cases a replica with a more complete log takes its place (`recovery`).
-Below the minimum ISR, replicas that leave it join the ELR. Source: ``PartitionChangeBuilder``, ``ReplicationControlManager``.
+Below the minimum ISR, replicas that leave it join the ELR. Where that feature is off, the last replica stays in the ISR.
+Source: ``PartitionChangeBuilder``, ``ReplicationControlManager``.
 Not done: reassignments, log directories of their own.
 """
 
@@ -16,6 +17,7 @@ from tinykraft_wire.protocol.messages.metadata_records import PartitionChangeRec
 from tinykraft.config import TopicConfig
 from tinykraft.controller import recovery
 from tinykraft.controller.context import DecisionContext
+from tinykraft.metadata.features import has_elr
 from tinykraft.metadata.image import NO_LEADER, TOPIC_RESOURCE, PartitionImage, TopicImage
 
 RECOVERED, RECOVERING = 0, 1
@@ -50,7 +52,10 @@ class PartitionChange:
         unclean_shutdowns: Replicas = (),
         leader_recovery_state: int | None = None,
         improve: Callable[[int], int] = lambda replica: replica,
+        with_elr: bool = True,
     ) -> None:
+        # A partition whose ISR became empty before the feature was turned off has nothing else to elect from.
+        self._with_elr = with_elr or not before.isr
         self._improve = improve
         self._before = before
         self._minimum = min(min_insync_replicas, len(before.replicas))
@@ -71,7 +76,7 @@ class PartitionChange:
             self._install(made, leader, unclean=unclean)
         if self._elr != before.elr:
             made.eligible_leader_replicas = list(self._elr)
-        if made.isr is None and self._isr != before.isr:
+        if made.isr is None and self._isr != before.isr and (self._isr or self._with_elr):
             made.isr = list(self._isr)
         self._note_last_leader(made)
         if made.leader_recovery_state == NO_STATE_CHANGE and self._recovery_state != before.leader_recovery_state:
@@ -80,7 +85,7 @@ class PartitionChange:
 
     def _fill_elr(self) -> None:
         """Below the minimum ISR the high watermark does not advance, so a replica that leaves now has all committed records."""
-        if len(self._isr) >= self._minimum:
+        if len(self._isr) >= self._minimum or not self._with_elr:
             self._elr = ()
             return
         candidates = dict.fromkeys((*self._elr, *self._before.isr))
@@ -113,7 +118,7 @@ class PartitionChange:
     def _can_elect_last_known_leader(self) -> bool:
         """No replica is eligible: the last known leader is the best choice."""
         known = self._before.last_known_elr
-        return not self._elr and not self._isr and len(known) == 1 and self._acceptable(known[0])
+        return self._with_elr and not self._elr and not self._isr and len(known) == 1 and self._acceptable(known[0])
 
     def _install(self, made: PartitionChangeRecord, leader: int, *, unclean: bool) -> None:
         if leader in self._elr:
@@ -129,7 +134,7 @@ class PartitionChange:
 
     def _note_last_leader(self, made: PartitionChangeRecord) -> None:
         known = self._before.last_known_elr
-        if made.leader == NO_LEADER and not known:
+        if made.leader == NO_LEADER and not known and self._with_elr:
             made.last_known_elr = [self._before.leader]
         elif made.leader >= 0 and known:
             made.last_known_elr = []
@@ -170,6 +175,7 @@ def change_partition(
         unclean_shutdowns=unclean_shutdowns,
         leader_recovery_state=leader_recovery_state,
         improve=improve,
+        with_elr=has_elr(context.image),
     )
     return change.record(topic, index)
 

@@ -7,7 +7,7 @@ image when it becomes active again. Source: ``QuorumController``.
 
 import contextlib
 import logging
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 from uuid import UUID
@@ -30,14 +30,16 @@ from tinykraft_wire.protocol.messages.delete_topics import DeleteTopicsRequest
 from tinykraft_wire.protocol.messages.elect_leaders import ElectLeadersRequest
 from tinykraft_wire.protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest
 from tinykraft_wire.protocol.messages.unregister_broker import UnregisterBrokerRequest, UnregisterBrokerResponse
+from tinykraft_wire.protocol.messages.update_features import UpdateFeaturesRequest
 
 from tinykraft.clock.port import Clock, Timer
 from tinykraft.clock.randomness import Randomness
 from tinykraft.config import BrokerConfig
-from tinykraft.controller import brokers, configs, directories, elections, isr, leaders, topics
+from tinykraft.controller import brokers, configs, directories, elections, features, isr, leaders, topics
 from tinykraft.controller.context import DecisionContext, Wait
 from tinykraft.controller.sessions import BrokerSession, BrokerSessions
 from tinykraft.core import Result
+from tinykraft.metadata.features import NEWEST_LEVELS, metadata_version
 from tinykraft.metadata.image import MetadataImage
 from tinykraft.metadata.records import NO_OP, decode_record, encode_record, is_no_op
 from tinykraft.raft.driver import RaftDriver
@@ -65,6 +67,7 @@ DECISIONS: dict[type[Request], tuple[Decide, Refuse]] = {
     IncrementalAlterConfigsRequest: (configs.alter_configs, configs.refuse_alter),
     AlterConfigsRequest: (configs.replace_configs, configs.refuse_replace),
     ElectLeadersRequest: (leaders.elect_leaders, leaders.refuse_elections),
+    UpdateFeaturesRequest: (features.update_features, features.refuse_update),
     ControllerRegistrationRequest: (brokers.register_controller, _refusing(ControllerRegistrationResponse)),
     UnregisterBrokerRequest: (brokers.unregister, _refusing(UnregisterBrokerResponse)),
     AlterPartitionRequest: (isr.alter_partition, _refusing(AlterPartitionResponse)),
@@ -92,7 +95,10 @@ def is_undecided(response: Response) -> bool:
 
 
 class ControllerManager:
-    """See the module. It listens to the Raft driver. `on_active` is called when this controller begins to decide."""
+    """See the module. It listens to the Raft driver. `on_active` is called when this controller begins to decide.
+
+    `first_levels`: the feature levels that it gives to an empty metadata log.
+    """
 
     def __init__(
         self,
@@ -103,6 +109,7 @@ class ControllerManager:
         driver: RaftDriver,
         *,
         on_active: Callable[[], None],
+        first_levels: Mapping[str, int] = NEWEST_LEVELS,
     ) -> None:
         self._config = config
         self._cluster_id = cluster_id
@@ -110,6 +117,7 @@ class ControllerManager:
         self._randomness = randomness
         self._driver = driver
         self._on_active = on_active
+        self._first_levels = first_levels
         self._committed = MetadataImage()
         self._image = self._committed
         self._sessions = BrokerSessions(config.broker_session_timeout_ms)
@@ -142,7 +150,7 @@ class ControllerManager:
     def _activate(self, epoch: int) -> None:
         """Nothing is decided before that is agreed on which everybody must know; a full disk makes it wait."""
         self._image = self._committed
-        if not self._append_own(brokers.activation_records(self._image, self._config)):
+        if not self._append_own(brokers.activation_records(self._image, self._config, self._first_levels)):
             again = self._clock.monotonic_ms() + ACTIVATE_AGAIN_MS
             self._timers["activate"] = self._clock.call_at(again, lambda: self._activate(epoch))
             return
@@ -224,7 +232,8 @@ class ControllerManager:
 
     def _append(self, records: Sequence[Record], done: Callable[[ErrorCode], None]) -> None:
         unclean = leaders.unclean_elections(records, self._context())
-        last_offset = self._driver.append([encode_record(record) for record in records], done)
+        level = metadata_version(self._image)
+        last_offset = self._driver.append([encode_record(record, level) for record in records], done)
         self._image = self._image.apply(records, last_offset)
         self.unclean_elections += len(unclean)
         for election in unclean:

@@ -11,6 +11,8 @@ from tinykraft_wire.protocol.types import UUID, ZERO_UUID
 from tinykraft.clock.randomness import Randomness
 from tinykraft.controller.context import DecisionContext
 from tinykraft.controller.elections import is_active
+from tinykraft.metadata.features import metadata_version
+from tinykraft.metadata.records import DIRECTORY_RECORDS_SINCE
 
 
 def place(context: DecisionContext, partitions: int, replication_factor: int) -> list[list[int]]:
@@ -79,6 +81,7 @@ def new_partition(context: DecisionContext, topic_id: UUID, index: int, replicas
             f"All brokers specified in the manual partition assignment for partition {index} are fenced or in controlled "
             "shutdown.",
         )
+    has_directories = metadata_version(context.image) >= DIRECTORY_RECORDS_SINCE
     return PartitionRecord(
         partition_id=index,
         topic_id=topic_id,
@@ -87,7 +90,7 @@ def new_partition(context: DecisionContext, topic_id: UUID, index: int, replicas
         leader=isr[0],
         leader_epoch=0,
         partition_epoch=0,
-        directories=[_directory(context, broker_id) for broker_id in replicas],
+        directories=[_directory(context, broker_id) for broker_id in replicas] if has_directories else [],
     )
 
 

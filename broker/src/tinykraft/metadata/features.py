@@ -4,15 +4,39 @@ Transactions work at every `transaction.version`: 1 selects the flexible records
 the protocol of KIP-890. They need every broker, since any of them may come to lead a partition of a transaction.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from tinykraft.metadata.image import FeatureRange, MetadataImage
-from tinykraft.metadata.records import TRANSACTION_FEATURE
+from tinykraft.metadata.records import (
+    ELR_FEATURE,
+    METADATA_VERSION,
+    METADATA_VERSION_FEATURE,
+    SUPPORTED_FEATURES,
+    TRANSACTION_FEATURE,
+)
+
+# What a new cluster begins with.
+NEWEST_LEVELS = {name: highest for name, (_, highest) in SUPPORTED_FEATURES.items() if highest}
+
+
+def within_support(levels: Mapping[str, int]) -> dict[str, int]:
+    """These levels as far as this release has them, without the features that are off."""
+    return {name: min(level, NEWEST_LEVELS[name]) for name, level in levels.items() if level > 0 and name in NEWEST_LEVELS}
 
 
 def supported_levels(features: Iterable[FeatureRange], name: str) -> tuple[int, int]:
     """The lowest and highest level that a node has registered; one that does not know the feature supports only 0."""
     return next(((one.lowest, one.highest) for one in features if one.name == name), (0, 0))
+
+
+def metadata_version(image: MetadataImage) -> int:
+    """The finalised `metadata.version`; the newest one while the log is empty."""
+    return image.features.get(METADATA_VERSION_FEATURE, METADATA_VERSION)
+
+
+def has_elr(image: MetadataImage) -> bool:
+    """Whether partitions have eligible leader replicas (KIP-966); they do while the log is empty."""
+    return not image.features or ELR_FEATURE in image.features
 
 
 def transaction_version(image: MetadataImage) -> int:

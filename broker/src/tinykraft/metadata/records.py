@@ -1,8 +1,9 @@
 """Metadata records as bytes: frame version, record type, version, message. Source: ``AbstractApiMessageSerde``.
 
-Which version of a record is written follows from the finalised metadata.version (`RECORD_VERSIONS`, for 4.3-IV0).
+Which version of a record is written follows from the finalised metadata.version, so that every node of the cluster can read it.
 """
 
+from bisect import bisect_right
 from collections.abc import Sequence
 
 from tinykraft_wire.protocol import codec
@@ -26,23 +27,36 @@ SUPPORTED_FEATURES = {
     TRANSACTION_FEATURE: (0, TRANSACTION_VERSION),
     ELR_FEATURE: (0, ELR_VERSION),
 }
+# The metadata versions from which controllers register, replicas have log directories, and partitions an ELR.
+CONTROLLER_RECORDS_SINCE, DIRECTORY_RECORDS_SINCE, ELR_RECORDS_SINCE = 15, 17, 23
 TYPES: dict[int, type[Record]] = {
     cls.API_KEY: cls for cls in vars(records).values() if isinstance(cls, type) and issubclass(cls, Record) and cls is not Record
 }
-RECORD_VERSIONS = {
-    records.RegisterBrokerRecord: 4,
-    records.BrokerRegistrationChangeRecord: 3,
-    records.PartitionRecord: 2,
-    records.PartitionChangeRecord: 2,
+# For each version of a record after its first: the metadata version from which it is written.
+VERSIONS_SINCE: dict[type[Record], tuple[int, ...]] = {
+    records.RegisterBrokerRecord: (7, 8, DIRECTORY_RECORDS_SINCE, 30),
+    records.BrokerRegistrationChangeRecord: (7, DIRECTORY_RECORDS_SINCE, 30),
+    records.PartitionRecord: (DIRECTORY_RECORDS_SINCE, ELR_RECORDS_SINCE),
+    records.PartitionChangeRecord: (DIRECTORY_RECORDS_SINCE, ELR_RECORDS_SINCE),
 }
+RECORD_VERSIONS = {cls: len(since) for cls, since in VERSIONS_SINCE.items()}
 
 
-def encode_record(record: Record) -> bytes:
+def encode_record(record: Record, metadata_version: int = METADATA_VERSION) -> bytes:
     """The value of a record in `__cluster_metadata`; its key is null."""
     cls = type(record)
-    version = RECORD_VERSIONS.get(cls, cls.VERSIONS[0])
+    if cls not in VERSIONS_SINCE:
+        return _encode(record, cls.VERSIONS[0])
+    try:
+        return _encode(record, bisect_right(VERSIONS_SINCE[cls], metadata_version))
+    except codec.UnsupportedField:
+        # Earlier releases wrote the newest records at any metadata version; what these said must not be lost.
+        return _encode(record, RECORD_VERSIONS[cls])
+
+
+def _encode(record: Record, version: int) -> bytes:
     out = bytearray()
-    for number in (FRAME_VERSION, cls.API_KEY, version):
+    for number in (FRAME_VERSION, record.API_KEY, version):
         write_uvarint(out, number)
     for part in codec.encode(record, version):
         out += part

@@ -21,6 +21,7 @@ from tinykraft_wire.protocol.messages.metadata_records import (
     TopicRecord,
 )
 
+from tinykraft.metadata.features import metadata_version
 from tinykraft.metadata.image import BrokerImage, ControllerImage, MetadataImage, PartitionImage, TopicImage
 from tinykraft.metadata.records import METADATA_VERSION_FEATURE, encode_record
 
@@ -50,7 +51,7 @@ def image_records(image: MetadataImage) -> Iterator[Record]:
 def image_batches(image: MetadataImage) -> Iterator[list[bytes]]:
     """The records as they stand in the log, some at a time."""
     records = image_records(image)
-    while batch := [encode_record(record) for record in islice(records, BATCH_RECORDS)]:
+    while batch := [encode_record(record, metadata_version(image)) for record in islice(records, BATCH_RECORDS)]:
         yield batch
 
 

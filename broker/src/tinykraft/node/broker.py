@@ -29,6 +29,7 @@ from tinykraft.metadata.publisher import MetadataPublisher
 from tinykraft.metadata.snapshot import image_batches
 from tinykraft.metadata.topic_names import CLUSTER_METADATA, CONSUMER_OFFSETS
 from tinykraft.network.port import Network
+from tinykraft.node.bootstrap import read_bootstrap
 from tinykraft.node.controller_channel import ControllerChannel
 from tinykraft.node.disk_watch import DiskWatch
 from tinykraft.node.doors import Doors
@@ -144,7 +145,13 @@ class Broker:
             snapshot=lambda: image_batches(self.metadata.image),
         )
         self.controller = ControllerManager(
-            config, cluster_id, world.clock, world.randomness, self.driver, on_active=self._controller_active
+            config,
+            cluster_id,
+            world.clock,
+            world.randomness,
+            self.driver,
+            on_active=self._controller_active,
+            first_levels=read_bootstrap(world.storage, config.log_directory),
         )
         self.channel = ControllerChannel(
             world.network,

@@ -5,12 +5,14 @@ Source: ``StorageTool``, ``MetaPropertiesEnsemble``.
 
 import logging
 import uuid
+from collections.abc import Mapping
 
 from tinykraft_wire.protocol.types import uuid_to_base64
 
 from tinykraft.clock.randomness import Randomness
 from tinykraft.log.log_manager import LogManager
 from tinykraft.log.properties import DirectoryError, MetaProperties
+from tinykraft.node.bootstrap import write_bootstrap
 from tinykraft.storage.port import Storage
 
 log = logging.getLogger("tinykraft.node")
@@ -29,8 +31,16 @@ def check_cluster_id(cluster_id: str) -> str:
     return cluster_id
 
 
-def format_directory(logs: LogManager, storage: Storage, cluster_id: str, node_id: int, randomness: Randomness) -> MetaProperties:
-    """Write the identity of an empty directory. DirectoryError when there is something in it."""
+def format_directory(
+    logs: LogManager,
+    storage: Storage,
+    cluster_id: str,
+    node_id: int,
+    randomness: Randomness,
+    *,
+    levels: Mapping[str, int] | None = None,
+) -> MetaProperties:
+    """Write the identity of an empty directory, and the feature `levels` if chosen. DirectoryError when it is not empty."""
     if logs.meta is not None:
         raise DirectoryError(f"{logs.directory} is already formatted for cluster {logs.meta.cluster_id}")
     found = [name for name in storage.list_directory(logs.directory) if name not in HARMLESS]
@@ -39,6 +49,8 @@ def format_directory(logs: LogManager, storage: Storage, cluster_id: str, node_i
             f"{logs.directory} has no {MetaProperties.FILE} and is not empty (it holds {found[0]}); choose an empty directory"
         )
     meta = MetaProperties(check_cluster_id(cluster_id), node_id, randomness.uuid4())
+    if levels is not None:
+        write_bootstrap(storage, logs.directory, levels)
     logs.format(meta)
     return meta
 

@@ -15,8 +15,9 @@ from tinykraft_wire.protocol.messages.broker_registration import BrokerRegistrat
 from tinykraft.clock.port import Clock, Timer
 from tinykraft.config import BrokerConfig
 from tinykraft.log.properties import MetaProperties
+from tinykraft.metadata.features import metadata_version
 from tinykraft.metadata.image import MetadataImage
-from tinykraft.metadata.records import SUPPORTED_FEATURES
+from tinykraft.metadata.records import CONTROLLER_RECORDS_SINCE, SUPPORTED_FEATURES
 from tinykraft.server.services import Controller
 
 log = logging.getLogger("tinykraft.node")
@@ -105,7 +106,7 @@ class ControllerRegistration:
 
     def follow(self, before: MetadataImage, after: MetadataImage) -> None:
         """Ask to be registered, unless this life of the controller is, or has asked already."""
-        if self._asked or self._stopped:
+        if self._asked or self._stopped or metadata_version(after) < CONTROLLER_RECORDS_SINCE:
             return
         request = self._request()
         known = after.controllers.get(request.controller_id)

@@ -96,33 +96,38 @@ class SnapshotStore:
 
     def values(self, snapshot: EpochEnd) -> Iterator[list[bytes]]:
         """The values of the records, a list for each batch. DirectoryError names a damaged file."""
-        file = self._storage.open(self.path(snapshot))
-        try:
-            for batch in self._batches(file):
-                header = read_header(batch)
-                check_crc(batch, header)
-                if not header.is_control:
-                    yield [record.value or b"" for record in iter_records(batch, header)]
-        except CorruptBatch as error:
-            raise DirectoryError(
-                f"the snapshot {file.path} is damaged ({error}); remove it when the other controllers have it, or restore it"
-            ) from error
-        finally:
-            file.close()
+        return read_values(self._storage, self.path(snapshot))
 
-    @staticmethod
-    def _batches(file: File) -> Iterator[memoryview]:
-        position, window = 0, memoryview(b"")
-        while position + len(window) < file.size or window:
+
+def read_values(storage: Storage, path: str) -> Iterator[list[bytes]]:
+    """As `SnapshotStore.values`, of any file in this format."""
+    file = storage.open(path)
+    try:
+        for batch in _batches(file):
+            header = read_header(batch)
+            check_crc(batch, header)
+            if not header.is_control:
+                yield [record.value or b"" for record in iter_records(batch, header)]
+    except CorruptBatch as error:
+        raise DirectoryError(
+            f"the snapshot {file.path} is damaged ({error}); remove it when the other controllers have it, or restore it"
+        ) from error
+    finally:
+        file.close()
+
+
+def _batches(file: File) -> Iterator[memoryview]:
+    position, window = 0, memoryview(b"")
+    while position + len(window) < file.size or window:
+        size = peek_size(window)
+        if size is None or size > len(window):
+            window = memoryview(file.pread(max(READ_BYTES, size or 0), position))
             size = peek_size(window)
-            if size is None or size > len(window):
-                window = memoryview(file.pread(max(READ_BYTES, size or 0), position))
-                size = peek_size(window)
-                if size is None or not 0 < size <= len(window):
-                    raise CorruptBatch(f"no whole batch at position {position}")
-            yield window[:size]
-            position += size
-            window = window[size:]
+            if size is None or not 0 < size <= len(window):
+                raise CorruptBatch(f"no whole batch at position {position}")
+        yield window[:size]
+        position += size
+        window = window[size:]
 
 
 class SnapshotWriter:

@@ -84,6 +84,7 @@ TABLE = (
     Api(ApiKey.END_QUORUM_EPOCH, 0, 1, 1, NODES),
     Api(ApiKey.DESCRIBE_QUORUM, 0, 2, 0, BOTH),
     Api(ApiKey.ALTER_PARTITION, 2, 3, 0, NODES),
+    Api(ApiKey.UPDATE_FEATURES, 0, 2, 0, BOTH),
     Api(ApiKey.ENVELOPE, 0, 0, 0, NODES),
     Api(ApiKey.FETCH_SNAPSHOT, 0, 1, 0, NODES),
     Api(ApiKey.DESCRIBE_CLUSTER, 0, 2, 0, BOTH),

@@ -1,0 +1,57 @@
+"""`--feature` and `--release-version`, as `tinykraft features` and `tinykraft format` read them. UsageError in Kafka's words."""
+
+import re
+from collections.abc import Iterable
+
+from tinykraft.cli.failures import UsageError
+from tinykraft.metadata.features import within_support
+from tinykraft.metadata.records import METADATA_VERSION, METADATA_VERSION_FEATURE, SUPPORTED_FEATURES
+from tinykraft.metadata.releases import FEATURES, level_of_release, levels_of_release, unmet_dependency
+
+# A level travels as 16 bits with a sign.
+LEVELS = range(-(1 << 15), 1 << 15)
+NAME_BYTES_MAX = 249
+
+
+def release_level(text: str) -> int:
+    """The metadata version of a release."""
+    try:
+        return level_of_release(text)
+    except ValueError as error:
+        raise UsageError(str(error)) from None
+
+
+def named_levels(pairs: Iterable[str]) -> dict[str, int]:
+    """`name=level` options as a mapping."""
+    levels: dict[str, int] = {}
+    for pair in pairs:
+        name, separator, text = (part.strip() for part in pair.partition("="))
+        if not separator:
+            raise UsageError(f"Can't parse feature=level string {pair}: equals sign not found.")
+        if not re.fullmatch(r"[+-]?[0-9]{1,9}", text) or int(text) not in LEVELS:
+            raise UsageError(f"Can't parse feature=level string {pair}: unable to parse {text} as a short.")
+        if not name or not name.isprintable() or len(name.encode()) > NAME_BYTES_MAX:
+            raise UsageError(f"{name!r} is not the name of a feature, such as {METADATA_VERSION_FEATURE}")
+        if name in levels:
+            raise UsageError(f"Feature {name} was specified more than once.")
+        levels[name] = int(text)
+    return levels
+
+
+def first_levels(release: str | None, pairs: Iterable[str]) -> dict[str, int]:
+    """What a new cluster is to begin with: the levels of a release as far as they are built, and over them the named ones."""
+    named = named_levels(pairs)
+    for name, level in named.items():
+        if name not in SUPPORTED_FEATURES and name not in FEATURES:
+            raise UsageError(f"Unsupported feature: {name}. Supported features are: {', '.join(sorted(SUPPORTED_FEATURES))}")
+        lowest, highest = SUPPORTED_FEATURES.get(name, (0, 0))
+        if not lowest <= level <= highest:
+            raise UsageError(f"--feature {name}={level} is not supported: this release has the levels {lowest} to {highest}")
+    if release is not None and METADATA_VERSION_FEATURE in named:
+        raise UsageError(f"Use --release-version instead of --feature {METADATA_VERSION_FEATURE}=X to avoid ambiguity.")
+    version = named.get(METADATA_VERSION_FEATURE, METADATA_VERSION) if release is None else release_level(release)
+    levels = within_support(levels_of_release(version) | named)
+    for name in levels:
+        if (reason := unmet_dependency(name, levels)) is not None:
+            raise UsageError(reason)
+    return levels

@@ -1,0 +1,153 @@
+"""Decisions about feature levels: those of a new cluster, and UpdateFeatures.
+
+Invariant: every registered broker and every voter supports every finalised level. So a level rises only when an operator asks
+for it; the older release cannot register afterwards (docs/adr/0053). Source: ``FeatureControlManager``.
+"""
+
+import logging
+from collections.abc import Iterator, Mapping
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.message import Record
+from tinykraft_wire.protocol.messages.broker_registration import BrokerRegistrationRequest
+from tinykraft_wire.protocol.messages.metadata_records import ConfigRecord, FeatureLevelRecord
+from tinykraft_wire.protocol.messages.update_features import (
+    FeatureUpdateKey,
+    UpdatableFeatureResult,
+    UpdateFeaturesRequest,
+    UpdateFeaturesResponse,
+    UpgradeType,
+)
+
+from tinykraft.config import BrokerConfig
+from tinykraft.controller.configs import MIN_INSYNC_REPLICAS
+from tinykraft.controller.context import DecisionContext
+from tinykraft.core import Result
+from tinykraft.metadata.features import metadata_version, supported_levels, transaction_version
+from tinykraft.metadata.image import BROKER_RESOURCE, MetadataImage
+from tinykraft.metadata.records import (
+    CONTROLLER_RECORDS_SINCE,
+    ELR_FEATURE,
+    METADATA_VERSION_FEATURE,
+    SUPPORTED_FEATURES,
+    TRANSACTION_FEATURE,
+)
+from tinykraft.metadata.releases import CHANGED_RECORDS, FEATURES, KRAFT_FEATURE, unmet_dependency
+from tinykraft.metadata.topic_names import TRANSACTION_STATE
+
+log = logging.getLogger("tinykraft.controller")
+ALL_FAILED = "The update failed for all features since the following feature had an error: "
+# An envelope is refused like this by a controller that does not know the request in it.
+TOO_OLD = "the release of the active controller cannot change feature levels: restart every node on this release first"
+
+
+def level_records(levels: Mapping[str, int]) -> list[Record]:
+    """The metadata version first, as the others depend on it. The quorum keeps kraft.version in records of its own."""
+    names = sorted(levels.keys() - {KRAFT_FEATURE}, key=lambda name: (name != METADATA_VERSION_FEATURE, name))
+    return [FeatureLevelRecord(name=name, feature_level=levels[name]) for name in names]
+
+
+def one_minimum(image: MetadataImage, config: BrokerConfig) -> list[Record]:
+    """With eligible leader replicas all nodes have to count with one min.insync.replicas, whatever their own files say.
+
+    It is written down once, and changed for all (KIP-966). Source: ``maybeGenerateElrSafetyRecords``.
+    """
+    values: dict[str, str | None] = {}
+    if MIN_INSYNC_REPLICAS not in image.config(BROKER_RESOURCE, ""):
+        values[""] = str(config.value(MIN_INSYNC_REPLICAS))
+    for (kind, broker), settings in sorted(image.configs.items()):
+        if kind == BROKER_RESOURCE and broker and MIN_INSYNC_REPLICAS in settings:
+            values[broker] = None
+    return [
+        ConfigRecord(resource_type=BROKER_RESOURCE, resource_name=broker, name=MIN_INSYNC_REPLICAS, value=value)
+        for broker, value in values.items()
+    ]
+
+
+def room_for_older_voter(request: BrokerRegistrationRequest, context: DecisionContext) -> dict[str, int]:
+    """The levels to take back so that a voter of a release without transactions can join a new cluster.
+
+    The first controller chose the levels before it knew the other voters. Its choice binds only once transactions were used.
+    """
+    image, node_id = context.image, request.broker_id
+    is_new = node_id in context.voter_ids and node_id not in image.brokers and node_id not in image.controllers
+    is_older = all(one.name != TRANSACTION_FEATURE for one in request.features)
+    is_unused = transaction_version(image) and TRANSACTION_STATE not in image.topics
+    return {TRANSACTION_FEATURE: 0} if is_new and is_older and is_unused else {}
+
+
+def update_features(request: UpdateFeaturesRequest, context: DecisionContext) -> Result[Record, UpdateFeaturesResponse]:
+    """All levels change, or none. As in Kafka, `allow_downgrade` of version 0 has no effect: that version only upgrades."""
+    updates = {one.feature: one for one in request.feature_updates}
+    levels = {name: one.max_version_level for name, one in updates.items()}
+    after = {**context.image.features, **levels}
+    for update in updates.values():
+        if (reason := _refusal(update, after, context)) is not None:
+            log.warning("rejected a change of feature levels: %s", reason)
+            return Result(UpdateFeaturesResponse(error_code=ErrorCode.INVALID_UPDATE_VERSION, error_message=ALL_FAILED + reason))
+    results = [UpdatableFeatureResult(feature=name, error_message=None) for name in updates]
+    response = UpdateFeaturesResponse(error_message=None, results=results)
+    if request.validate_only:
+        return Result(response)
+    for name, level in levels.items():
+        if level != (before := context.image.features.get(name, 0)):
+            log.info("changing %s from %d to %d", name, before, level)
+    minimum = one_minimum(context.image, context.config) if levels.get(ELR_FEATURE) else []
+    return Result(response, [*minimum, *level_records(levels)])
+
+
+def refuse_update(request: UpdateFeaturesRequest, error: KafkaError) -> UpdateFeaturesResponse:
+    message = TOO_OLD if error.code is ErrorCode.INVALID_REQUEST else error.message
+    return UpdateFeaturesResponse(error_code=error.code, error_message=message)
+
+
+def _refusal(update: FeatureUpdateKey, after: Mapping[str, int], context: DecisionContext) -> str | None:
+    """The words are Kafka's, since its tools print them."""
+    name, level = update.feature, update.max_version_level
+    before = context.image.features.get(name, 0)
+    if (reason := next(_objections(update, before, after, context), None)) is not None:
+        return f"Invalid update version {level} for feature {name}. {reason}"
+    if name == METADATA_VERSION_FEATURE and any(level < one <= before for one in CHANGED_RECORDS):
+        reason = "Refusing to perform the requested downgrade because it might delete metadata information."
+        if update.upgrade_type == UpgradeType.UNSAFE_DOWNGRADE:
+            reason = "Unsafe metadata downgrade is not supported in this version."
+        return f"Unsupported metadata.version downgrade from {before} to {level}. {reason}"
+    return None
+
+
+def _objections(update: FeatureUpdateKey, before: int, after: Mapping[str, int], context: DecisionContext) -> Iterator[str]:
+    """In Kafka's order."""
+    name, level = update.feature, update.max_version_level
+    if update.upgrade_type not in tuple(UpgradeType):
+        yield "The controller does not support the given upgrade type."
+    if level < 0:
+        yield "A feature version cannot be less than 0."
+    for node, levels in _supported(name, context):
+        if levels is None:
+            yield f"{node} has not registered, and may not support this feature"
+        elif not levels[0] <= level <= levels[1]:
+            shown = "-".join(map(str, dict.fromkeys(levels)))
+            yield f"{node} only supports versions {shown}" if levels[1] else f"{node} does not support this feature."
+    if level < before and update.upgrade_type == UpgradeType.UPGRADE:
+        yield "Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade."
+    if level > before and update.upgrade_type != UpgradeType.UPGRADE:
+        yield "Can't downgrade to a newer version."
+    if name != METADATA_VERSION_FEATURE and name not in FEATURES:
+        yield f"Feature {name} not found."
+    if (reason := unmet_dependency(name, after)) is not None:
+        yield reason
+
+
+def _supported(name: str, context: DecisionContext) -> Iterator[tuple[str, tuple[int, int] | None]]:
+    """Each node and the levels that it supports; None for a voter of which nothing is known. Fenced brokers count."""
+    image, own_id = context.image, context.config.node_id
+    yield f"Local controller {own_id}", SUPPORTED_FEATURES.get(name, (0, 0))
+    for node_id, broker in sorted(image.brokers.items()):
+        yield f"Broker {node_id}", supported_levels(broker.features, name)
+    if metadata_version(image) < CONTROLLER_RECORDS_SINCE:
+        return
+    for node_id in sorted({*image.controllers, *context.voter_ids} - {own_id}):
+        if node_id in image.controllers:
+            yield f"Controller {node_id}", supported_levels(image.controllers[node_id].features, name)
+        else:
+            yield f"controller {node_id}", None

@@ -1,0 +1,50 @@
+"""`bootstrap.checkpoint`: the feature levels that were chosen when a log directory was formatted.
+
+They count only when this node is the first controller of its cluster. The file has the format of a metadata snapshot, and
+`kafka-storage.sh format` writes it too. Source: ``BootstrapDirectory``.
+"""
+
+import logging
+from collections.abc import Mapping
+
+from tinykraft_wire.protocol.codec import MalformedMessage
+from tinykraft_wire.protocol.messages.metadata_records import FeatureLevelRecord
+
+from tinykraft.controller.features import level_records
+from tinykraft.log.properties import DirectoryError
+from tinykraft.metadata.features import NEWEST_LEVELS, within_support
+from tinykraft.metadata.records import METADATA_VERSION_FEATURE, decode_record, encode_record
+from tinykraft.raft.messages import EpochEnd
+from tinykraft.raft.snapshots import SnapshotWriter, read_values
+from tinykraft.storage.port import Storage
+
+log = logging.getLogger("tinykraft.node")
+FILE = "bootstrap.checkpoint"
+
+
+def write_bootstrap(storage: Storage, directory: str, levels: Mapping[str, int]) -> None:
+    """Durably, into a directory that is about to be formatted."""
+    file = storage.open(f"{directory}/{FILE}")
+    try:
+        writer = SnapshotWriter(file, EpochEnd(0, 0), 0, 0)
+        writer.append([encode_record(record) for record in level_records(within_support(levels))])
+        writer.finish()
+        file.fsync()
+    finally:
+        file.close()
+
+
+def read_bootstrap(storage: Storage, directory: str) -> Mapping[str, int]:
+    """The levels of the file, as far as this release has them; its newest ones when there is no file that can be read."""
+    path = f"{directory}/{FILE}"
+    if not storage.exists(path):
+        return NEWEST_LEVELS
+    try:
+        records = [decode_record(value) for values in read_values(storage, path) for value in values]
+    except (DirectoryError, MalformedMessage):
+        records = []
+    levels = {one.name: one.feature_level for one in records if isinstance(one, FeatureLevelRecord)}
+    if not levels.get(METADATA_VERSION_FEATURE):
+        log.warning("%s is damaged; it matters only to a new cluster, which begins with the newest feature levels", path)
+        return NEWEST_LEVELS
+    return within_support(levels)
