@@ -24,6 +24,7 @@ class Gate(StrEnum):
     SHELL = "shell"
     SILENT = "silent"
     FOR_STAFF = "for-staff"
+    MEMBER = FOR_STAFF  # its released name
     BUSY = "busy"
     BROKEN = "broken"
     GUEST = "guest"

@@ -5,10 +5,12 @@ Time and size are linear in the length of the text, whatever is stored: a text t
 
 import re
 from html import escape, unescape
+from typing import TYPE_CHECKING
 
 import nh3
 from django.utils.safestring import SafeString, mark_safe
 from servicekit import excerpts
+from servicekit.aliases import moved
 
 from board_web.pages import direction
 from board_web.pages.markup import masks, parser
@@ -67,3 +69,7 @@ def excerpt(text: str) -> str:
 
     shown = unescape(_TAG.sub(in_place_of, render(text)))
     return excerpts.excerpt(shown.lstrip()) or excerpts.excerpt(direction.one_line(text))
+
+
+if not TYPE_CHECKING:
+    __getattr__ = moved(__name__, HEADING_MAX="board_web.pages.markup.tokens.HEADING_MAX")

@@ -2,13 +2,14 @@
 
 from collections.abc import Callable
 from datetime import date, timedelta
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.utils import timezone
 from django.utils.translation import gettext_lazy as _
 from django.views.decorators.http import require_safe
+from servicekit.aliases import moved
 
 from board_web.accounts.models import User
 from board_web.accounts.selectors import user_by_name
@@ -219,3 +220,7 @@ def popular(request: HttpRequest, day: str | None = None) -> HttpResponse:
         points = LIKE_POINTS * item["like_count"], COMMENT_POINTS * item["comment_count"], item["view_count"]
         item["sum"] = "+".join(map(str, points))
     return render(request, "pages/popular.html", {"items": items, "days": days, "shown": shown, "today": today})
+
+
+if not TYPE_CHECKING:
+    __getattr__ = moved(__name__, NUMBERED_PAGES="board_web.pages.paging.NUMBERED_PAGES")

@@ -1,0 +1,9 @@
+"""Released names are found at their former places."""
+
+from board_web.learn.state import Gate
+from board_web.pages import markdown
+from board_web.pages.views import lists
+
+
+def test_moved_and_renamed_names() -> None:
+    assert (markdown.HEADING_MAX, lists.NUMBERED_PAGES, Gate.MEMBER) == (6, 10, Gate.FOR_STAFF)
