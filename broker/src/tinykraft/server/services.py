@@ -21,6 +21,7 @@ from tinykraft.raft.driver import RaftDriver
 from tinykraft.replication.manager import ReplicaManager
 from tinykraft.server.fetch_sessions import FetchSessions
 from tinykraft.server.producer_ids import ProducerIds
+from tinykraft.server.refusals import Refusals
 
 log = logging.getLogger("tinykraft.connection")
 OnDone = Callable[[Any], None]
@@ -71,6 +72,7 @@ class BrokerServices:
     creating: dict[str, None] = field(default_factory=dict)
     # Topics whose automatic creation failed, and for which that is already logged.
     refused: dict[str, None] = field(default_factory=dict)
+    refused_batches: Refusals = field(default_factory=Refusals)
 
     @property
     def node_id(self) -> int:

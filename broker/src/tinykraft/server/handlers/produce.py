@@ -145,7 +145,8 @@ def _append(
         batch = cast("Buffer", data.records)
         _check(name, batch, request, context)
         info = broker.replicas.append(partition, batch, request.acks)
-    except KafkaError as error:
+    except KafkaError as refusal:
+        error = broker.refused_batches.answer(name, data.index, cast("Buffer", data.records or b""), refusal)
         answer.error_code = error.code
         answer.error_message = error.message
         if isinstance(error, RecordValidationError):

@@ -1,0 +1,52 @@
+"""The last batch that a partition refused to each idempotent producer for a passing reason, such as not being the leader yet.
+
+If the reason passes between two pipelined batches, the second one meets a gap that the broker itself has made. Kafka answers
+OUT_OF_ORDER_SEQUENCE_NUMBER. librdkafka then takes a new epoch and sends everything unanswered again, also what an earlier leader
+has replicated: a duplicate. Here the second batch is refused as the first one was, so that the client retries both in order.
+Invariant: a batch that is sent again with nothing refused right before it gets the true error, so no real gap stays hidden.
+"""
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.record.batch import Buffer, CorruptBatch, add_sequence, read_header
+
+PASSING = frozenset(
+    {
+        ErrorCode.NOT_LEADER_OR_FOLLOWER,
+        ErrorCode.NOT_ENOUGH_REPLICAS,
+        ErrorCode.KAFKA_STORAGE_ERROR,
+    }
+)
+# An entry matters while requests are in flight; beyond this number the oldest is forgotten.
+REMEMBERED_MAX = 10_000
+
+
+class Refusals:
+    """See the module."""
+
+    def __init__(self) -> None:
+        # (topic, partition, producer id, producer epoch) -> the sequence number that follows the refused batch, and the error.
+        self._last: dict[tuple[str, int, int, int], tuple[int, ErrorCode]] = {}
+
+    def __len__(self) -> int:
+        return len(self._last)
+
+    def answer(self, topic: str, index: int, batch: Buffer, error: KafkaError) -> KafkaError:
+        """What the producer is told of a batch that was refused with `error`."""
+        if error.code not in PASSING and error.code is not ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER:
+            return error
+        try:
+            header = read_header(batch)
+        except CorruptBatch:
+            return error
+        if header.producer_id < 0:
+            return error
+        key = (topic, index, header.producer_id, header.producer_epoch)
+        following, code = self._last.pop(key, (None, error.code))
+        if error.code not in PASSING:
+            if header.base_sequence != following:
+                return error
+            error = KafkaError(code, f"the batch before sequence number {following} was refused; send both again")
+        self._last[key] = (add_sequence(header.last_sequence, 1), error.code)
+        if len(self._last) > REMEMBERED_MAX:
+            del self._last[next(iter(self._last))]
+        return error
