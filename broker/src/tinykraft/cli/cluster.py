@@ -26,6 +26,8 @@ NO_LEADER = -1
 BOOTSTRAP_SERVER, BOOTSTRAP_CONTROLLER = "--bootstrap-server", "--bootstrap-controller"
 # Endpoint types of DescribeCluster.
 BROKERS, CONTROLLERS = 1, 2
+# Key types of FindCoordinator.
+GROUP_KEY, TRANSACTION_KEY = 0, 1
 
 
 class Node(NamedTuple):
@@ -158,15 +160,21 @@ class Cluster:
 
         return patiently(find, [ErrorCode.LEADER_NOT_AVAILABLE], RETRY_S)
 
-    # Groups.
+    # Coordinators.
 
     def coordinator_node(self, group: str) -> Node:
         """The broker that coordinates a group; waits while there is none yet."""
+        return self._find_coordinator(GROUP_KEY, group, f"group '{group}'")
 
+    def transaction_coordinator(self, transactional_id: str) -> Node:
+        """As `coordinator_node`, for a transactional id."""
+        return self._find_coordinator(TRANSACTION_KEY, transactional_id, f"transactional id '{transactional_id}'")
+
+    def _find_coordinator(self, key_type: int, key: str, what: str) -> Node:
         def find() -> Node:
-            request = FindCoordinatorRequest(coordinator_keys=[group])
+            request = FindCoordinatorRequest(key_type=key_type, coordinator_keys=[key])
             found: Coordinator = self.any().ask(request, FindCoordinatorResponse).coordinators[0]
-            check(found.error_code, f"group '{group}'", found.error_message)
+            check(found.error_code, what, found.error_message)
             return Node(found.node_id, found.host, found.port)
 
         return patiently(find, STALE_COORDINATOR, RETRY_S)

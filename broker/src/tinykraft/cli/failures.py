@@ -39,6 +39,10 @@ MEANINGS = {
     ErrorCode.REQUEST_TIMED_OUT: "The request timed out.",
     ErrorCode.INVALID_RECORD: "This record has failed the validation on the broker and hence will be rejected.",
     ErrorCode.INVALID_TIMESTAMP: "The timestamp of the message is out of acceptable range.",
+    ErrorCode.TRANSACTIONAL_ID_NOT_FOUND: "The transactionalId could not be found.",
+    ErrorCode.INVALID_PRODUCER_EPOCH: "Producer attempted to produce with an old epoch.",
+    ErrorCode.TRANSACTION_COORDINATOR_FENCED: "The partition has a marker of a later coordinator epoch.",
+    ErrorCode.INVALID_REGULAR_EXPRESSION: "The regular expression is not valid.",
 }
 
 

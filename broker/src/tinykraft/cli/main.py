@@ -19,6 +19,7 @@ COMMANDS = {
     "leader-election": "elect leaders: preferred replicas, or any",
     "get-offsets": "print the offsets of partitions, the latest or at a time",
     "delete-records": "delete records before an offset",
+    "transactions": "list, describe and abort transactions",
 }
 
 
