@@ -140,6 +140,7 @@ def test_what_each_listener_serves() -> None:
 
 # What `tinykraft start` loads before the first request: parts and codecs of what a node does by itself, and no handler.
 MESSAGES_AT_START = {
+    "add_partitions_to_txn",
     "allocate_producer_ids",
     "alter_configs",
     "alter_partition",
@@ -172,6 +173,7 @@ MESSAGES_AT_START = {
     "offset_fetch",
     "raft_records",
     "sync_group",
+    "transaction_records",
     "unregister_broker",
     "update_features",
     "update_raft_voter",
@@ -191,6 +193,7 @@ PARTS_AT_START = {
     "tinykraft.server.connection_quotas",
     "tinykraft.server.fetch_sessions",
     "tinykraft.server.frames",
+    "tinykraft.server.local",
     "tinykraft.server.metrics_listener",
     "tinykraft.server.producer_ids",
     "tinykraft.server.request_budget",
@@ -198,6 +201,7 @@ PARTS_AT_START = {
     "tinykraft.server.responses",
     "tinykraft.server.services",
     "tinykraft.server.transfer",
+    "tinykraft.server.verifier",
     "tinykraft.storage.page_cache",
     "tinykraft.storage.port",
     "tinykraft.storage.real",

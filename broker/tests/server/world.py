@@ -18,7 +18,7 @@ from tinykraft.network.port import ProtocolFactory
 from tinykraft.node.broker import Broker, World
 from tinykraft.replication.partition import Partition
 from tinykraft.server.api_table import BY_KEY
-from tinykraft.server.services import DEFERRED, NO_RESPONSE, RequestContext
+from tinykraft.server.services import DEFERRED, NO_RESPONSE, RequestContext, Waiting
 from tinykraft.storage.simulated import SimulatedStorage
 from tinykraft_wire.protocol import codec
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -148,13 +148,18 @@ class Node:
         known = peers if peers is not None else []
         asked = Asked(RequestContext(chosen, client_id, "127.0.0.1", listener, answer, is_peer=known.append), answers)
         data = b"".join(codec.encode(request, chosen))
-        reply = api.handler(codec.decode(type(request), chosen, data), asked.context, self.services)
-        if isinstance(reply, Generator):
-            reply = finish(reply)
-        if reply is NO_RESPONSE:
-            asked.silent = True
-        elif reply is not DEFERRED:
-            answer(reply)
+
+        def take(reply: Any) -> None:
+            if isinstance(reply, Generator):
+                reply = finish(reply)
+            if isinstance(reply, Waiting):
+                reply.on_over = lambda: take(reply.steps)
+            elif reply is NO_RESPONSE:
+                asked.silent = True
+            elif reply is not DEFERRED:
+                answer(reply)
+
+        take(api.handler(codec.decode(type(request), chosen, data), asked.context, self.services))
         return asked
 
     def ask(self, request: Request, version: int | None = None, *, listener: str = "PLAINTEXT", client_id: str = "test") -> Any:

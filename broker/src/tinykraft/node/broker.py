@@ -52,6 +52,7 @@ from tinykraft.server.fetch_sessions import FetchSessions
 from tinykraft.server.local import run_locally
 from tinykraft.server.producer_ids import ProducerIds
 from tinykraft.server.services import BrokerServices
+from tinykraft.server.verifier import Verifier
 from tinykraft.storage.port import Storage
 
 log = logging.getLogger("tinykraft.node")
@@ -218,6 +219,7 @@ class Broker:
             on_peer_lost=self._peer_lost,
             in_doubt=self.doors.in_doubt,
         )
+        self.services.verifier = Verifier(config, world.clock, self.metadata, replicas, self.peers)
         self.acceptor = Acceptor(config, world.clock, world.network, self.services)
         cleaner = LogCleaner(self.logs, self._slices, {CLUSTER_METADATA, CONSUMER_OFFSETS}, replicas.is_under_replicated)
         self.upkeep = Upkeep(config, world.clock, self.logs, replicas, cleaner)
@@ -317,6 +319,7 @@ class Broker:
             changed = self.config.changed_by(dynamic)
             self.upkeep.reconfigure(changed)
             self.acceptor.reconfigure(changed)
+            self.services.verifier.reconfigure(changed)
 
     # Nodes that are gone.
 

@@ -10,6 +10,7 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Iterator
+from functools import partial
 from types import GeneratorType
 from typing import Protocol
 
@@ -32,7 +33,7 @@ from tinykraft.server.frames import FrameReader
 from tinykraft.server.request_budget import Budget, Share
 from tinykraft.server.requests import FETCH_FOLLOWER, read_request
 from tinykraft.server.responses import LONG_ARRAY_MIN, ResponseQueue, Slot, framed, framed_in_steps
-from tinykraft.server.services import NO_RESPONSE, BrokerServices, CloseConnection, Reply, RequestContext, closing_reason
+from tinykraft.server.services import NO_RESPONSE, BrokerServices, CloseConnection, Reply, RequestContext, Waiting, closing_reason
 from tinykraft.server.transfer import Transfer
 
 log = logging.getLogger("tinykraft.connection")
@@ -246,13 +247,16 @@ class Connection(asyncio.BufferedProtocol):
             reply = handler(request, context, self._acceptor.services)  # type: ignore[operator]
         except Exception as error:
             raise CloseConnection(closing_reason(error, request, context)) from error
-        if isinstance(reply, GeneratorType):
-            self._in_steps = True
-            services = self._acceptor.services
-            (services.decoders if context.decodes else services.slices).add(self._run_steps(reply, request, context, slot))
-            self._throttle()
-        else:
+        if not isinstance(reply, (GeneratorType, Waiting)):
             self._reply(reply, context, slot)
+            return
+        self._in_steps = True
+        runner = self._acceptor.services.decoders if context.decodes else self._acceptor.services.slices
+        if isinstance(reply, Waiting):
+            reply.on_over = partial(runner.add, self._run_steps(reply.steps, request, context, slot))
+        else:
+            runner.add(self._run_steps(reply, request, context, slot))
+        self._throttle()
 
     def _run_steps(self, steps: Steps[Reply], request: object, context: RequestContext, slot: Slot) -> Iterator[None]:
         try:

@@ -11,7 +11,7 @@ from tinykraft_wire.protocol.message import Request, Response
 
 from tinykraft.clock.port import Clock
 from tinykraft.clock.randomness import Randomness
-from tinykraft.clock.slices import Slices, WorkPool
+from tinykraft.clock.slices import Slices, Steps, WorkPool
 from tinykraft.config import BrokerConfig
 from tinykraft.group.manager import GroupManager
 from tinykraft.log.log_manager import LogManager
@@ -22,6 +22,7 @@ from tinykraft.replication.manager import ReplicaManager
 from tinykraft.server.fetch_sessions import FetchSessions
 from tinykraft.server.producer_ids import ProducerIds
 from tinykraft.server.refusals import Refusals
+from tinykraft.server.verifier import Verifier
 
 log = logging.getLogger("tinykraft.connection")
 OnDone = Callable[[Any], None]
@@ -73,6 +74,7 @@ class BrokerServices:
     # Topics whose automatic creation failed, and for which that is already logged.
     refused: dict[str, None] = field(default_factory=dict)
     refused_batches: Refusals = field(default_factory=Refusals)
+    verifier: Verifier = field(init=False)
 
     @property
     def node_id(self) -> int:
@@ -131,6 +133,23 @@ DEFERRED = Deferred()
 NO_RESPONSE = NoResponse()
 # A handler returns this, or `Steps` that end with it. Its connection runs no other request between these steps.
 Reply = Response | Deferred | NoResponse
+
+
+class Waiting:
+    """The result of a handler whose `steps` must wait for another broker. Its connection runs no other request meanwhile."""
+
+    steps: Steps[Reply]
+
+    def __init__(self) -> None:
+        self.is_over = False
+        # Set by the connection.
+        self.on_over: Callable[[], None] | None = None
+
+    def end(self) -> None:
+        self.is_over = True
+        on_over, self.on_over = self.on_over, None
+        if on_over is not None:
+            on_over()
 
 
 class CloseConnection(Exception):

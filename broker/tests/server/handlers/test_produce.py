@@ -10,7 +10,6 @@ from tinykraft.server.services import CloseConnection
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.metadata_records import PartitionRecord, RemoveTopicRecord, TopicRecord
 from tinykraft_wire.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
-from tinykraft_wire.record.batch import TRANSACTIONAL_FLAG
 from tinykraft_wire.record.builder import build_batch
 from tinykraft_wire.record.records import Record
 
@@ -148,13 +147,13 @@ def test_internal_topics_are_not_for_clients(node: Node) -> None:
     assert answer.error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
 
 
-def test_transactions_are_refused(node: Node) -> None:
+def test_a_transactional_id_alone_makes_no_transaction(node: Node) -> None:
     node.topic("t")
     request = produce_request("t", batch(b"v"))
     request.transactional_id = "tx"
     answer = node.ask(request, 9).responses[0].partition_responses[0]
-    assert answer.error_code == ErrorCode.UNSUPPORTED_VERSION
-    assert batch(b"v", transactional=True)[22] & TRANSACTIONAL_FLAG
+    assert answer.error_code == ErrorCode.NONE
+    assert node.partition("t").last_stable_offset == 1
 
 
 def idempotent(sequence: int, count: int = 1, epoch: int = 0) -> bytes:

@@ -4,7 +4,8 @@ acks=0: no response is sent, and after an error the connection is closed, so tha
 answered after the append, and after the fsync if flush.messages asks for one; acks=all when every partition's high watermark has
 passed its batch, or the timeout has expired.
 A request with many batches, or with records to check or convert (`log.validation`), is handled in steps, batch by batch.
-Not done: transactions, quotas; a batch that belongs to a transaction is refused.
+The first batch of a transaction in a partition waits for the coordinator (`admission`), and its whole connection with it.
+Not done: quotas.
 """
 
 from functools import partial
@@ -22,7 +23,7 @@ from tinykraft_wire.protocol.messages.produce import (
     TopicProduceData,
     TopicProduceResponse,
 )
-from tinykraft_wire.record.batch import TRANSACTIONAL_FLAG, Buffer, peek_attributes
+from tinykraft_wire.record.batch import Buffer
 from tinykraft_wire.record.compression import ZSTD
 
 from tinykraft.clock.slices import Steps, finish
@@ -30,6 +31,7 @@ from tinykraft.log.partition_log import AppendInfo
 from tinykraft.log.validation import RecordValidationError, ValidationRules, check_ahead, needs_check_ahead, sent_codec
 from tinykraft.metadata import topic_names
 from tinykraft.replication.partition import ALL_REPLICAS, Partition
+from tinykraft.server.admission import Admission, Admissions, admit, has_transactional_batch
 from tinykraft.server.services import (
     DEFERRED,
     NO_RESPONSE,
@@ -39,6 +41,7 @@ from tinykraft.server.services import (
     CloseConnection,
     Reply,
     RequestContext,
+    Waiting,
 )
 
 VALID_ACKS = (-1, 0, 1)
@@ -49,17 +52,38 @@ Unchecked = dict[int, ValidationRules]
 ZSTD_SINCE, LEADERS_SINCE, TOPIC_IDS_SINCE = 7, 10, 13
 
 
-def handle(request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
+def handle(request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply] | Waiting:
+    admissions: Admissions = {}
+    waiting = _admit(admissions, request, context, broker) if has_transactional_batch(request) else None
     unchecked = _unchecked(request, context, broker)
-    if not unchecked and sum(len(topic.partition_data) for topic in request.topic_data) <= PARTITIONS_AT_ONCE:
-        return finish(_append_all(unchecked, request, context, broker))
+    steps = _append_all(unchecked, admissions, request, context, broker)
+    if not (waiting or unchecked) and sum(len(topic.partition_data) for topic in request.topic_data) <= PARTITIONS_AT_ONCE:
+        return finish(steps)
     # The batches are views of a buffer that the next read of any connection overwrites.
     for topic in request.topic_data:
         for data in topic.partition_data:
             if isinstance(data.records, memoryview):
                 data.records = bytes(data.records)
     context.decodes = bool(unchecked)
-    return _append_all(unchecked, request, context, broker)
+    if waiting is None:
+        return steps
+    waiting.steps = steps
+    return waiting
+
+
+def _admit(admissions: Admissions, request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Waiting | None:
+    """Fill `admissions`: at once, or by the end of the wait for the coordinator."""
+    waiting = Waiting()
+
+    def find(topic: TopicProduceData, data: PartitionProduceData) -> Partition:
+        return _find(_name_of(topic, context, broker), data, request, context, broker)
+
+    def admitted(found: Admissions) -> None:
+        admissions.update(found)
+        waiting.end()
+
+    admit(request, context.api_version, find, broker.verifier, admitted)
+    return None if waiting.is_over else waiting
 
 
 def _unchecked(request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Unchecked:
@@ -79,7 +103,9 @@ def _name_of(topic: TopicProduceData, context: RequestContext, broker: BrokerSer
     return broker.replicas.name_of(topic.topic_id) if context.api_version >= TOPIC_IDS_SINCE else topic.name
 
 
-def _append_all(unchecked: Unchecked, request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
+def _append_all(
+    unchecked: Unchecked, admissions: Admissions, request: ProduceRequest, context: RequestContext, broker: BrokerServices
+) -> Steps[Reply]:
     """Answer when every partition has committed its batch (with acks=1: fsynced it) or failed."""
     answers: list[TopicProduceResponse] = []
     wait = broker.replicas.when_committed if request.acks == ALL_REPLICAS else broker.replicas.when_flushed
@@ -109,7 +135,8 @@ def _append_all(unchecked: Unchecked, request: ProduceRequest, context: RequestC
                 data.records = yield from check_ahead(cast("Buffer", data.records), rules, broker.clock.wall_ms())
             answer = PartitionProduceResponse(index=data.index, base_offset=-1)
             answers[-1].partition_responses.append(answer)
-            appended = _append(topic, data, request, context, broker, answer=answer)
+            name = _name_of(topic, context, broker)
+            appended = _append(name, data, request, context, broker, admission=admissions.get(id(data)), answer=answer)
             data.records = None  # a converted batch may be a thousand times what was sent
             if appended is not None and request.acks != 0:
                 # Not in a later step: by then the partition may have another leader, and other records at these offsets.
@@ -125,28 +152,24 @@ def _append_all(unchecked: Unchecked, request: ProduceRequest, context: RequestC
 
 
 def _append(
-    topic: TopicProduceData,
+    name: str | None,
     data: PartitionProduceData,
     request: ProduceRequest,
     context: RequestContext,
     broker: BrokerServices,
     *,
+    admission: Admission,
     answer: PartitionProduceResponse,
 ) -> Appended | None:
     """Append one batch and fill in its `answer`; None when it is refused."""
-    name = _name_of(topic, context, broker)
-    if name is None:
-        answer.error_code = ErrorCode.UNKNOWN_TOPIC_ID
-        return None
+    batch = cast("Buffer", data.records or b"")
     try:
-        partition = broker.replicas.find(name, data.index)
-        if data.records is None:
-            raise KafkaError(ErrorCode.INVALID_RECORD, "the request has no record batch for the partition")
-        batch = cast("Buffer", data.records)
-        _check(name, batch, request, context)
-        info = broker.replicas.append(partition, batch, request.acks)
+        if isinstance(admission, KafkaError):
+            raise KafkaError(admission.code, admission.message)
+        partition = _find(name, data, request, context, broker)
+        info = broker.replicas.append(partition, batch, request.acks, admission)
     except KafkaError as refusal:
-        error = broker.refused_batches.answer(name, data.index, cast("Buffer", data.records or b""), refusal)
+        error = broker.refused_batches.answer(name or "", data.index, batch, refusal)
         answer.error_code = error.code
         answer.error_message = error.message
         if isinstance(error, RecordValidationError):
@@ -154,7 +177,7 @@ def _append(
                 BatchIndexAndErrorMessage(batch_index=one.batch_index, batch_index_error_message=one.message)
                 for one in error.record_errors
             ]
-        if error.code is ErrorCode.NOT_LEADER_OR_FOLLOWER:
+        if error.code is ErrorCode.NOT_LEADER_OR_FOLLOWER and name is not None:
             _name_leader(answer, name, context, broker)
         return None
     answer.base_offset = info.first_offset
@@ -170,19 +193,22 @@ def _name_leader(answer: PartitionProduceResponse, topic: str, context: RequestC
         answer.current_leader = LeaderIdAndEpoch(leader_id=leader_id, leader_epoch=leader_epoch)
 
 
-def _check(name: str, batch: Buffer, request: ProduceRequest, context: RequestContext) -> None:
-    """Validate a batch before its partition receives it."""
-    attributes = peek_attributes(batch)
-    if attributes & TRANSACTIONAL_FLAG and request.transactional_id is None:
-        raise KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "a batch of a transaction without transactional.id")
-    if context.api_version < ZSTD_SINCE and sent_codec(batch) == ZSTD:
+def _find(
+    name: str | None, data: PartitionProduceData, request: ProduceRequest, context: RequestContext, broker: BrokerServices
+) -> Partition:
+    """The partition of a batch. KafkaError when there is none, or the batch is refused before its partition sees it."""
+    if name is None:
+        raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
+    partition = broker.replicas.find(name, data.index)
+    if data.records is None:
+        raise KafkaError(ErrorCode.INVALID_RECORD, "the request has no record batch for the partition")
+    if context.api_version < ZSTD_SINCE and sent_codec(cast("Buffer", data.records)) == ZSTD:
         raise KafkaError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, f"zstd requires version {ZSTD_SINCE} or later of Produce")
     if request.acks not in VALID_ACKS:
         raise KafkaError(ErrorCode.INVALID_REQUIRED_ACKS, f"acks={request.acks} is not one of -1, 0, 1")
-    if request.transactional_id is not None:
-        raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, "transactions are not supported yet")
     if name in topic_names.INTERNAL:
         raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"{name} is an internal topic; clients may not write to it")
+    return partition
 
 
 def _leaders(answers: list[TopicProduceResponse], context: RequestContext, broker: BrokerServices) -> list[NodeEndpoint]:
