@@ -245,6 +245,14 @@ services:
         for topic in popular-jobs read-view-jobs; do
           create --topic $$topic --partitions 1 --config retention.ms=86400000
         done
+        features() {
+          tinykraft features --bootstrap-server broker-1:19092,broker-2:19092,broker-3:19092 "$$@"
+        }
+        for try in 1 2 3 4 5; do
+          features describe | grep --quiet '^Feature: transaction.version .* FinalizedVersionLevel: [01] ' || break
+          features upgrade --feature transaction.version=2 && break
+          sleep 1
+        done
 
   databases:
     image: postgres:17

@@ -13,7 +13,7 @@ from demo.errors import DemoError
 from demo.layout import Layout, ProcessSpec
 from tinykraft.testing.ports import free_ports
 
-from demo import prepare, supervisor
+from demo import feature_levels, prepare, supervisor
 
 CHILD = """
 import os, signal, socket, sys, time
@@ -64,6 +64,7 @@ def main() -> int:
     prepare.migrate = lambda *arguments: None
     prepare.create_topics = lambda *arguments: None
     prepare.spread_leaders = lambda *arguments: None
+    feature_levels.raise_levels = lambda *arguments: None
     prepare.check_cluster = lambda layout: (layout.data / prepare.CLUSTER_FILE).touch()
     try:
         supervisor.Supervisor(FakeLayout(Path(sys.argv[1]), int(sys.argv[2])), say=lambda text: print(text, flush=True)).run(

@@ -14,7 +14,7 @@ BEGIN = "  # Below: written by `./board compose` from the table [tool.board] of 
 END = "  # Above: written by `./board compose`.\n"
 
 # Docker Compose replaces $$ by a $ for the shell. A listening broker may not have joined the cluster yet, and then there are too
-# few for three replicas: hence the retries.
+# few for three replicas: hence the retries. Then the feature levels rise, as in `demo.feature_levels`.
 TOPICS_ONCE = """
   topics:
     <<: *ours
@@ -51,6 +51,14 @@ TOPICS_ONCE = """
         done
         for topic in QUEUES; do
           create --topic $$topic --partitions 1 --config retention.ms=86400000
+        done
+        features() {
+          tinykraft features --bootstrap-server broker-1:19092,broker-2:19092,broker-3:19092 "$$@"
+        }
+        for try in 1 2 3 4 5; do
+          features describe | grep --quiet '^Feature: transaction.version .* FinalizedVersionLevel: [01] ' || break
+          features upgrade --feature transaction.version=2 && break
+          sleep 1
         done
 """
 # Gives each service a database, a role that owns it and can open no other, and a random password in a volume that only that

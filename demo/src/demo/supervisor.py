@@ -12,7 +12,7 @@ import signal
 import time
 from collections.abc import Callable
 
-from demo import lock, origin, prepare, republishing
+from demo import feature_levels, lock, origin, prepare, republishing
 from demo.child import Child
 from demo.control import Control
 from demo.drills import journal, turn
@@ -121,6 +121,7 @@ class Supervisor:
                 self.say(f"creating topics on {self.layout.bootstrap_servers}")
                 prepare.create_topics(self.layout.bootstrap_servers, self.raise_if_stopped, self.say)
                 prepare.check_cluster(self.layout)
+                feature_levels.raise_levels(self.layout, self.raise_if_stopped, self.say)
         prepare.spread_leaders(self.layout, self.raise_if_stopped)
         if self.layout.republish_marker.exists():
             # With `_tick`, a worker that dies meanwhile is started again.

@@ -1,0 +1,50 @@
+"""Raises the feature levels of the board's own brokers after an upgrade, with `tinykraft features` (docs/upgrading.md).
+
+A cluster that the board only uses is never changed. The board itself needs no level, so a failure is only a warning.
+"""
+
+import re
+import subprocess
+import time
+from collections.abc import Callable
+
+from demo.installation import PROGRAM, tinykraft
+from demo.layout import Layout
+from demo.prepare import REQUEST_TIMEOUT_SECONDS, Check
+
+# Features are named one by one: on Apache Kafka a whole release would include some that close the way back.
+FEATURE, LEVEL = "transaction.version", 2
+FINALIZED = re.compile(rf"^Feature: {re.escape(FEATURE)} .* FinalizedVersionLevel: (\d+)", re.MULTILINE)
+# A controller says what it supports a moment after its broker is ready.
+RETRY_SECONDS, PAUSE_SECONDS = 10.0, 0.2
+
+
+def raise_levels(layout: Layout, check: Check, say: Callable[[str], None]) -> None:
+    """Call this once all brokers are ready. Says nothing when there is nothing to raise."""
+    if layout.external_broker:
+        return
+    found = FINALIZED.search(_features(layout, "describe").stdout)
+    if found is None or int(found[1]) >= LEVEL:
+        return
+    upgrade = ("upgrade", "--feature", f"{FEATURE}={LEVEL}")
+    deadline = time.monotonic() + RETRY_SECONDS
+    while (done := _features(layout, *upgrade)).returncode != 0:
+        if time.monotonic() > deadline:
+            say(
+                f"warning: {FEATURE} stays at {found[1]}: {(done.stdout or done.stderr).strip()}\n    try again with "
+                f"{PROGRAM} broker features --bootstrap-server {layout.bootstrap_servers} {' '.join(upgrade)}"
+            )
+            return
+        check()
+        time.sleep(PAUSE_SECONDS)
+    say(
+        f"raised {FEATURE} of the brokers from {found[1]} to {LEVEL}; releases without transactions cannot run them at this level"
+    )
+
+
+def _features(layout: Layout, *arguments: str) -> "subprocess.CompletedProcess[str]":
+    command = (tinykraft(), "features", "--bootstrap-server", layout.bootstrap_servers, *arguments)
+    try:
+        return subprocess.run(command, capture_output=True, text=True, timeout=REQUEST_TIMEOUT_SECONDS, check=False)
+    except subprocess.TimeoutExpired:
+        return subprocess.CompletedProcess(command, 1, "", f"the brokers did not answer within {REQUEST_TIMEOUT_SECONDS} s")

@@ -1,0 +1,61 @@
+"""The board raises the feature levels of its own brokers, says so, and leaves other clusters alone."""
+
+import subprocess
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+import yaml
+from demo.installation import tinykraft
+from demo.layout import Layout
+from tinykraft.cli import main as cli
+from tinykraft.testing import BrokerThread
+
+from demo import compose, feature_levels
+
+RAISED = "raised transaction.version of the brokers from 0 to 2"
+
+
+@pytest.fixture
+def older(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
+    """The board's broker, at the level of a release without transactions."""
+    with BrokerThread() as broker:
+        assert (
+            cli.main(["features", "--bootstrap-server", broker.bootstrap_servers, "disable", "--feature", "transaction.version"])
+            == 0
+        )
+        monkeypatch.setattr(Layout, "bootstrap_servers", broker.bootstrap_servers)
+        yield broker.bootstrap_servers
+
+
+def said(layout: Layout) -> list[str]:
+    lines: list[str] = []
+    feature_levels.raise_levels(layout, lambda: None, lines.append)
+    return [line.partition(";")[0] for line in lines]
+
+
+def test_only_its_own_cluster_is_raised_and_only_once(older: str, tmp_path: Path) -> None:
+    layout = Layout(tmp_path)
+    assert said(replace(layout, external_broker=older)) == []
+    assert said(layout) == [RAISED]
+    assert said(layout) == []
+
+
+def test_a_refusal_is_a_warning_with_the_command(older: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(feature_levels, "LEVEL", 3)
+    monkeypatch.setattr(feature_levels, "RETRY_SECONDS", 0)
+    (warning,) = said(Layout(tmp_path))
+    assert warning.startswith("warning: transaction.version stays at 0: Could not upgrade")
+    assert warning.endswith(f"broker features --bootstrap-server {older} upgrade --feature transaction.version=3")
+
+
+def test_compose_raises_the_level_once(older: str) -> None:
+    """The end of the script of the container `topics`."""
+    (script,) = yaml.safe_load(compose.FILE.read_text("utf-8"))["services"]["topics"]["command"]
+    script = (
+        script[script.index("features()") :].replace("$$", "$").replace("broker-1:19092,broker-2:19092,broker-3:19092", older)
+    )
+    environment = {"PATH": f"{Path(tinykraft()).parent}:/usr/bin:/bin"}
+    outputs = [subprocess.check_output(["sh", "-ec", script], env=environment, text=True, timeout=120) for _ in range(2)]
+    assert outputs == ["transaction.version was upgraded to 2.\n", ""]
