@@ -59,3 +59,22 @@ def test_the_cluster_id_is_needed(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit):
         main([])
     assert "--cluster-id" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("arguments", "error"),
+    [
+        ("-r 2.8", "Unknown metadata.version '2.8'"),
+        ("-f other=1", "Unsupported feature: other. Supported features are: "),
+        ("-f group.version=1", "--feature group.version=1 is not supported: this release has the levels 0 to 0"),
+        ("-f metadata.version=31", "this release has the levels 7 to 30"),
+        ("-r 4.3 -f metadata.version=30", "Use --release-version instead of --feature metadata.version=X"),
+        ("-r 3.9 -f eligible.leader.replicas.version=1", "because it depends on metadata.version level 23"),
+    ],
+)
+def test_levels_that_cannot_be_leave_the_directory_alone(
+    file: str, tmp_path: Path, capsys: pytest.CaptureFixture[str], arguments: str, error: str
+) -> None:
+    assert main(["-t", CLUSTER, "-c", file, *arguments.split()]) == 1
+    assert error in capsys.readouterr().err
+    assert not (tmp_path / "data").exists()

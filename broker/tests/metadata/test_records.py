@@ -51,3 +51,16 @@ BAD = {
 def test_what_is_no_record(value: bytes) -> None:
     with pytest.raises(MalformedMessage):
         decode_record(value)
+
+
+@pytest.mark.parametrize(
+    ("level", "versions"),
+    [(7, [1, 0]), (8, [2, 0]), (16, [2, 0]), (17, [3, 1]), (22, [3, 1]), (23, [3, 2]), (29, [3, 2]), (30, [4, 2])],
+)
+def test_the_metadata_version_chooses_the_version_of_a_record(level: int, versions: list[int]) -> None:
+    assert [encode_record(record, level)[2] for record in (RegisterBrokerRecord(), PartitionRecord())] == versions
+
+
+def test_what_an_earlier_release_wrote_beyond_its_level_is_kept() -> None:
+    record = PartitionRecord(replicas=[1], directories=[uuid.UUID(int=500)], eligible_leader_replicas=[1])
+    assert decode_record(encode_record(record, 7)) == record

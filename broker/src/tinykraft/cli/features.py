@@ -1,7 +1,7 @@
 """`tinykraft features`: describe, raise and lower the feature levels of a cluster, with the output of kafka-features.sh.
 
-After all nodes of an older release have been restarted on this one:  tinykraft features upgrade --release-version 4.3
-A release stands for the levels that Apache Kafka gives it, as far as the brokers have them.
+After all nodes of an older release have been restarted on this one:  tinykraft features upgrade --feature transaction.version=2
+--release-version stands for the levels that Apache Kafka gives that release, as far as the brokers have them.
 """
 
 import argparse

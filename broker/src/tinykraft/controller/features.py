@@ -37,6 +37,8 @@ from tinykraft.metadata.topic_names import TRANSACTION_STATE
 
 log = logging.getLogger("tinykraft.controller")
 ALL_FAILED = "The update failed for all features since the following feature had an error: "
+# A reason repeats the name of the feature, which may be as long as a whole error message.
+REASON_LENGTH_MAX = 1000
 # An envelope is refused like this by a controller that does not know the request in it.
 TOO_OLD = "the release of the active controller cannot change feature levels: restart every node on this release first"
 
@@ -83,6 +85,7 @@ def update_features(request: UpdateFeaturesRequest, context: DecisionContext) ->
     after = {**context.image.features, **levels}
     for update in updates.values():
         if (reason := _refusal(update, after, context)) is not None:
+            reason = reason[:REASON_LENGTH_MAX]
             log.warning("rejected a change of feature levels: %s", reason)
             return Result(UpdateFeaturesResponse(error_code=ErrorCode.INVALID_UPDATE_VERSION, error_message=ALL_FAILED + reason))
     results = [UpdatableFeatureResult(feature=name, error_message=None) for name in updates]

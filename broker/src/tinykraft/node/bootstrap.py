@@ -27,7 +27,7 @@ def write_bootstrap(storage: Storage, directory: str, levels: Mapping[str, int])
     file = storage.open(f"{directory}/{FILE}")
     try:
         writer = SnapshotWriter(file, EpochEnd(0, 0), 0, 0)
-        writer.append([encode_record(record) for record in level_records(within_support(levels))])
+        writer.append([encode_record(record) for record in level_records(levels)])
         writer.finish()
         file.fsync()
     finally:

@@ -1,0 +1,248 @@
+"""Feature levels: which changes are taken, in whose words the others are refused, and what a level makes the controller write."""
+
+from collections.abc import Mapping
+
+import pytest
+from tinykraft.controller.brokers import activation_records, fence, heartbeat, register, register_controller, unregister
+from tinykraft.controller.configs import alter_configs
+from tinykraft.controller.directories import assign_replicas
+from tinykraft.controller.features import ALL_FAILED, update_features
+from tinykraft.controller.topics import create_topics
+from tinykraft.metadata.features import NEWEST_LEVELS, why_no_transactions
+from tinykraft.metadata.image import BROKER_RESOURCE, NO_LEADER, PartitionImage
+from tinykraft.metadata.records import ELR_FEATURE as ELR
+from tinykraft.metadata.records import METADATA_VERSION_FEATURE as METADATA
+from tinykraft.metadata.records import SUPPORTED_FEATURES
+from tinykraft.metadata.records import TRANSACTION_FEATURE as TRANSACTIONS
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages import controller_registration
+from tinykraft_wire.protocol.messages.assign_replicas_to_dirs import AssignReplicasToDirsRequest
+from tinykraft_wire.protocol.messages.broker_heartbeat import BrokerHeartbeatRequest
+from tinykraft_wire.protocol.messages.broker_registration import BrokerRegistrationRequest, Feature
+from tinykraft_wire.protocol.messages.incremental_alter_configs import (
+    AlterableConfig,
+    AlterConfigsResource,
+    IncrementalAlterConfigsRequest,
+)
+from tinykraft_wire.protocol.messages.metadata_records import ClearElrRecord, TopicRecord
+from tinykraft_wire.protocol.messages.unregister_broker import UnregisterBrokerRequest
+from tinykraft_wire.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest, UpgradeType
+from tinykraft_wire.protocol.types import UUID
+
+from .cluster import CLUSTER_ID, Cluster, create, topic
+
+Ranges = Mapping[str, tuple[int, int]]
+UP, DOWN, UNSAFE = UpgradeType
+OLDER_RELEASE = {name: levels for name, levels in SUPPORTED_FEATURES.items() if name != TRANSACTIONS}
+OLDER_LEVELS = {METADATA: 30, ELR: 1}
+
+
+def begun(levels: Mapping[str, int] = NEWEST_LEVELS) -> Cluster:
+    """Node 1 decides; nobody has registered."""
+    cluster = Cluster((), controller_quorum_voters="1@a:9093,2@b:9093,3@c:9093", min_insync_replicas="2")
+    cluster.replay(activation_records(cluster.image, cluster.config, levels))
+    return cluster
+
+
+def running(levels: Mapping[str, int] = NEWEST_LEVELS, ranges: Ranges = SUPPORTED_FEATURES) -> Cluster:
+    cluster = begun(levels)
+    for node_id in (1, 2, 3):
+        assert start_broker(cluster, node_id, ranges) is ErrorCode.NONE
+        start_controller(cluster, node_id, ranges)
+    return cluster
+
+
+def start_broker(cluster: Cluster, node_id: int, ranges: Ranges = SUPPORTED_FEATURES) -> ErrorCode:
+    """A new life of a broker, which serves unless it is refused."""
+    cluster.sessions.close(node_id)
+    request = BrokerRegistrationRequest(
+        broker_id=node_id,
+        cluster_id=CLUSTER_ID,
+        incarnation_id=UUID(int=cluster.image.offset + 1),
+        features=[
+            Feature(name=name, min_supported_version=low, max_supported_version=top) for name, (low, top) in ranges.items()
+        ],
+        log_dirs=[UUID(int=1000 + node_id)],
+    )
+    response = cluster.decide(register, request)
+    beat = BrokerHeartbeatRequest(
+        broker_id=node_id, broker_epoch=response.broker_epoch, current_metadata_offset=cluster.image.offset
+    )
+    cluster.decide(heartbeat, beat)
+    return ErrorCode(response.error_code)
+
+
+def start_controller(cluster: Cluster, node_id: int, ranges: Ranges = SUPPORTED_FEATURES) -> ErrorCode:
+    features = [
+        controller_registration.Feature(name=name, min_supported_version=low, max_supported_version=top)
+        for name, (low, top) in ranges.items()
+    ]
+    request = controller_registration.ControllerRegistrationRequest(controller_id=node_id, features=features)
+    return ErrorCode(cluster.decide(register_controller, request).error_code)
+
+
+def change(cluster: Cluster, kind: int, levels: Mapping[str, int], *, validate_only: bool = False) -> str | None:
+    """Why it is refused; then nothing was written."""
+    updates = [FeatureUpdateKey(feature=name, max_version_level=level, upgrade_type=kind) for name, level in levels.items()]
+    response = cluster.decide(update_features, UpdateFeaturesRequest(feature_updates=updates, validate_only=validate_only))
+    if response.error_code == ErrorCode.NONE:
+        assert [(one.feature, one.error_code) for one in response.results] == [(name, 0) for name in levels]
+        return None
+    assert (response.error_code, response.results, cluster.records) == (ErrorCode.INVALID_UPDATE_VERSION, [], [])
+    assert response.error_message.startswith(ALL_FAILED)
+    return str(response.error_message).removeprefix(ALL_FAILED)
+
+
+def test_a_level_rises_when_every_broker_and_every_voter_has_the_release() -> None:
+    cluster = running(OLDER_LEVELS, OLDER_RELEASE)
+    refused = "Invalid update version 2 for feature transaction.version. {} does not support this feature."
+    start_broker(cluster, 1)
+    assert "broker 2, 3 has no transactions" in str(why_no_transactions(cluster.image))
+    start_broker(cluster, 2)
+    cluster.replay(fence(cluster.image.brokers[3], cluster.context))
+    assert change(cluster, UP, {TRANSACTIONS: 2}) == refused.format("Broker 3"), "a broker that is down may come back"
+    start_broker(cluster, 3)
+    assert why_no_transactions(cluster.image) is None
+    assert cluster.image.features == OLDER_LEVELS, "nothing rises by itself"
+    start_controller(cluster, 2)
+    assert change(cluster, UP, {TRANSACTIONS: 2}) == refused.format("Controller 3")
+    start_controller(cluster, 3)
+    assert change(cluster, UP, {TRANSACTIONS: 2}, validate_only=True) is None
+    assert cluster.records == []
+    assert change(cluster, UP, {TRANSACTIONS: 2}) is None
+    assert cluster.image.features == NEWEST_LEVELS
+
+
+def test_the_older_release_comes_back_only_after_a_downgrade() -> None:
+    cluster = running()
+    assert start_broker(cluster, 2, OLDER_RELEASE) is ErrorCode.UNSUPPORTED_VERSION
+    cluster.decide(unregister, UnregisterBrokerRequest(broker_id=2))
+    assert start_broker(cluster, 2, OLDER_RELEASE) is ErrorCode.UNSUPPORTED_VERSION
+    assert change(cluster, DOWN, {TRANSACTIONS: 0}) is None
+    assert start_broker(cluster, 2, OLDER_RELEASE) is ErrorCode.NONE
+    assert "broker 2 has no transactions" in str(why_no_transactions(cluster.image))
+
+
+def test_a_voter_that_was_never_seen_may_be_of_any_release() -> None:
+    cluster = begun(OLDER_LEVELS)
+    start_controller(cluster, 2)
+    assert str(change(cluster, UP, {TRANSACTIONS: 1})).endswith(
+        "controller 3 has not registered, and may not support this feature"
+    )
+
+
+def test_a_new_cluster_makes_room_for_a_voter_of_an_older_release() -> None:
+    cluster = begun()
+    assert start_broker(cluster, 4, OLDER_RELEASE) is ErrorCode.UNSUPPORTED_VERSION, "it is no voter"
+    assert start_broker(cluster, 2, {METADATA: (7, 30)}) is ErrorCode.UNSUPPORTED_VERSION, "it lacks more"
+    assert cluster.image.features == NEWEST_LEVELS
+    assert start_broker(cluster, 2, OLDER_RELEASE) is ErrorCode.NONE
+    assert (cluster.image.features, cluster.image.brokers[2].fenced) == (OLDER_LEVELS, False)
+
+
+def test_a_cluster_that_has_used_transactions_makes_no_room() -> None:
+    cluster = begun()
+    cluster.replay([TopicRecord(name="__transaction_state", topic_id=UUID(int=9))])
+    assert start_broker(cluster, 2, OLDER_RELEASE) is ErrorCode.UNSUPPORTED_VERSION
+
+
+@pytest.mark.parametrize(
+    ("kind", "name", "level", "reason"),
+    [
+        (0, TRANSACTIONS, 1, "The controller does not support the given upgrade type."),
+        (4, TRANSACTIONS, 1, "The controller does not support the given upgrade type."),
+        (DOWN, TRANSACTIONS, -1, "A feature version cannot be less than 0."),
+        (UP, TRANSACTIONS, 3, "Local controller 1 only supports versions 0-2"),
+        (UP, METADATA, 31, "Local controller 1 only supports versions 7-30"),
+        (DOWN, METADATA, 0, "Local controller 1 only supports versions 7-30"),
+        (UP, "group.version", 1, "Local controller 1 does not support this feature."),
+        (UP, "kraft.version", 1, "Local controller 1 does not support this feature."),
+        (UP, "other", 1, "Local controller 1 does not support this feature."),
+        (DOWN, "other", 0, "Feature other not found."),
+        (DOWN, TRANSACTIONS, 2, "Can't downgrade to a newer version."),
+        (UP, TRANSACTIONS, 0, "Can't downgrade the version of this feature without setting the upgrade type to either safe or"),
+        (UP, ELR, 1, f"{ELR} could not be set to 1 because it depends on metadata.version level 23"),
+    ],
+)
+def test_one_refusal_holds_for_all_features(kind: int, name: str, level: int, reason: str) -> None:
+    cluster = running({METADATA: 22, TRANSACTIONS: 1})
+    found = change(cluster, kind, {name: level, "share.version": 0})
+    assert str(found).startswith(f"Invalid update version {level} for feature {name}. {reason}")
+
+
+@pytest.mark.parametrize("kind", UpgradeType)
+def test_the_present_levels_may_be_asked_for(kind: UpgradeType) -> None:
+    cluster = running()
+    assert change(cluster, kind, {**NEWEST_LEVELS, "kraft.version": 0, "group.version": 0}) is None
+    assert change(cluster, kind, {}) is None
+    assert cluster.image.features == NEWEST_LEVELS
+
+
+def test_the_metadata_version_goes_down_only_where_its_records_are_the_same() -> None:
+    cluster = running({METADATA: 29})
+    assert change(cluster, DOWN, {METADATA: 23}) is None
+    refused = "Unsupported metadata.version downgrade from 23 to 22. "
+    assert str(change(cluster, DOWN, {METADATA: 22})).startswith(refused + "Refusing to perform the requested downgrade")
+    assert change(cluster, UNSAFE, {METADATA: 22}) == refused + "Unsafe metadata downgrade is not supported in this version."
+    assert change(cluster, UP, {METADATA: 30}) is None
+    assert "from 30 to 29" in str(change(cluster, DOWN, {METADATA: 29}))
+
+
+def set_minimum(cluster: Cluster, broker: str, value: str) -> ErrorCode:
+    setting = AlterableConfig(name="min.insync.replicas", value=value)
+    resource = AlterConfigsResource(resource_type=BROKER_RESOURCE, resource_name=broker, configs=[setting])
+    return ErrorCode(cluster.decide(alter_configs, IncrementalAlterConfigsRequest(resources=[resource])).responses[0].error_code)
+
+
+def test_turning_the_elr_on_leaves_one_minimum_for_all() -> None:
+    cluster = running({METADATA: 22})
+    assert cluster.image.configs == {}
+    assert set_minimum(cluster, "2", "3") is ErrorCode.NONE
+    assert not any(isinstance(record, ClearElrRecord) for record in cluster.records), "this level has no such record"
+    assert change(cluster, UP, {ELR: 1, METADATA: 23}) is None
+    assert (cluster.image.config(BROKER_RESOURCE, ""), cluster.image.config(BROKER_RESOURCE, "2")) == (
+        {"min.insync.replicas": "2"},
+        {},
+    )
+    assert set_minimum(cluster, "2", "3") is ErrorCode.INVALID_CONFIG
+
+
+def lose_all(cluster: Cluster) -> PartitionImage:
+    """A partition on three brokers that are fenced one after the other."""
+    cluster.decide(create_topics, create(topic("t", -1, -1, [(0, [1, 2, 3])])))
+    for node_id in (1, 2, 3):
+        cluster.replay(fence(cluster.image.brokers[node_id], cluster.context))
+    return cluster.image.topics["t"].partitions[0]
+
+
+def test_without_the_elr_the_last_replica_stays_in_the_isr_and_is_waited_for() -> None:
+    cluster = running()
+    assert change(cluster, DOWN, {ELR: 0}) is None
+    lost = lose_all(cluster)
+    assert (lost.leader, lost.isr, lost.elr, lost.last_known_elr) == (NO_LEADER, (3,), (), ())
+    start_broker(cluster, 2)
+    assert cluster.image.topics["t"].partitions[0].leader == NO_LEADER
+    start_broker(cluster, 3)
+    assert cluster.image.topics["t"].partitions[0].leader == 3
+
+
+def test_a_partition_without_a_leader_keeps_its_elr_when_that_is_turned_off() -> None:
+    cluster = running()
+    lost = lose_all(cluster)
+    assert (lost.isr, lost.elr) == ((), (2, 3))
+    assert change(cluster, DOWN, {ELR: 0}) is None
+    start_broker(cluster, 3)
+    assert cluster.image.topics["t"].partitions[0].elr == (2,), "broker 3 stopped uncleanly"
+    back = BrokerHeartbeatRequest(
+        broker_id=2, broker_epoch=cluster.image.brokers[2].epoch, current_metadata_offset=cluster.image.offset
+    )
+    cluster.decide(heartbeat, back)
+    assert cluster.image.topics["t"].partitions[0].leader == 2
+
+
+def test_an_early_metadata_version_knows_no_controllers_and_no_directories() -> None:
+    cluster = running({METADATA: 14})
+    assert start_controller(cluster, 2) is ErrorCode.UNSUPPORTED_VERSION
+    assert (cluster.image.controllers, cluster.image.brokers[1].directories, lose_all(cluster).directories) == ({}, (), ())
+    assert cluster.decide(assign_replicas, AssignReplicasToDirsRequest(broker_id=1)).error_code == ErrorCode.UNSUPPORTED_VERSION
+    assert change(cluster, UP, {METADATA: 30}) is None, "nothing can be known of the voters"

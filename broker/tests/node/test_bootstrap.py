@@ -1,0 +1,64 @@
+"""The feature levels that a directory was formatted with, and three nodes whose levels are raised while they run."""
+
+import logging
+
+import pytest
+from tinykraft.clock.randomness import Randomness
+from tinykraft.log.log_manager import LogManager
+from tinykraft.metadata.features import NEWEST_LEVELS
+from tinykraft.metadata.records import decode_record
+from tinykraft.metadata.snapshot import image_batches
+from tinykraft.node.bootstrap import read_bootstrap, write_bootstrap
+from tinykraft.node.identity import format_directory
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
+
+from .conftest import Machine
+from .machines import CLUSTER_ID, IDS, Machines
+
+
+def test_of_apache_kafkas_levels_those_count_that_are_built(machine: Machine) -> None:
+    machine.storage.make_directory("/data")
+    assert read_bootstrap(machine.storage, "/data") == NEWEST_LEVELS
+    write_bootstrap(machine.storage, "/data", {"metadata.version": 31, "group.version": 1, "transaction.version": 1})
+    assert read_bootstrap(machine.storage, "/data") == {"metadata.version": 30, "transaction.version": 1}
+
+
+@pytest.mark.parametrize("content", [b"", b"no snapshot" * 20])
+def test_a_damaged_file_keeps_no_node_from_starting(machine: Machine, content: bytes, caplog: pytest.LogCaptureFixture) -> None:
+    machine.stop(machine.start())
+    machine.storage.write_atomically("/data/bootstrap.checkpoint", content)
+    with caplog.at_level(logging.WARNING):
+        assert machine.start().metadata.image.features == NEWEST_LEVELS
+    assert "/data/bootstrap.checkpoint is damaged" in caplog.text
+
+
+def test_a_cluster_of_the_oldest_level_works_and_is_raised_through_any_broker() -> None:
+    machines = Machines()
+    for one in IDS:
+        machine = machines[one]
+        logs = LogManager(machine.storage, machine.clock, "/data", lambda failure: None)
+        logs.claim()
+        format_directory(logs, machine.storage, CLUSTER_ID, one, Randomness(one), levels={"metadata.version": 7})
+        logs.release()
+    machines.start()
+    machines.create()
+    leader = machines.partition().leader
+    machines[leader].kill()
+    machines.until(lambda: machines.partition().leader not in (leader, -1))
+    machines.start(leader)
+    machines.wait_until_in_sync()
+    assert machines.produce() is ErrorCode.NONE
+    image = machines[1].broker.metadata.image
+    assert (image.features, image.controllers) == ({"metadata.version": 7}, {})
+    # The third byte of a record is its version.
+    versions = {type(decode_record(value)).__name__: value[2] for batch in image_batches(image) for value in batch}
+    assert (versions["RegisterBrokerRecord"], versions["PartitionRecord"]) == (1, 0)
+
+    follower = next(one for one in IDS if one != machines.controller)
+    updates = [FeatureUpdateKey(feature=name, max_version_level=level) for name, level in NEWEST_LEVELS.items()]
+    assert machines.ask(follower, UpdateFeaturesRequest(feature_updates=updates)).error_code == ErrorCode.NONE
+    machines.until(lambda: all(len(one.broker.metadata.image.controllers) == len(IDS) for one in machines.up))
+    assert [one.broker.metadata.image.features for one in machines.up] == [NEWEST_LEVELS] * len(IDS)
+    machines.create("later")
+    assert (machines.produce(), machines.produce("later")) == (ErrorCode.NONE, ErrorCode.NONE)

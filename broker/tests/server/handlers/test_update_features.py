@@ -1,0 +1,57 @@
+"""UpdateFeatures through its handler: every version on both listeners, and while nobody decides."""
+
+import pytest
+from tinykraft.controller.manager import refuse
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.api_versions import ApiVersionsRequest
+from tinykraft_wire.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest, UpgradeType
+
+from ..world import Node
+
+NAME = "transaction.version"
+ASKED = ApiVersionsRequest(client_software_name="tests", client_software_version="1")
+
+
+def to(level: int, kind: UpgradeType = UpgradeType.UPGRADE) -> UpdateFeaturesRequest:
+    return UpdateFeaturesRequest(feature_updates=[FeatureUpdateKey(feature=NAME, max_version_level=level, upgrade_type=kind)])
+
+
+def finalized(node: Node) -> int | None:
+    return next((one.max_version_level for one in node.ask(ASKED, 4).finalized_features if one.name == NAME), None)
+
+
+@pytest.mark.parametrize("listener", ["PLAINTEXT", "CONTROLLER"])
+@pytest.mark.parametrize("version", [0, 1, 2])
+def test_clients_are_told_the_new_level_with_a_later_epoch(node: Node, listener: str, version: int) -> None:
+    assert node.ask(to(0, UpgradeType.SAFE_DOWNGRADE)).error_code == ErrorCode.NONE
+    assert finalized(node) is None
+    epoch = node.ask(ASKED, 4).finalized_features_epoch
+    response = node.ask(to(1), version, listener=listener)
+    assert (response.error_code, response.error_message) == (ErrorCode.NONE, None)
+    assert [(one.feature, one.error_code, one.error_message) for one in response.results] == [(NAME, 0, None)] * (version < 2)
+    assert finalized(node) == 1
+    assert node.ask(ASKED, 4).finalized_features_epoch > epoch
+
+
+def test_the_first_version_cannot_downgrade(node: Node) -> None:
+    """Kafka's controller does not read `allow_downgrade`."""
+    update = FeatureUpdateKey(feature=NAME, max_version_level=1, allow_downgrade=True)
+    assert node.ask(UpdateFeaturesRequest(feature_updates=[update]), 0).error_code == ErrorCode.INVALID_UPDATE_VERSION
+    assert finalized(node) == 2
+
+
+def test_nobody_decides_until_its_time_is_over(node: Node) -> None:
+    node.broker.controller.stop()
+    request = to(1, UpgradeType.SAFE_DOWNGRADE)
+    request.timeout_ms = 500
+    assert node.ask(request).error_code == ErrorCode.REQUEST_TIMED_OUT
+    assert finalized(node) == 2
+
+
+def test_a_controller_that_does_not_know_the_request_is_named() -> None:
+    assert "restart every node on this release" in refuse(to(2), ErrorCode.INVALID_REQUEST).error_message  # type: ignore[attr-defined]
+
+
+def test_the_longest_name_gets_an_answer(node: Node) -> None:
+    update = FeatureUpdateKey(feature="x" * 32767, max_version_level=0)
+    assert node.ask(UpdateFeaturesRequest(feature_updates=[update])).error_code == ErrorCode.INVALID_UPDATE_VERSION
