@@ -13,7 +13,7 @@ const LESSONS = [
   { name: "leader_dies", answers: ["long", "moment", "lost"], code: "controller/elections.py:changes_without" },
   { name: "follower_behind", answers: ["stops", "moment", "unnoticed"], code: "replication/isr_updates.py:IsrUpdates.propose" },
   { name: "no_majority", answers: ["alone", "waits", "lost"], code: "replication/leader_state.py:PartitionLeader.is_under_minimum" },
-  { name: "coordinator_dies", answers: ["start", "goes_on", "stops"], code: "group/shard.py:Shard.load" },
+  { name: "coordinator_dies", answers: ["start", "goes_on", "stops"], code: "group/shard.py:Shard.replay" },
   { name: "acks", answers: ["all", "leader", "none"], code: "replication/manager.py:ReplicaManager.when_committed" },
 ];
 

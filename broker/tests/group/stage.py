@@ -38,8 +38,8 @@ from tinykraft_wire.protocol.messages.offset_delete import (
 from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequestGroup
 from tinykraft_wire.protocol.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse
 
+from ..coordinator.memory_log import MemoryLog
 from ..scenarios import Command
-from .offsets_log import MemoryOffsetsLog
 
 SETTINGS = {"node.id": "1", "process.roles": "broker,controller"}
 JOIN_VERSION, LEAVE_VERSION, COMMIT_VERSION, DESCRIBE_VERSION = 9, 5, 9, 6
@@ -62,7 +62,7 @@ class GroupStage:
 
     def __init__(self) -> None:
         self.clock = SimulatedClock()
-        self.log = MemoryOffsetsLog()
+        self.log = MemoryLog()
         self._node = NodeClock(self.clock)
         self._settings = dict(SETTINGS)
         # By group and name.
@@ -80,7 +80,7 @@ class GroupStage:
         )
         self.manager.start()
         for partition in self.log.partitions:
-            self.manager.on_elected(partition)
+            self.manager.runtime.on_elected(partition, self._lives)
 
     # What is said of members.
 
@@ -317,11 +317,11 @@ class GroupStage:
         self._start()
 
     def do_resign(self, command: Command) -> list[str]:
-        self.manager.on_resigned(0)
+        self.manager.runtime.on_resigned(0)
         return self._said()
 
     def do_elect(self, command: Command) -> None:
-        self.manager.on_elected(0)
+        self.manager.runtime.on_elected(0, self._lives)
 
     def do_refuse(self, command: Command) -> None:
         """The next append fails with this code."""
@@ -337,10 +337,11 @@ class GroupStage:
 
     def do_log(self, command: Command) -> Iterator[str]:
         """The records, or how many there are: `log count`."""
+        records = [record for batch in self.log.batches for record in batch]
         if command.flag("count"):
-            yield f"{len(self.log.partitions[0])} records"
+            yield f"{len(records)} records"
             return
-        for key, value in self.log.partitions[0]:
+        for key, value in records:
             record = decode(key, value)
             assert record is not None
             if isinstance(record, OffsetRecord):
@@ -354,7 +355,7 @@ class GroupStage:
     # What is in memory.
 
     def _group(self, group_id: str) -> ClassicGroup | None:
-        coordinator = self.manager._coordinators.get(0)
+        coordinator = self.manager.runtime.machines.get(0)
         return coordinator.shard.group(group_id) if coordinator is not None else None
 
     def _member_ids(self, group_id: str) -> set[str]:

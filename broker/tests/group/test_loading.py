@@ -8,9 +8,10 @@ from tinykraft.clock.simulated import SimulatedClock
 from tinykraft.clock.slices import Slices
 from tinykraft.config import BrokerConfig
 from tinykraft.config.sources import SHIPPED
-from tinykraft.group.manager import LOAD_RETRY_MS, GroupManager
-from tinykraft.group.ports import KeyValue
-from tinykraft.group.records import RECORDS_PER_STEP, offset_record
+from tinykraft.coordinator.ports import KeyValue
+from tinykraft.coordinator.runtime import LOAD_RETRY_MS, RECORDS_PER_STEP
+from tinykraft.group.manager import GroupManager
+from tinykraft.group.records import offset_record
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.group_records import OffsetCommitValue
 from tinykraft_wire.protocol.messages.list_groups import ListGroupsRequest
@@ -19,16 +20,16 @@ from tinykraft_wire.protocol.messages.offset_fetch import (
     OffsetFetchRequestTopics,
     OffsetFetchResponseGroup,
 )
-from tinykraft_wire.record.records import Record
+from tinykraft_wire.record.batch import BatchHeader
 
-from .offsets_log import NODE_ID, MemoryOffsetsLog
+from ..coordinator.memory_log import NODE_ID, MemoryLog
 
 
 def commit(partition: int, offset: int) -> KeyValue:
     return offset_record("g", "t", partition, OffsetCommitValue(offset=offset, commit_timestamp=0))
 
 
-class SlowLog(MemoryOffsetsLog):
+class SlowLog(MemoryLog):
     """`failures` is how often reading fails, `waiting` who waits for what it has to be committed."""
 
     failures = 0
@@ -38,16 +39,16 @@ class SlowLog(MemoryOffsetsLog):
         self.waiting: list[Callable[[], None]] = []
         self.read = 0
 
-    def read_all(self, partition: int) -> Iterator[Record]:
-        for record in super().read_all(partition):
+    def read_batches(self, partition: int) -> Iterator[tuple[BatchHeader, bytes]]:
+        for batch in super().read_batches(partition):
             if self.failures:
                 self.failures -= 1
                 raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "there is no room for it")
             self.read += 1
-            yield record
+            yield batch
 
-    def when_committed(self, partition: int, done: Callable[[], None]) -> None:
-        self.waiting.append(done)
+    def on_commit(self, partition: int, committed: Callable[[], None]) -> None:
+        self.waiting.append(committed)
 
 
 class World:
@@ -56,11 +57,12 @@ class World:
     def __init__(self, records: int = 1) -> None:
         self.clock = SimulatedClock()
         self.log = SlowLog()
-        self.log.partitions[0] = [commit(number % 7, number) for number in range(records)]
+        for number in range(records):
+            self.log.add([commit(number % 7, number)])
         self.manager = GroupManager(self.clock, Slices(self.clock), Randomness(1), BrokerConfig(SHIPPED), self.log)
 
     def elect(self) -> None:
-        self.manager.on_elected(0)
+        self.manager.runtime.on_elected(0, 0)
 
     def run(self, milliseconds: int = 0) -> None:
         self.clock.run_until(self.clock.now_ms + milliseconds)
@@ -104,9 +106,9 @@ def test_nobody_is_answered_before_everything_is_known() -> None:
 def test_a_list_of_groups_is_whole_or_refused() -> None:
     """One partition is loaded, the other one reads, fails, waits for the commit: nobody sees half of the groups."""
     world = World(RECORDS_PER_STEP + 1)
-    world.log.partitions[1] = [offset_record("other", "t", 0, OffsetCommitValue(offset=1, commit_timestamp=0))]
+    world.log.add([offset_record("other", "t", 0, OffsetCommitValue(offset=1, commit_timestamp=0))], partition=1)
     assert world.listed == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "it leads both, and has begun with neither"
-    world.manager.on_elected(1)
+    world.manager.runtime.on_elected(1, 0)
     world.commit()
     assert world.listed == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "its turn has not come"
     world.elect()
@@ -119,7 +121,7 @@ def test_a_list_of_groups_is_whole_or_refused() -> None:
     world.commit()
     assert world.listed == ["g", "other"]
     world.log.leaders[0] = NODE_ID + 1
-    world.manager.on_resigned(0)
+    world.manager.runtime.on_resigned(0)
     assert world.listed == ["other"], "another node has the rest"
 
 
@@ -129,7 +131,7 @@ def test_another_one_takes_over_meanwhile(when: str) -> None:
     world.elect()
     if when == "while it waits":
         world.run()
-    world.manager.on_resigned(0)
+    world.manager.runtime.on_resigned(0)
     world.run()
     world.commit()
     assert world.answer is ErrorCode.NOT_COORDINATOR
@@ -140,7 +142,7 @@ def test_an_election_while_it_loads_begins_anew() -> None:
     world.elect()
     old = world.log.waiting
     world.log.waiting = []
-    world.log.partitions[0] += [commit(0, 55)]
+    world.log.add([commit(0, 55)])
     world.elect()
     for done in old:
         done()
@@ -166,6 +168,6 @@ def test_what_cannot_be_read_is_another_ones_by_now() -> None:
     world = World()
     world.log.failures = 1
     world.elect()
-    world.manager.on_resigned(0)
+    world.manager.runtime.on_resigned(0)
     world.run(10 * LOAD_RETRY_MS)
     assert (world.log.waiting, world.answer) == ([], ErrorCode.NOT_COORDINATOR)

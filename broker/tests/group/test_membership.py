@@ -4,16 +4,15 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.simulated import SimulatedClock
 from tinykraft.config import BrokerConfig
 from tinykraft.group import membership as module
-from tinykraft.group.membership import Client, Membership
-from tinykraft.group.shard import Shard
+from tinykraft.group.membership import Client
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
 
-from .offsets_log import MemoryOffsetsLog
+from ..coordinator.memory_log import MemoryLog
+from .offsets_log import loaded_coordinator
 from .stage import SETTINGS, subscription
 
 
@@ -23,8 +22,8 @@ class Fixture:
     def __init__(self, **settings: str) -> None:
         config = BrokerConfig(SETTINGS | {name.replace("_", "."): value for name, value in settings.items()})
         self.clock = SimulatedClock()
-        self.shard = Shard(0, MemoryOffsetsLog())
-        self.membership = Membership(self.shard, self.clock, Randomness(1), config)
+        coordinator = loaded_coordinator(MemoryLog(), self.clock, config)
+        self.shard, self.membership = coordinator.shard, coordinator.membership
 
     def join(self, version: int = 9, **options: Any) -> Any:
         values: dict[str, Any] = {

@@ -4,14 +4,10 @@ import uuid
 from typing import Any
 
 import pytest
-from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.simulated import SimulatedClock
 from tinykraft.config import BrokerConfig
 from tinykraft.group.classic_group import ClassicGroup, GroupState
-from tinykraft.group.membership import Membership
-from tinykraft.group.offsets import Offsets
 from tinykraft.group.records import OffsetRecord, decode
-from tinykraft.group.shard import Shard
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.group_records import OffsetCommitValue
 from tinykraft_wire.protocol.messages.offset_commit import (
@@ -21,7 +17,8 @@ from tinykraft_wire.protocol.messages.offset_commit import (
 )
 from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequestGroup, OffsetFetchRequestTopics
 
-from .offsets_log import MemoryOffsetsLog
+from ..coordinator.memory_log import MemoryLog
+from .offsets_log import loaded_coordinator
 from .stage import SETTINGS
 
 MINUTE_MS = 60_000
@@ -35,10 +32,9 @@ class Fixture:
     def __init__(self) -> None:
         config = BrokerConfig(SETTINGS | {"offsets.retention.minutes": str(RETENTION_MINUTES)})
         self.clock = SimulatedClock()
-        self.log = MemoryOffsetsLog()
-        self.shard = Shard(0, self.log)
-        membership = Membership(self.shard, self.clock, Randomness(1), config)
-        self.offsets = Offsets(self.shard, membership, self.clock, config)
+        self.log = MemoryLog()
+        coordinator = loaded_coordinator(self.log, self.clock, config)
+        self.shard, self.offsets = coordinator.shard, coordinator.offsets
 
     def commit(self, *partitions: OffsetCommitRequestPartition, topic_id: uuid.UUID = FIRST, **options: Any) -> list[ErrorCode]:
         answers: list[Any] = []

@@ -22,7 +22,7 @@ from tinykraft_wire.protocol.messages.join_group import JoinGroupRequest, JoinGr
 from tinykraft_wire.protocol.messages.leave_group import LeaveGroupRequest, MemberIdentity
 from tinykraft_wire.protocol.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment
 
-from .offsets_log import MemoryOffsetsLog
+from ..coordinator.memory_log import MemoryLog
 from .stage import SETTINGS, subscription
 
 STEPS = 400
@@ -37,7 +37,7 @@ class Walk:
     def __init__(self, seed: int) -> None:
         self.rng = random.Random(seed)
         self.clock = SimulatedClock()
-        self.log = MemoryOffsetsLog()
+        self.log = MemoryLog()
         self.ids: dict[int, str] = {}
         self.generations: dict[int, int] = {}
         self.asked: Counter[int] = Counter()
@@ -55,11 +55,11 @@ class Walk:
         config = BrokerConfig(SETTINGS | {"group.max.size": "5"})
         self.manager = GroupManager(self.node, Slices(self.node), Randomness(self.lives), config, self.log)
         self.manager.start()
-        self.manager.on_elected(0)
+        self.manager.runtime.on_elected(0, 0)
 
     @property
     def group(self) -> ClassicGroup | None:
-        return self.manager._coordinators[0].shard.groups.get("g")
+        return self.manager.runtime.machines[0].shard.groups.get("g")
 
     def reply(self, then: Any = lambda response: None) -> Any:
         """A reply that must be given exactly once, unless the broker dies."""

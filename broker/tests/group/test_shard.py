@@ -3,13 +3,15 @@
 import logging
 
 import pytest
+from tinykraft.coordinator.journal import APPEND_ERRORS
 from tinykraft.group.classic_group import GroupState
 from tinykraft.group.records import group_record, offset_record
-from tinykraft.group.shard import APPEND_ERRORS, PART_BYTES, Shard
+from tinykraft.group.shard import PART_BYTES, Shard
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.group_records import GroupMetadataValue, MemberMetadata, OffsetCommitValue
 
-from .offsets_log import MemoryOffsetsLog
+from ..coordinator.memory_log import MemoryLog
+from .offsets_log import loaded_coordinator
 
 
 def offset(group: str, number: int | None, topic: str = "t", partition: int = 0) -> tuple[bytes, bytes | None]:
@@ -29,9 +31,13 @@ def generation(group: str, number: int, *members: str) -> tuple[bytes, bytes | N
 
 
 def loaded(*records: tuple[bytes, bytes | None]) -> Shard:
-    shard = Shard(0, MemoryOffsetsLog({0: list(records)}))
-    list(shard.load())
-    return shard
+    log = MemoryLog()
+    log.add(records)
+    return shard_on(log)
+
+
+def shard_on(log: MemoryLog) -> Shard:
+    return loaded_coordinator(log).shard
 
 
 def test_the_last_record_of_a_key_counts() -> None:
@@ -70,53 +76,66 @@ def test_offsets_without_a_group_make_a_simple_one() -> None:
 def test_records_that_cannot_be_read_are_passed_over(caplog: pytest.LogCaptureFixture) -> None:
     key, value = generation("g", 1, "a")
     assert value is not None
-    with caplog.at_level(logging.WARNING, "tinykraft.group"):
+    with caplog.at_level(logging.WARNING, "tinykraft.coordinator"):
         shard = loaded((key, value[:10]), (b"\0\5later", b"x"), offset("h", 3))
     assert list(shard.groups) == ["h"]
     assert "skipped record 0 of __consumer_offsets-0" in caplog.text
 
 
 def test_what_is_written_holds_when_it_is_committed() -> None:
-    log = MemoryOffsetsLog(hold=True)
-    shard = Shard(0, log)
+    log = MemoryLog(hold=True)
+    shard = shard_on(log)
     codes: list[ErrorCode] = []
     shard.group("g", create=True)
-    shard.write([offset("g", 5)], codes.append)
-    assert (codes, shard.offsets) == ([], {})
+    shard.journal.write([offset("g", 5)], codes.append)
+    assert (codes, shard.committed_offsets("g")) == ([], {})
     log.release()
     assert codes == [ErrorCode.NONE]
-    assert shard.offsets["g"]["t", 0].offset == 5
+    assert shard.committed_offsets("g")["t", 0].offset == 5
+
+
+def test_a_read_sees_none_of_several_changes_that_are_not_committed() -> None:
+    log = MemoryLog()
+    shard = shard_on(log)
+    shard.journal.write([offset("g", 1), offset("g", 2, partition=1), offset("h", 3)])
+    log.hold = True
+    for records in [offset("g", 4)], [offset("g", 5), offset("g", None, partition=1)], [offset("g", 6, partition=2)]:
+        shard.journal.write(records)
+    log.release(ErrorCode.REQUEST_TIMED_OUT)
+    assert {key: value.offset for key, value in shard.committed_offsets("g").items()} == {("t", 0): 1, ("t", 1): 2}
+    log.release()
+    assert {key: value.offset for key, value in shard.committed_offsets("g").items()} == {("t", 0): 5, ("t", 2): 6}
 
 
 @pytest.mark.parametrize("code", [*APPEND_ERRORS, ErrorCode.INVALID_RECORD], ids=lambda code: code.name)
 def test_what_could_not_be_written_changes_nothing(code: ErrorCode) -> None:
-    shard = Shard(0, MemoryOffsetsLog(refuse=code))
+    shard = shard_on(MemoryLog(refuse=code))
     codes: list[ErrorCode] = []
-    shard.write([offset("g", 5)], codes.append)
+    shard.journal.write([offset("g", 5)], codes.append)
     assert codes == [APPEND_ERRORS.get(code, code)]
     assert shard.offsets == {}
 
 
 def test_nothing_is_written_for_nothing() -> None:
-    log = MemoryOffsetsLog()
+    log = MemoryLog()
     codes: list[ErrorCode] = []
-    Shard(0, log).write([], codes.append)
+    shard_on(log).journal.write([], codes.append)
     assert (codes, log.batches) == ([ErrorCode.NONE], [])
 
 
 def test_a_group_is_dead_when_its_tombstone_is_committed() -> None:
-    shard = Shard(0, MemoryOffsetsLog())
+    shard = shard_on(MemoryLog())
     group = shard.group("g", create=True)
     assert group is shard.group("g")
     assert group is not None
-    shard.write([group_record("g", None)], lambda _: None)
+    shard.journal.write([group_record("g", None)], lambda _: None)
     assert group.state is GroupState.DEAD
     assert shard.group("g") is None
 
 
 def test_much_that_is_cleared_up_goes_in_parts() -> None:
-    log = MemoryOffsetsLog()
-    shard = Shard(0, log)
+    log = MemoryLog()
+    shard = shard_on(log)
     records = [offset("g" * 200, 1, topic="t" * 249, partition=number) for number in range(3000)]
     shard.write_in_parts(records)
     sizes = [sum(len(key) + len(value or b"") for key, value in batch) for batch in log.batches]
@@ -126,8 +145,8 @@ def test_much_that_is_cleared_up_goes_in_parts() -> None:
 
 
 def test_clearing_up_ends_at_the_first_error(caplog: pytest.LogCaptureFixture) -> None:
-    log = MemoryOffsetsLog(refuse=ErrorCode.KAFKA_STORAGE_ERROR)
-    shard = Shard(0, log)
+    log = MemoryLog(refuse=ErrorCode.KAFKA_STORAGE_ERROR)
+    shard = shard_on(log)
     with caplog.at_level(logging.WARNING, "tinykraft.group"):
         shard.write_in_parts([offset("g" * 200, 1, topic="t" * 249, partition=number) for number in range(3000)])
     assert log.batches == []

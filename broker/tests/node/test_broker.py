@@ -208,10 +208,10 @@ def test_groups_without_room_on_the_disk_are_loaded_when_there_is_some(machine: 
     machine.run()
     assert CONSUMER_OFFSETS in broker.metadata.image.topics
     machine.run(20 * LOAD_RETRY_MS)
-    assert broker.services.groups._coordinators == {}
+    assert broker.services.groups.runtime.machines == {}
     machine.storage.capacity_bytes = None
     machine.run(20 * LOAD_RETRY_MS)
-    assert sorted(broker.services.groups._coordinators) == [0, 1]
+    assert sorted(broker.services.groups.runtime.machines) == [0, 1]
     assert machine.fatal == []
 
 
@@ -311,7 +311,7 @@ def test_each_group_has_one_coordinator_which_moves_with_its_partition() -> None
         three.nodes[1].services.groups.leader_of("mail")
 
     def coordinating() -> dict[int, list[int]]:
-        return {number: sorted(node.services.groups._coordinators) for number, node in three.nodes.items()}
+        return {number: sorted(node.services.groups.runtime.machines) for number, node in three.nodes.items()}
 
     three.wait(lambda: sorted(index for found in coordinating().values() for index in found) == [0, 1])
     victim = next(number for number, found in coordinating().items() if found)

@@ -419,7 +419,13 @@ BROKER_SETTINGS = (
     Setting("offsets.topic.num.partitions", "int", 50, "Partitions of __consumer_offsets.", low=1),
     Setting("offsets.topic.replication.factor", "int", 3, "Replicas of __consumer_offsets.", low=1),
     Setting("offsets.topic.segment.bytes", "int", 100 * 2**20, "Segment size of __consumer_offsets.", low=2**20),
-    Setting("offsets.load.buffer.size", "int", 5 * 2**20, "A partition of __consumer_offsets is pruned beyond this size.", low=1),
+    Setting(
+        "offsets.load.buffer.size",
+        "int",
+        5 * 2**20,
+        "Compaction keeps a partition of __consumer_offsets below this size, plus twice its live records.",
+        low=1,
+    ),
     Setting("offsets.retention.minutes", "int", 10080, "How long the offsets of an empty group are kept.", low=1),
     Setting("offsets.retention.check.interval.ms", "long", 600_000, "Interval between checks for expired offsets.", low=1),
     Setting("offsets.commit.timeout.ms", "int", 5000, "How long a commit may wait for the replicas.", low=1),
@@ -444,6 +450,9 @@ BROKER_SETTINGS = (
     ),
     Setting("transaction.state.log.num.partitions", "int", 50, "Partitions of __transaction_state.", low=1),
     Setting("transaction.state.log.segment.bytes", "int", 100 * 2**20, "Segment size of __transaction_state.", low=1),
+    Setting(
+        "transaction.state.log.load.buffer.size", "int", 5 * 2**20, "As offsets.load.buffer.size, for __transaction_state.", low=1
+    ),
     Setting("transaction.max.timeout.ms", "int", 900_000, "The longest time-out that a producer may ask for.", low=1),
     Setting("transactional.id.expiration.ms", "int", 7 * DAY_MS, "Time after which an idle transactional id expires.", low=1),
     Setting(

@@ -6,7 +6,7 @@ and whoever still waits gets NOT_COORDINATOR. Source: ``CoordinatorRuntime``, ``
 """
 
 from collections.abc import Callable, Sequence
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.record.batch import NO_PRODUCER_EPOCH, NO_PRODUCER_ID
@@ -15,6 +15,7 @@ from tinykraft_wire.record.records import Record
 
 from tinykraft.clock.port import Clock, Timer
 from tinykraft.coordinator.ports import CoordinatorLog, Done, KeyValue, StateMachine
+from tinykraft.log.verification import VerificationGuard
 
 # The error that clients get when an append to an internal topic fails.
 APPEND_ERRORS = {
@@ -22,19 +23,23 @@ APPEND_ERRORS = {
     ErrorCode.NOT_ENOUGH_REPLICAS: ErrorCode.COORDINATOR_NOT_AVAILABLE,
     ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND: ErrorCode.COORDINATOR_NOT_AVAILABLE,
     ErrorCode.REQUEST_TIMED_OUT: ErrorCode.COORDINATOR_NOT_AVAILABLE,
+    # From the verification of a transaction. Clients retry after this one, and need not look the coordinator up.
+    ErrorCode.NETWORK_EXCEPTION: ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
     ErrorCode.NOT_LEADER_OR_FOLLOWER: ErrorCode.NOT_COORDINATOR,
     ErrorCode.KAFKA_STORAGE_ERROR: ErrorCode.NOT_COORDINATOR,
     ErrorCode.MESSAGE_TOO_LARGE: ErrorCode.UNKNOWN_SERVER_ERROR,
     ErrorCode.RECORD_LIST_TOO_LARGE: ErrorCode.UNKNOWN_SERVER_ERROR,
     ErrorCode.INVALID_FETCH_SIZE: ErrorCode.UNKNOWN_SERVER_ERROR,
 }
+T = TypeVar("T")
 
 
 class Producer(NamedTuple):
-    """In whose transaction records are written."""
+    """In whose transaction records are written. With a `guard` the log refuses them if that has ended since its verification."""
 
     producer_id: int
     epoch: int
+    guard: VerificationGuard | None = None
 
 
 NO_PRODUCER = Producer(NO_PRODUCER_ID, NO_PRODUCER_EPOCH)
@@ -82,12 +87,15 @@ class Journal:
         if not records:
             return self._finish(ErrorCode.NONE, done)
         now = self._clock.wall_ms()
-        producer_id, epoch = producer
-        builder = RecordBatchBuilder(producer_id=producer_id, producer_epoch=epoch, transactional=producer_id != NO_PRODUCER_ID)
+        producer_id, epoch, guard = producer
+        if producer is NO_PRODUCER:
+            builder = RecordBatchBuilder()
+        else:
+            builder = RecordBatchBuilder(producer_id=producer_id, producer_epoch=epoch, base_sequence=0, transactional=True)
         for key, value in records:
             builder.append(now, key, value)
         try:
-            first_offset = self._append(builder.build())
+            first_offset = self._append(lambda: self._log.append(self.partition, self.epoch, builder.build(), guard))
         except KafkaError as error:
             return self._finish(APPEND_ERRORS.get(error.code, error.code), done)
         if apply is not None:
@@ -97,12 +105,22 @@ class Journal:
                 self.machine.replay(Record(offset, now, key, value), producer_id)
         return self._finish(ErrorCode.NONE, done)
 
-    def _append(self, batch: bytes) -> int:
+    def write_marker(self, producer_id: int, append: Callable[[], object], done: Done, *, committed: bool) -> None:
+        """As `write`, for the marker that ends a transaction. `append` checks and appends it, as on any other partition."""
+        try:
+            self._append(append)
+        except KafkaError as error:
+            done(APPEND_ERRORS.get(error.code, error.code))
+            return
+        self.machine.replay_marker(producer_id, committed=committed)
+        self.when_committed(done)
+
+    def _append(self, append: Callable[[], T]) -> T:
         if not self.is_open:
             raise KafkaError(ErrorCode.NOT_COORDINATOR)
         self._is_appending = True
         try:
-            return self._log.append(self.partition, self.epoch, batch)
+            return append()
         finally:
             self._is_appending = False
 
@@ -114,6 +132,10 @@ class Journal:
         return code
 
     # Waiting.
+
+    def uncommitted(self) -> range:
+        """The offsets of the log that a failover could still take back."""
+        return self._log.uncommitted(self.partition)
 
     def when_committed(self, done: Done) -> None:
         """Call `done` once: with NONE when all that was written so far is committed, else with the error for the client.

@@ -7,6 +7,8 @@ from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.record.batch import BatchHeader, Buffer
 from tinykraft_wire.record.records import Record
 
+from tinykraft.log.verification import VerificationGuard
+
 # Key and value; a value of None is a tombstone.
 KeyValue = tuple[bytes, bytes | None]
 # Gets the error code of the response, exactly once.
@@ -49,8 +51,11 @@ class CoordinatorLog(Protocol):
     def leader_id(self, partition: int) -> int:
         """-1 when nobody leads it."""
 
-    def append(self, partition: int, epoch: int, batch: bytes) -> int:
+    def append(self, partition: int, epoch: int, batch: bytes, guard: VerificationGuard | None = None) -> int:
         """Append as the leader of `epoch`; the offset of the first record. KafkaError, with nothing written."""
+
+    def uncommitted(self, partition: int) -> range:
+        """The offsets from the high watermark to the end of the log."""
 
     def when_committed(self, partition: int, done: Done) -> None:
         """Call `done` once: when all that the partition has now is committed, that has failed, or it took too long."""

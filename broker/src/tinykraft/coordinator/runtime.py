@@ -76,8 +76,11 @@ class CoordinatorRuntime(Generic[M]):
         """As `find`, by partition."""
         machine = self.machines.get(partition)
         if machine is None:
-            raise KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS if partition in self._journals else ErrorCode.NOT_COORDINATOR)
+            raise KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS if self.loads(partition) else ErrorCode.NOT_COORDINATOR)
         return machine
+
+    def loads(self, partition: int) -> bool:
+        return partition in self._journals and partition not in self.machines
 
     @property
     def is_loading(self) -> bool:

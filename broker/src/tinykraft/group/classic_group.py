@@ -6,7 +6,7 @@ grows with every completed join phase. Source: ``ClassicGroup``, ``ClassicGroupM
 
 import struct
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any
 
@@ -167,6 +167,11 @@ class ClassicGroup:
         self.static_members[member.instance_id] = new_member_id
         if was_leader:
             self.leader_id = new_member_id
+
+    def copy(self) -> "ClassicGroup":
+        """One whose members can be replaced without changing this one."""
+        members = {member_id: replace(member) for member_id, member in self.members.items()}
+        return replace(self, members=members, static_members=dict(self.static_members))
 
     @property
     def all_have_joined(self) -> bool:

@@ -32,16 +32,6 @@ class Client(NamedTuple):
     client_host: str
 
 
-class Replaced(NamedTuple):
-    """What a static member was before another process took its place."""
-
-    member_id: str
-    leader_id: str
-    protocols: Protocols
-    rebalance_timeout_ms: int
-    session_timeout_ms: int
-
-
 class Membership:
     """Requests of members to the groups of one shard."""
 
@@ -107,9 +97,7 @@ class Membership:
         if instance_id is not None:
             known = group.static_members.get(instance_id)
             if known is not None:
-                member = group.members[known]
-                replaced = self._replace_static(group, member, member_id, request)
-                self._answer_replaced(group, member, replaced, version, reply)
+                self._rejoin_static(group, group.members[known], member_id, request, version=version, reply=reply)
                 return
         elif version >= MEMBER_ID_REQUIRED_SINCE:
             if len(group.pending_members) >= PENDING_MEMBERS_MAX:
@@ -185,40 +173,39 @@ class Membership:
 
     # Static members.
 
-    def _replace_static(self, group: ClassicGroup, member: Member, new_id: str, request: JoinGroupRequest) -> Replaced:
-        """A process with a known instance id has started: fence the old member, which the new one replaces."""
-        replaced = Replaced(
-            member.member_id, group.leader_id or "", member.protocols, member.rebalance_timeout_ms, member.session_timeout_ms
-        )
-        group.replace_static(member, new_id)
-        self.rebalance.answer_join(group, member, join_error(ErrorCode.FENCED_INSTANCE_ID, replaced.member_id))
-        self.rebalance.answer_sync(group, member, ErrorCode.FENCED_INSTANCE_ID)
-        group.pending_sync.pop(replaced.member_id, None)
-        member.is_new = False
-        member.protocols = _protocols(request)
-        member.rebalance_timeout_ms = _rebalance_timeout(request)
-        member.session_timeout_ms = request.session_timeout_ms
-        self._timers.restart_session(group, member)
-        return replaced
-
-    def _answer_replaced(self, group: ClassicGroup, member: Member, was: Replaced, version: int, reply: Reply) -> None:
-        """A stable group keeps its generation if its protocol stays the same; any other rebalances."""
-        if group.state is not GroupState.STABLE or group.select_protocol() != group.protocol_name:
+    def _rejoin_static(
+        self, group: ClassicGroup, member: Member, new_id: str, request: JoinGroupRequest, *, version: int, reply: Reply
+    ) -> None:
+        """A process with a known instance id has started. A stable group whose protocol stays the same keeps its generation."""
+        planned = group.copy()
+        _succeed(planned, planned.members[member.member_id], new_id, request)
+        if group.state is not GroupState.STABLE or planned.select_protocol() != group.protocol_name:
+            self._replace_static(group, member, new_id, request)
             member.join_reply = reply
             self.rebalance.prepare_or_complete(group, f"static member {member.instance_id} rejoined with a new member id")
             return
+        old_leader = group.leader_id or ""
 
         def written(code: ErrorCode) -> None:
             if code is not ErrorCode.NONE:
-                group.replace_static(member, was.member_id)
-                member.protocols = was.protocols
-                member.rebalance_timeout_ms, member.session_timeout_ms = was.rebalance_timeout_ms, was.session_timeout_ms
-                self._timers.restart_session(group, member)
                 reply(join_error(code))
-                return
-            reply(_unchanged(group, member, was.leader_id, version))
+            elif member.member_id != new_id:
+                # A third process has come meanwhile, whose id this one must not learn.
+                reply(join_error(ErrorCode.FENCED_INSTANCE_ID, new_id))
+            else:
+                reply(_unchanged(group, member, old_leader, version))
 
-        self._shard.write([group_record(group.group_id, group.to_value())], written)
+        record = group_record(group.group_id, planned.to_value())
+        self._shard.journal.write([record], written, apply=lambda: self._replace_static(group, member, new_id, request))
+
+    def _replace_static(self, group: ClassicGroup, member: Member, new_id: str, request: JoinGroupRequest) -> None:
+        """Fence the old process, whose place the new one takes."""
+        old_id = member.member_id
+        _succeed(group, member, new_id, request)
+        self.rebalance.answer_join(group, member, join_error(ErrorCode.FENCED_INSTANCE_ID, old_id))
+        self.rebalance.answer_sync(group, member, ErrorCode.FENCED_INSTANCE_ID)
+        group.pending_sync.pop(old_id, None)
+        self._timers.restart_session(group, member)
 
     # Syncing.
 
@@ -316,6 +303,14 @@ class Membership:
             self.rebalance.prepare_or_complete(group, "members left")
         else:
             self.rebalance.complete_join_if_all_joined(group)
+
+
+def _succeed(group: ClassicGroup, member: Member, new_id: str, request: JoinGroupRequest) -> None:
+    group.replace_static(member, new_id)
+    member.is_new = False
+    member.protocols = _protocols(request)
+    member.rebalance_timeout_ms = _rebalance_timeout(request)
+    member.session_timeout_ms = request.session_timeout_ms
 
 
 def _protocols(request: JoinGroupRequest) -> Protocols:

@@ -1,7 +1,9 @@
-"""OffsetCommit, OffsetFetch, OffsetDelete, and the expiry of offsets. Source: ``OffsetMetadataManager``.
+"""OffsetCommit, TxnOffsetCommit, OffsetFetch, OffsetDelete, and the expiry of offsets. Source: ``OffsetMetadataManager``.
 
-Topics are named here; handlers translate topic ids. Not done: offsets of transactions.
+Topics are named here; handlers translate topic ids.
 """
+
+from collections.abc import Collection, Mapping
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.group_records import OffsetCommitValue
@@ -28,11 +30,13 @@ from tinykraft_wire.protocol.types import ZERO_UUID
 
 from tinykraft.clock.port import Clock
 from tinykraft.config import BrokerConfig
+from tinykraft.coordinator.journal import NO_PRODUCER, Producer
+from tinykraft.coordinator.ports import KeyValue
 from tinykraft.group.classic_group import CONSUMER_PROTOCOL, ClassicGroup, GroupState, Reply
 from tinykraft.group.membership import Membership
-from tinykraft.group.ports import KeyValue
+from tinykraft.group.pending import TopicPartition
 from tinykraft.group.records import NO_TIMESTAMP, group_record, offset_record
-from tinykraft.group.shard import Shard, TopicPartition
+from tinykraft.group.shard import Shard
 
 # Before this version a client does not know GROUP_ID_NOT_FOUND as an answer to OffsetCommit.
 GROUP_ID_NOT_FOUND_SINCE = 9
@@ -52,10 +56,10 @@ class Offsets:
 
     # Committing.
 
-    def commit(self, request: OffsetCommitRequest, version: int, reply: Reply) -> None:
-        """Write the offsets as one batch and answer when it is committed."""
+    def commit(self, request: OffsetCommitRequest, version: int, reply: Reply, producer: Producer = NO_PRODUCER) -> None:
+        """Write the offsets as one batch and answer when it is committed. Those of a `producer` wait for its transaction."""
         try:
-            self._check_commit(request, version)
+            self._check_commit(request, version, transactional=producer is not NO_PRODUCER)
         except KafkaError as error:
             reply(commit_error(request, error.code))
             return
@@ -86,22 +90,27 @@ class Offsets:
         def written(code: ErrorCode) -> None:
             reply(response if code is ErrorCode.NONE else commit_error(request, code))
 
-        self._shard.write(records, written)
+        self._shard.journal.write(records, written, producer=producer)
 
-    def _check_commit(self, request: OffsetCommitRequest, version: int) -> None:
+    def _check_commit(self, request: OffsetCommitRequest, version: int, *, transactional: bool) -> None:
         generation = request.generation_id_or_member_epoch
         group = self._shard.group(request.group_id, create=generation < 0)
         if group is None:
-            late = version >= GROUP_ID_NOT_FOUND_SINCE
+            late = version >= GROUP_ID_NOT_FOUND_SINCE and not transactional
             raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND if late else ErrorCode.ILLEGAL_GENERATION)
         if generation < 0 and group.state is GroupState.EMPTY:
             return
         if generation < 0 and not request.member_id and request.group_instance_id is None:
-            # A commit that names no member is taken from groups without members alone.
+            # A commit that names no member is taken from groups without members alone. Producers name none before KIP-447.
+            if transactional:
+                return
             raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID)
         member = group.validate_member(request.member_id, request.group_instance_id)
         if generation != group.generation:
             raise KafkaError(ErrorCode.ILLEGAL_GENERATION)
+        if transactional:
+            # It comes from the member's producer: that is no sign of the consumer's life, and needs no assignment.
+            return
         if group.state is GroupState.COMPLETING_REBALANCE:
             raise KafkaError(ErrorCode.REBALANCE_IN_PROGRESS)
         self._membership.heard(group, member)
@@ -110,24 +119,19 @@ class Offsets:
 
     def fetch(self, request: OffsetFetchRequestGroup) -> OffsetFetchResponseGroup:
         """The offsets of one group; -1 for those there are none of. Null topics ask for all."""
-        known = self._shard.offsets.get(request.group_id, {})
-        wanted = request.topics
-        if wanted is None:
-            by_topic: dict[str, list[int]] = {}
-            for topic, partition in sorted(known):
-                by_topic.setdefault(topic, []).append(partition)
-            wanted = [OffsetFetchRequestTopics(name=topic, partition_indexes=indexes) for topic, indexes in by_topic.items()]
-        return OffsetFetchResponseGroup(
-            group_id=request.group_id,
-            topics=[
-                OffsetFetchResponseTopics(
-                    name=topic.name,
-                    topic_id=topic.topic_id,
-                    partitions=[_fetched(topic, index, known) for index in topic.partition_indexes],
-                )
-                for topic in wanted
-            ],
-        )
+        return _fetched_group(request, self._shard.committed_offsets(request.group_id), ())
+
+    def fetch_stable(self, request: OffsetFetchRequestGroup, reply: Reply) -> None:
+        """As `fetch`, with all that was written so far, and UNSTABLE_OFFSET_COMMIT for what a transaction may still change."""
+        group_id = request.group_id
+        response = _fetched_group(request, self._shard.offsets.get(group_id, {}), self._shard.pending.of(group_id))
+
+        def committed(code: ErrorCode) -> None:
+            # Java's consumers before 3.9 do not retry after COORDINATOR_NOT_AVAILABLE.
+            failed = OffsetFetchResponseGroup(group_id=group_id, error_code=ErrorCode.NOT_COORDINATOR)
+            reply(response if code is ErrorCode.NONE else failed)
+
+        self._shard.journal.when_committed(committed)
 
     # Deleting.
 
@@ -140,7 +144,7 @@ class Offsets:
         if group.state not in (GroupState.EMPTY, GroupState.DEAD) and group.protocol_type != CONSUMER_PROTOCOL:
             reply(OffsetDeleteResponse(error_code=ErrorCode.NON_EMPTY_GROUP))
             return
-        known = self._shard.offsets.get(request.group_id, {})
+        known = self._partitions(request.group_id)
         response = OffsetDeleteResponse()
         records: list[KeyValue] = []
         for topic in request.topics:
@@ -160,11 +164,11 @@ class Offsets:
         def written(code: ErrorCode) -> None:
             reply(response if code is ErrorCode.NONE else OffsetDeleteResponse(error_code=code))
 
-        self._shard.write(records, written)
+        self._shard.journal.write(records, written)
 
     def tombstones(self, group_id: str) -> list[KeyValue]:
         """What makes a group and all its offsets forgotten."""
-        known = sorted(self._shard.offsets.get(group_id, {}))
+        known = sorted(self._partitions(group_id))
         return [*(offset_record(group_id, topic, index, None) for topic, index in known), group_record(group_id, None)]
 
     def forget_topic(self, topic: str, *others: str) -> None:
@@ -172,22 +176,27 @@ class Offsets:
         gone = {topic, *others}
         records = [
             offset_record(group_id, name, index, None)
-            for group_id, known in sorted(self._shard.offsets.items())
-            for name, index in sorted(key for key in known if key[0] in gone)
+            for group_id in sorted({*self._shard.offsets, *self._shard.pending.groups})
+            for name, index in sorted(key for key in self._partitions(group_id) if key[0] in gone)
         ]
         self._shard.write_in_parts(records)
+
+    def _partitions(self, group_id: str) -> set[TopicPartition]:
+        """Those with an offset, pending or not."""
+        return {*self._shard.offsets.get(group_id, ()), *self._shard.pending.of(group_id)}
 
     # Expiry.
 
     def expire(self) -> None:
-        """Forget offsets that are too old, and groups without members that have none left."""
+        """Forget offsets that are too old, and groups without members that have none left; nothing that is pending."""
         now = self._clock.wall_ms()
         records: list[KeyValue] = []
         for group_id, group in sorted(self._shard.groups.items()):
             known = self._shard.offsets.get(group_id, {})
-            expired = [key for key in sorted(known) if self._is_expired(group, key[0], known[key], now)]
+            pending = self._shard.pending.of(group_id)
+            expired = [key for key in sorted(known) if key not in pending and self._is_expired(group, key[0], known[key], now)]
             records += [offset_record(group_id, topic, index, None) for topic, index in expired]
-            idle = group.state is GroupState.EMPTY and not group.pending_members
+            idle = group.state is GroupState.EMPTY and not group.pending_members and not pending
             if idle and len(expired) == len(known):
                 records.append(group_record(group_id, None))
         self._shard.write_in_parts(records)
@@ -217,9 +226,37 @@ def _java_length(text: str) -> int:
     return len(text) + sum(character > "\uffff" for character in text)
 
 
+def _fetched_group(
+    request: OffsetFetchRequestGroup, known: Mapping[TopicPartition, OffsetCommitValue], unstable: Collection[TopicPartition]
+) -> OffsetFetchResponseGroup:
+    wanted = request.topics
+    if wanted is None:
+        by_topic: dict[str, list[int]] = {}
+        for topic, partition in sorted(known):
+            by_topic.setdefault(topic, []).append(partition)
+        wanted = [OffsetFetchRequestTopics(name=topic, partition_indexes=indexes) for topic, indexes in by_topic.items()]
+    return OffsetFetchResponseGroup(
+        group_id=request.group_id,
+        topics=[
+            OffsetFetchResponseTopics(
+                name=topic.name,
+                topic_id=topic.topic_id,
+                partitions=[_fetched(topic, index, known, unstable) for index in topic.partition_indexes],
+            )
+            for topic in wanted
+        ],
+    )
+
+
 def _fetched(
-    topic: OffsetFetchRequestTopics, index: int, known: dict[TopicPartition, OffsetCommitValue]
+    topic: OffsetFetchRequestTopics,
+    index: int,
+    known: Mapping[TopicPartition, OffsetCommitValue],
+    unstable: Collection[TopicPartition],
 ) -> OffsetFetchResponsePartitions:
+    if (topic.name, index) in unstable:
+        code = ErrorCode.UNSTABLE_OFFSET_COMMIT
+        return OffsetFetchResponsePartitions(partition_index=index, committed_offset=NO_OFFSET, metadata="", error_code=code)
     value = known.get((topic.name, index))
     other = value is not None and ZERO_UUID not in (value.topic_id, topic.topic_id) and value.topic_id != topic.topic_id
     if value is None or other:

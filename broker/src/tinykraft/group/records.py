@@ -4,8 +4,7 @@ Source: ``GroupCoordinatorRecordHelpers``.
 """
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 from tinykraft_wire.protocol import codec
 from tinykraft_wire.protocol.codec import MalformedMessage
@@ -16,22 +15,18 @@ from tinykraft_wire.protocol.messages.group_records import (
     OffsetCommitKey,
     OffsetCommitValue,
 )
-from tinykraft_wire.record.records import Record as LogRecord
 
-from tinykraft.group.ports import KeyValue
+from tinykraft.coordinator.ports import KeyValue
 
 OFFSET_KEY, LEGACY_OFFSET_KEY, GROUP_KEY = 1, 0, 2
 # Values with an expire timestamp of their own are written in version 1, which alone has the field.
 OFFSET_VALUE, EXPIRING_OFFSET_VALUE, GROUP_VALUE = 4, 1, 3
 NO_TIMESTAMP = -1
 VERSION_BYTES = 2
-# How many records are read in one step of background work.
-RECORDS_PER_STEP = 50
 T = TypeVar("T", bound=Record)
 
 
-@dataclass(frozen=True)
-class OffsetRecord:
+class OffsetRecord(NamedTuple):
     """A committed offset, or its tombstone."""
 
     group: str
@@ -40,8 +35,7 @@ class OffsetRecord:
     value: OffsetCommitValue | None
 
 
-@dataclass(frozen=True)
-class GroupRecord:
+class GroupRecord(NamedTuple):
     """A generation of a group, or its tombstone."""
 
     group: str
@@ -73,17 +67,6 @@ def decode(key: bytes, value: bytes | None) -> OffsetRecord | GroupRecord | None
         group_key = codec.decode(GroupMetadataKey, 0, key, VERSION_BYTES)
         return GroupRecord(group_key.group, _value(GroupMetadataValue, value))
     return None
-
-
-def find_live(records: Iterable[LogRecord], live: dict[bytes, LogRecord]) -> Iterator[None]:
-    """Put the last record of each key into `live`, in the order of the log, unless that is a tombstone; step by step."""
-    for number, record in enumerate(records, start=1):
-        if record.key is not None:
-            live.pop(record.key, None)
-            if record.value is not None:
-                live[record.key] = record
-        if number % RECORDS_PER_STEP == 0:
-            yield
 
 
 def in_parts(records: Iterable[KeyValue], part_bytes: int) -> Iterator[list[KeyValue]]:

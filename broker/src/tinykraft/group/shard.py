@@ -1,131 +1,104 @@
-"""The groups of one partition of `__consumer_offsets`: in memory the state of the log, plus waiting requests.
+"""The groups and offsets of one partition of `__consumer_offsets`: what its records and markers mean.
 
-Invariant: offsets change when their record is committed, in log order, so that no failover reverts an offset that was read;
-a group is deleted as soon as its tombstone is appended. Source: ``GroupCoordinatorShard``, ``CoordinatorRuntime``.
+Invariants: offsets change only by replay, in log order; `committed_offsets` leaves out what a failover could still take back.
+A classic group is ahead of its records, which are therefore replayed only by a load; its tombstone deletes it at once.
+Leaves out: loading and writing (`coordinator`). Source: ``GroupCoordinatorShard``.
 """
 
 import logging
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field
+from collections import deque
+from collections.abc import Iterator, Mapping, Sequence
 
-from tinykraft_wire.protocol.codec import MalformedMessage
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.group_records import OffsetCommitValue
+from tinykraft_wire.record.batch import NO_PRODUCER_ID
 from tinykraft_wire.record.records import Record
 
+from tinykraft.coordinator.journal import Journal
+from tinykraft.coordinator.ports import KeyValue
+from tinykraft.coordinator.runtime import RECORDS_PER_STEP
 from tinykraft.group.classic_group import ClassicGroup, GroupState
-from tinykraft.group.ports import NOT_APPENDED, KeyValue, OffsetsLog
-from tinykraft.group.records import RECORDS_PER_STEP, GroupRecord, OffsetRecord, decode, find_live, in_parts
+from tinykraft.group.pending import PendingOffsets, TopicPartition
+from tinykraft.group.records import GroupRecord, OffsetRecord, decode, in_parts
 
 log = logging.getLogger("tinykraft.group")
-TopicPartition = tuple[str, int]
 # What is cleared up goes into batches of about this size, half of what max.message.bytes allows by default.
 PART_BYTES = 512 * 1024
 
-# The error that clients get when an append to `__consumer_offsets` fails. Source: ``CoordinatorOperationExceptionHelper``.
-APPEND_ERRORS = {
-    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: ErrorCode.COORDINATOR_NOT_AVAILABLE,
-    ErrorCode.NOT_ENOUGH_REPLICAS: ErrorCode.COORDINATOR_NOT_AVAILABLE,
-    ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND: ErrorCode.COORDINATOR_NOT_AVAILABLE,
-    ErrorCode.REQUEST_TIMED_OUT: ErrorCode.COORDINATOR_NOT_AVAILABLE,
-    ErrorCode.NOT_LEADER_OR_FOLLOWER: ErrorCode.NOT_COORDINATOR,
-    ErrorCode.KAFKA_STORAGE_ERROR: ErrorCode.NOT_COORDINATOR,
-    ErrorCode.MESSAGE_TOO_LARGE: ErrorCode.UNKNOWN_SERVER_ERROR,
-    ErrorCode.RECORD_LIST_TOO_LARGE: ErrorCode.UNKNOWN_SERVER_ERROR,
-    ErrorCode.INVALID_FETCH_SIZE: ErrorCode.UNKNOWN_SERVER_ERROR,
-}
 
-
-@dataclass(slots=True)
 class Shard:
     """See the module."""
 
-    partition: int
-    log: OffsetsLog
-    groups: dict[str, ClassicGroup] = field(default_factory=dict)
-    offsets: dict[str, dict[TopicPartition, OffsetCommitValue]] = field(default_factory=dict)
-    # Hears of every append, and where in the log it begins.
-    on_append: Callable[[Sequence[KeyValue], int], None] = lambda records, offset: None
+    def __init__(self, journal: Journal) -> None:
+        self.journal = journal
+        self.groups: dict[str, ClassicGroup] = {}
+        # As of the end of the log.
+        self.offsets: dict[str, dict[TopicPartition, OffsetCommitValue]] = {}
+        self.pending = PendingOffsets()
+        # The latest changes of `offsets`, oldest first: where the log ended then, whose offset it was, and its value before.
+        self._changes: deque[tuple[int, str, TopicPartition, OffsetCommitValue | None]] = deque()
+        self._is_loaded = False
 
-    def load(self) -> Iterator[None]:
-        """Read the whole partition, a bounded number of records with each step of the iterator."""
-        live: dict[bytes, Record] = {}
-        yield from find_live(self.log.read_all(self.partition), live)
-        for number, (key, record) in enumerate(live.items(), start=1):
-            self._load(record.offset, key, record.value)
-            if number % RECORDS_PER_STEP == 0:
-                yield
-        for number, group_id in enumerate(self.offsets, start=1):
-            # Offsets without a group: a consumer that assigns partitions to itself.
-            self.group(group_id, create=True)
-            if number % RECORDS_PER_STEP == 0:
-                yield
+    # Replaying.
 
-    def _load(self, offset: int, key: bytes, value: bytes | None) -> None:
-        try:
-            self._replay(key, value)
-        except MalformedMessage as error:
-            log.warning("skipped record %d of __consumer_offsets-%d: %s", offset, self.partition, error)
+    def replay(self, record: Record, producer_id: int) -> None:
+        assert record.key is not None
+        decoded = decode(record.key, record.value)
+        if isinstance(decoded, OffsetRecord):
+            self._replay_offset(decoded, producer_id)
+        elif isinstance(decoded, GroupRecord):
+            if decoded.value is None:
+                self._forget(decoded.group)
+            elif not self._is_loaded:
+                self.groups[decoded.group] = ClassicGroup.from_value(decoded.group, decoded.value)
 
-    def _replay(self, key: bytes, value: bytes | None) -> None:
-        record = decode(key, value)
-        if isinstance(record, OffsetRecord):
-            self._replay_offset(record)
-        elif isinstance(record, GroupRecord):
-            if record.value is None:
-                self.groups.pop(record.group, None)
-            else:
-                self.groups[record.group] = ClassicGroup.from_value(record.group, record.value)
-
-    def _replay_offset(self, record: OffsetRecord) -> None:
-        if record.value is not None:
-            self.offsets.setdefault(record.group, {})[record.topic, record.partition] = record.value
+    def _replay_offset(self, record: OffsetRecord, producer_id: int) -> None:
+        key = (record.topic, record.partition)
+        if record.value is None:
+            self.pending.delete(record.group, key)
+        elif producer_id == NO_PRODUCER_ID:
+            self.pending.overtake(record.group, key)
+        else:
+            self.pending.add(producer_id, record.group, key, record.value)
             return
-        known = self.offsets.get(record.group)
-        if known is not None:
-            known.pop((record.topic, record.partition), None)
-            if not known:
-                del self.offsets[record.group]
+        self._set(record.group, key, record.value)
 
-    def write(self, records: Sequence[KeyValue], done: Callable[[ErrorCode], None]) -> None:
-        """Append records; offsets among them take effect when committed. `done` gets the error code of the response."""
-        decoded = [decode(key, value) for key, value in records]
-        offsets = [record for record in decoded if isinstance(record, OffsetRecord)]
-        gone = [record.group for record in decoded if isinstance(record, GroupRecord) and record.value is None]
-        refused = False
+    def replay_marker(self, producer_id: int, *, committed: bool) -> None:
+        for group_id, key, value in self.pending.end(producer_id, committed=committed):
+            self._set(group_id, key, value)
 
-        def committed() -> None:
-            for record in offsets:
-                self._replay_offset(record)
-
-        def answered(code: ErrorCode) -> None:
-            nonlocal refused
-            refused = code is not ErrorCode.NONE
-            done(APPEND_ERRORS.get(code, code))
-
-        if not records:
-            done(ErrorCode.NONE)
+    def _set(self, group_id: str, key: TopicPartition, value: OffsetCommitValue | None) -> None:
+        known = self.offsets.setdefault(group_id, {})
+        if self._is_loaded and (uncommitted := self._forget_committed_changes()):
+            self._changes.append((uncommitted.stop, group_id, key, known.get(key)))
+        if value is not None:
+            known[key] = value
             return
-        offset = self.log.append(self.partition, records, committed, answered)
-        if offset != NOT_APPENDED:
-            self.on_append(records, offset)
-        if not refused:
-            for group_id in gone:
-                self._forget(group_id)
+        known.pop(key, None)
+        if not known:
+            del self.offsets[group_id]
 
-    def write_in_parts(self, records: Sequence[KeyValue]) -> None:
-        """Append records that need not hold together, in batches of a bounded size. Once one is refused the rest stays undone."""
-        for part in in_parts(records, PART_BYTES):
-            codes: list[ErrorCode] = []
-            self.write(part, codes.append)
-            if any(code is not ErrorCode.NONE for code in codes):
-                log.warning("failed to remove expired records from __consumer_offsets-%d: %s", self.partition, codes[0].name)
-                return
+    def _forget_committed_changes(self) -> range:
+        """Returns the offsets of the log that are not committed."""
+        uncommitted = self.journal.uncommitted()
+        while self._changes and self._changes[0][0] <= uncommitted.start:
+            self._changes.popleft()
+        return uncommitted
 
     def _forget(self, group_id: str) -> None:
         group = self.groups.pop(group_id, None)
         if group is not None:
             group.state = GroupState.DEAD
+
+    def finish_loading(self) -> Iterator[None]:
+        """Offsets without a group are those of a consumer that assigns partitions to itself."""
+        self._is_loaded = True
+        for number, group_id in enumerate([*self.offsets, *self.pending.groups], start=1):
+            self.group(group_id, create=True)
+            if number % RECORDS_PER_STEP == 0:
+                yield
+
+    # Reading and writing.
 
     def group(self, group_id: str, *, create: bool = False) -> ClassicGroup | None:
         """The group; with `create` a new empty one when there is none."""
@@ -133,3 +106,17 @@ class Shard:
         if group is None and create:
             group = self.groups[group_id] = ClassicGroup(group_id)
         return group
+
+    def committed_offsets(self, group_id: str) -> Mapping[TopicPartition, OffsetCommitValue]:
+        """The offsets of a group as of the high watermark: a read of them need not wait."""
+        self._forget_committed_changes()
+        known = self.offsets.get(group_id, {})
+        before = {key: value for _, whose, key, value in reversed(self._changes) if whose == group_id}
+        return {key: value for key, value in (known | before).items() if value is not None} if before else known
+
+    def write_in_parts(self, records: Sequence[KeyValue]) -> None:
+        """Append records that need not hold together, in batches of a bounded size. Once one is refused the rest stays undone."""
+        for part in in_parts(records, PART_BYTES):
+            if (code := self.journal.write(part)) is not ErrorCode.NONE:
+                log.warning("failed to remove expired records from %s: %s", self.journal, code.name)
+                return

@@ -5,7 +5,7 @@ Each timer checks the group before it acts, so that one that fires too late does
 
 from collections.abc import Callable
 
-from tinykraft.clock.port import Clock, Timer
+from tinykraft.clock.port import Timer
 from tinykraft.group.classic_group import ClassicGroup, Member
 
 # A new member gets its first answer when the others have rejoined; until then it need not send heartbeats (Kafka's constant).
@@ -15,12 +15,11 @@ NEW_MEMBER_JOIN_TIMEOUT_MS = 5 * 60_000
 class GroupTimers:
     """Sets and cancels them. `on_silent(group, member)` is called for a member whose session is over."""
 
-    def __init__(self, clock: Clock, on_silent: Callable[[ClassicGroup, Member], None]) -> None:
-        self._clock = clock
+    def __init__(
+        self, after: Callable[[int, Callable[[], None]], Timer], on_silent: Callable[[ClassicGroup, Member], None]
+    ) -> None:
+        self.after = after
         self._on_silent = on_silent
-
-    def after(self, delay_ms: int, callback: Callable[[], None]) -> Timer:
-        return self._clock.call_at(self._clock.monotonic_ms() + delay_ms, callback)
 
     def restart_session(self, group: ClassicGroup, member: Member) -> None:
         """The member sent a request: restart its session."""
@@ -60,7 +59,7 @@ class GroupTimers:
             group.sync_timer = None
 
     def stop_all(self, group: ClassicGroup) -> None:
-        """The group is forgotten, or another node leads it."""
+        """The group is forgotten."""
         self.cancel_join(group)
         self.cancel_sync(group)
         for timer in group.pending_members.values():

@@ -1,7 +1,7 @@
 """Log compaction in the background: one log at a time, the dirtiest first.
 
-Each replica cleans its own copy. Leaves out: what a round does (`cleaning`). The coordinators keep `__consumer_offsets` short
-(docs/adr/0027), and snapshots the metadata log. Source: ``LogCleaner``, ``LogCleanerManager``.
+Each replica cleans its own copy. Leaves out: what a round does (`cleaning`). The logs of coordinators have a cleaner of
+their own (docs/adr/0052), and snapshots keep the metadata log short. Source: ``LogCleaner``, ``LogCleanerManager``.
 """
 
 import logging
@@ -22,14 +22,26 @@ RETRY_MS = 600_000
 
 
 class LogCleaner:
-    """See the module. `left_out`: topics that others keep short. Under-replicated partitions keep their tombstones."""
+    """See the module. `left_out`: topics that others keep short. Under-replicated partitions keep their tombstones.
+
+    `only`: the topics to clean, if not all. `marker_retention_ms`: how long markers stay, if not for delete.retention.ms.
+    """
 
     def __init__(
-        self, logs: LogManager, slices: Slices, left_out: Collection[str], is_under_replicated: Callable[[Key], bool]
+        self,
+        logs: LogManager,
+        slices: Slices,
+        left_out: Collection[str],
+        is_under_replicated: Callable[[Key], bool],
+        *,
+        only: Collection[str] | None = None,
+        marker_retention_ms: int | None = None,
     ) -> None:
         self._logs = logs
         self._slices = slices
         self._left_out = left_out
+        self._only = only
+        self._marker_retention_ms = marker_retention_ms
         self._is_under_replicated = is_under_replicated
         self._is_cleaning = False
         self._rests_until_ms: WeakKeyDictionary[PartitionLog, int] = WeakKeyDictionary()
@@ -57,7 +69,7 @@ class LogCleaner:
         clock = self._slices.clock
         found = []
         for key, one in self._logs.logs.items():
-            if key[0] in self._left_out or not compacts(one.config):
+            if key[0] in self._left_out or (self._only is not None and key[0] not in self._only) or not compacts(one.config):
                 continue
             if self._rests_until_ms.get(one, 0) > clock.monotonic_ms():
                 continue

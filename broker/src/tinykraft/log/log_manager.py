@@ -76,6 +76,7 @@ class LogManager:
         self._refusals_said_again_ms: dict[int | None, int] = {}
         # Hear of a partition that the disk fails to read, and of one whose log must be closed and opened again.
         self.on_unreadable: Callable[[Key], None] = lambda key: None
+        self.on_opened: Callable[[Key, PartitionLog], None] = lambda key, opened: None
         self.on_torn: Callable[[Key], None] = lambda key: None
         # Partitions that were opened again in this life: a clean stop before it says nothing about them.
         self._reopened: set[Key] = set()
@@ -196,6 +197,7 @@ class LogManager:
         )
         opened.first_dirty_offset = min(max(self._first_dirty.get(key, 0), opened.log_start_offset), opened.log_end_offset)
         self._unopened.discard(key)
+        self.on_opened(key, opened)
         noted = max(offsets.get(key, 0) for offsets in (self._recovery_points, self._log_starts, self.high_watermarks))
         is_another = (self._checkpoints_are_old and not was_there) or key in self._reopened
         if noted > opened.log_end_offset or is_another:

@@ -116,6 +116,9 @@ class PartitionLog:
         )
         # Corrects the checkpoints on disk when they say more than is true of this log. OSError refuses the append.
         self.before_append: Callable[[], None] | None = None
+        # Segments are closed at this size if it is below segment.bytes. `on_rolled` hears when a closed one is durable.
+        self.roll_bytes: int | None = None
+        self.on_rolled: Callable[[], None] = lambda: None
         self._segments_removed = 0
         self._reader = LogReader(self.segments, self.slice_failed)
         self._retention = Retention(self.segments)
@@ -240,7 +243,7 @@ class PartitionLog:
             header.last_offset,
             size,
             now_ms,
-            segment_bytes=config.segment_bytes,
+            segment_bytes=config.segment_bytes if self.roll_bytes is None else min(config.segment_bytes, self.roll_bytes),
             segment_ms=self._segment_ms - self._jitter_ms() if config.segment_jitter_ms else self._segment_ms,
             index_bytes=config.segment_index_bytes,
         )
@@ -306,7 +309,7 @@ class PartitionLog:
             raise
         self.durability.sealed(self.active)
         self.segments.append(new)
-        self.flush_soon(lambda error: None)
+        self.flush_soon(lambda error: self.on_rolled() if error is None and not self.durability.closed else None)
 
     def write_snapshot(self, *, durable: bool = False) -> None:
         """Keep what is known of the producers at the log end offset. OSError."""

@@ -10,7 +10,6 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
 from tinykraft_wire.protocol.messages.broker_registration import BrokerRegistrationRequest
-from tinykraft_wire.protocol.types import UUID
 
 from tinykraft.client import PEER_CONNECT_MS, ClientConnection
 from tinykraft.clock.port import Clock
@@ -27,16 +26,17 @@ from tinykraft.log.properties import DirectoryError, MetaProperties
 from tinykraft.metadata.image import MetadataImage
 from tinykraft.metadata.publisher import MetadataPublisher
 from tinykraft.metadata.snapshot import image_batches
-from tinykraft.metadata.topic_names import CLUSTER_METADATA, CONSUMER_OFFSETS
+from tinykraft.metadata.topic_names import CLUSTER_METADATA, CONSUMER_OFFSETS, INTERNAL
 from tinykraft.network.port import Network
 from tinykraft.node.bootstrap import read_bootstrap
 from tinykraft.node.controller_channel import ControllerChannel
+from tinykraft.node.coordinator_log import NodeCoordinatorLog, offsets_topic
 from tinykraft.node.disk_watch import DiskWatch
 from tinykraft.node.doors import Doors
 from tinykraft.node.identity import identify
+from tinykraft.node.internal_logs import InternalLogs
 from tinykraft.node.lifecycle import Lifecycle, Phase
 from tinykraft.node.metadata_log import METADATA_TOPIC_ID, MetadataLogConfig
-from tinykraft.node.offsets_log import NodeOffsetsLog
 from tinykraft.node.origin import check_origin
 from tinykraft.node.registration import ControllerRegistration, controller_registration_request, registration_request
 from tinykraft.node.upkeep import Upkeep
@@ -196,9 +196,9 @@ class Broker:
             own_epoch=self._own_epoch,
             make_fetcher=self._make_fetcher,
         )
-        offsets_log = NodeOffsetsLog(config, world.clock, self.metadata, replicas, self.channel)
+        offsets_log = NodeCoordinatorLog(offsets_topic(config), config.node_id, self.metadata, replicas, self.channel)
         groups = GroupManager(world.clock, self._slices, world.randomness, config, offsets_log)
-        followers = (replicas.apply, self._follow_groups, self._follow_brokers, self._follow_leaders, self._follow_settings)
+        followers = (replicas.apply, self._follow_coordinators, self._follow_brokers, self._follow_leaders, self._follow_settings)
         for follow in (*followers, self.controller_registration.follow):
             self.metadata.subscribe(follow)
         self.services = BrokerServices(
@@ -221,8 +221,15 @@ class Broker:
         )
         self.services.verifier = Verifier(config, world.clock, self.metadata, replicas, self.peers)
         self.acceptor = Acceptor(config, world.clock, world.network, self.services)
-        cleaner = LogCleaner(self.logs, self._slices, {CLUSTER_METADATA, CONSUMER_OFFSETS}, replicas.is_under_replicated)
-        self.upkeep = Upkeep(config, world.clock, self.logs, replicas, cleaner)
+        self._make_upkeep(replicas)
+
+    def _make_upkeep(self, replicas: ReplicaManager) -> None:
+        cleaner = LogCleaner(self.logs, self._slices, {CLUSTER_METADATA, *INTERNAL}, replicas.is_under_replicated)
+        groups = self.services.groups.runtime
+        internal = InternalLogs(
+            self.config, self.logs, self._slices, replicas, lambda key: key[0] == CONSUMER_OFFSETS and groups.loads(key[1])
+        )
+        self.upkeep = Upkeep(self.config, self.world.clock, self.logs, replicas, cleaner, internal=internal)
 
     def _own_epoch(self) -> int:
         return self.lifecycle.epoch
@@ -290,21 +297,10 @@ class Broker:
         self.acceptor.accept(BROKER)
         self._on_ready()
 
-    def _follow_groups(self, before: MetadataImage, after: MetadataImage) -> None:
-        """Coordinate the groups of the partitions of `__consumer_offsets` that this node leads; forget deleted topics."""
+    def _follow_coordinators(self, before: MetadataImage, after: MetadataImage) -> None:
+        """Coordinate the partitions of internal topics that this node leads; forget the offsets of deleted topics."""
         groups = self.services.groups
-        offsets_before, offsets_after = before.topics.get(CONSUMER_OFFSETS), after.topics.get(CONSUMER_OFFSETS)
-        old = offsets_before.partitions if offsets_before is not None else {}
-        new = offsets_after.partitions if offsets_after is not None else {}
-        same_topic = topic_id_of(before, CONSUMER_OFFSETS) == topic_id_of(after, CONSUMER_OFFSETS)
-        for index in sorted({*old, *new}):
-            was, now = old.get(index), new.get(index)
-            if was is not None and now is not None and was.leader_epoch == now.leader_epoch and same_topic:
-                continue
-            if now is not None and now.leader == self.config.node_id and not self._stopping:
-                groups.on_elected(index)
-            else:
-                groups.on_resigned(index)
+        groups.runtime.follow(before, after, may_lead=not self._stopping)
         if deleted := [name for name in before.topics if name not in after.topics]:
             groups.forget_topic(*deleted)
 
@@ -449,8 +445,3 @@ class Broker:
         names = [endpoint.name for endpoint in self.config.broker_listeners]
         advertised = self.metadata.image.brokers[self.config.node_id]
         return ",".join(f"{one.host}:{one.port}" for one in advertised.endpoints if one.name in names)
-
-
-def topic_id_of(image: MetadataImage, name: str) -> UUID | None:
-    topic = image.topics.get(name)
-    return topic.topic_id if topic is not None else None

@@ -16,6 +16,7 @@ from tinykraft_wire.record.batch import BatchHeader, Buffer, iter_batches
 from tinykraft.config import BrokerConfig
 from tinykraft.coordinator.ports import Done
 from tinykraft.log.partition_log import AppendInfo
+from tinykraft.log.verification import VerificationGuard
 from tinykraft.metadata.publisher import MetadataPublisher
 from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
 from tinykraft.replication.manager import ReplicaManager
@@ -99,7 +100,7 @@ class NodeCoordinatorLog:
     def leader_id(self, partition: int) -> int:
         return self._metadata.image.topics[self.name].partitions[partition].leader
 
-    def append(self, partition: int, epoch: int, batch: bytes) -> int:
+    def append(self, partition: int, epoch: int, batch: bytes, guard: VerificationGuard | None = None) -> int:
         found = self._replicas.find(self.name, partition)
         if found.leader_epoch != epoch:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
@@ -107,7 +108,11 @@ class NodeCoordinatorLog:
         if len(batch) > largest:
             why = f"the batch has {len(batch)} bytes, more than max.message.bytes={largest}"
             raise KafkaError(ErrorCode.MESSAGE_TOO_LARGE, why)
-        return self._replicas.append_own(found, batch).first_offset
+        return self._replicas.append_own(found, batch, guard).first_offset
+
+    def uncommitted(self, partition: int) -> range:
+        found = self._replicas.partitions.get((self.name, partition))
+        return range(found.high_watermark, found.log.log_end_offset) if found is not None else range(0)
 
     def when_committed(self, partition: int, done: Done) -> None:
         found = self._replicas.partitions.get((self.name, partition))

@@ -6,6 +6,7 @@ from tinykraft.clock.port import Clock, Timer
 from tinykraft.config import BrokerConfig
 from tinykraft.log.cleaner import LogCleaner
 from tinykraft.log.log_manager import LogManager
+from tinykraft.node.internal_logs import MARKER_FLUSH_MS, InternalLogs
 from tinykraft.replication.manager import ReplicaManager
 
 PRODUCER_EXPIRATION_CHECK_MS = 600_000
@@ -15,7 +16,14 @@ class Upkeep:
     """One timer per task."""
 
     def __init__(
-        self, config: BrokerConfig, clock: Clock, logs: LogManager, replicas: ReplicaManager, cleaner: LogCleaner
+        self,
+        config: BrokerConfig,
+        clock: Clock,
+        logs: LogManager,
+        replicas: ReplicaManager,
+        cleaner: LogCleaner,
+        *,
+        internal: InternalLogs | None = None,
     ) -> None:
         self._clock = clock
         self._config = config
@@ -28,6 +36,11 @@ class Upkeep:
             (lambda config: PRODUCER_EXPIRATION_CHECK_MS, lambda: logs.expire_producers(self._config.producer_id_expiration_ms)),
             (lambda config: max(config.log_cleaner_backoff_ms, 1), lambda: cleaner.clean(replicas.high_watermark_of)),
         ]
+        if internal is not None:
+            self._tasks += [
+                (lambda config: max(config.log_cleaner_backoff_ms, 1), internal.clean),
+                (lambda config: MARKER_FLUSH_MS, internal.flush_markers),
+            ]
 
     def reconfigure(self, config: BrokerConfig) -> None:
         """Obey other settings from now on; an interval that has changed begins anew."""

@@ -1,7 +1,10 @@
 """OffsetFetch (API key 9), versions 1-10: the offsets of one group (to 7) or of several.
 
-Version 10 names topics by id. There are no transactions, so every offset is stable.
+Version 10 names topics by id. With `require_stable` the response waits until all that was written before is committed.
 """
+
+from collections.abc import Callable
+from functools import partial
 
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.offset_fetch import (
@@ -16,28 +19,48 @@ from tinykraft_wire.protocol.messages.offset_fetch import (
     OffsetFetchResponseTopics,
 )
 
-from tinykraft.server.services import BrokerServices, RequestContext
+from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
 GROUPS_SINCE, TOPIC_IDS_SINCE, GROUP_ERROR_SINCE = 8, 10, 2
 NO_OFFSET = -1
+OnFetched = Callable[[OffsetFetchResponseGroup], None]
 
 
-def handle(request: OffsetFetchRequest, context: RequestContext, broker: BrokerServices) -> OffsetFetchResponse:
-    if context.api_version >= GROUPS_SINCE:
-        by_id = context.api_version >= TOPIC_IDS_SINCE
-        return OffsetFetchResponse(groups=[_fetch_by_id(g, broker) if by_id else _fetch(g, broker) for g in request.groups])
+def handle(request: OffsetFetchRequest, context: RequestContext, broker: BrokerServices) -> OffsetFetchResponse | Deferred:
+    version = context.api_version
+    groups = request.groups if version >= GROUPS_SINCE else [_only_group(request)]
+    if not groups:
+        return OffsetFetchResponse()
+    found: dict[int, OffsetFetchResponseGroup] = {}
+
+    def fetched(number: int, group: OffsetFetchResponseGroup) -> None:
+        found[number] = group
+        if version < GROUPS_SINCE:
+            context.respond(_single(group, request, version))
+        elif len(found) == len(groups):
+            context.respond(OffsetFetchResponse(groups=[found[one] for one in range(len(groups))]))
+
+    fetch = _fetch_by_id if version >= TOPIC_IDS_SINCE else _fetch
+    for number, group in enumerate(groups):
+        fetch(group, broker, partial(fetched, number), stable=request.require_stable)
+    return DEFERRED
+
+
+def _only_group(request: OffsetFetchRequest) -> OffsetFetchRequestGroup:
     topics = None
     if request.topics is not None:
         topics = [OffsetFetchRequestTopics(name=t.name, partition_indexes=t.partition_indexes) for t in request.topics]
-    found = _fetch(OffsetFetchRequestGroup(group_id=request.group_id, topics=topics), broker)
-    return _single(found, request, context.api_version)
+    return OffsetFetchRequestGroup(group_id=request.group_id, topics=topics)
 
 
-def _fetch(group: OffsetFetchRequestGroup, broker: BrokerServices) -> OffsetFetchResponseGroup:
-    return broker.groups.offset_fetch(group)
+def _fetch(group: OffsetFetchRequestGroup, broker: BrokerServices, done: OnFetched, *, stable: bool) -> None:
+    if stable:
+        broker.groups.offset_fetch_stable(group, done)
+    else:
+        done(broker.groups.offset_fetch(group))
 
 
-def _fetch_by_id(group: OffsetFetchRequestGroup, broker: BrokerServices) -> OffsetFetchResponseGroup:
+def _fetch_by_id(group: OffsetFetchRequestGroup, broker: BrokerServices, done: OnFetched, *, stable: bool) -> None:
     """Look up the names of the topics; the error of an unknown id is UNKNOWN_TOPIC_ID."""
     image = broker.metadata.image
     unknown: list[OffsetFetchResponseTopics] = []
@@ -51,16 +74,19 @@ def _fetch_by_id(group: OffsetFetchRequestGroup, broker: BrokerServices) -> Offs
                 topic.name = known.name
                 named.append(topic)
         group.topics = named
-    response = broker.groups.offset_fetch(group)
-    kept = []
-    for answer in response.topics:
-        found = image.topics.get(answer.name)
-        # The request asked for all topics: deleted ones have no id in the response.
-        if found is not None:
-            answer.topic_id = found.topic_id
-            kept.append(answer)
-    response.topics = kept + unknown
-    return response
+
+    def fetched(response: OffsetFetchResponseGroup) -> None:
+        kept = []
+        for answer in response.topics:
+            found = image.topics.get(answer.name)
+            # The request asked for all topics: deleted ones have no id in the response.
+            if found is not None:
+                answer.topic_id = found.topic_id
+                kept.append(answer)
+        response.topics = kept + unknown
+        done(response)
+
+    _fetch(group, broker, fetched, stable=stable)
 
 
 def _refused(topic: OffsetFetchRequestTopics) -> OffsetFetchResponseTopics:

@@ -188,7 +188,7 @@ DRILLS = (
             "No new coordinator was found in time, or the offsets were different. If __consumer_offsets has only one replica, "
             "the group cannot commit until that broker is back.",
         ),
-        code="broker/src/tinykraft/group/shard.py:Shard.load",
+        code="broker/src/tinykraft/group/shard.py:Shard.replay",
         kafka=(
             CREATE,
             f"{READ} my-popular",

@@ -3,19 +3,22 @@
 import pytest
 from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
 from tinykraft.node.broker import Broker
-from tinykraft.node.offsets_log import READ_BYTES, NodeOffsetsLog
+from tinykraft.node.coordinator_log import READ_BYTES, NodeCoordinatorLog, offsets_topic
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.record.builder import build_batch
+from tinykraft_wire.record.records import iter_records
 
 from .conftest import Machine
 
 
-def offsets_log(broker: Broker) -> NodeOffsetsLog:
+def offsets_log(broker: Broker) -> NodeCoordinatorLog:
     services = broker.services
-    return NodeOffsetsLog(services.config, services.clock, services.metadata, services.replicas, services.controller)
+    return NodeCoordinatorLog(
+        offsets_topic(services.config), services.config.node_id, services.metadata, services.replicas, services.controller
+    )
 
 
-def made(machine: Machine, **settings: str) -> tuple[Broker, NodeOffsetsLog]:
+def made(machine: Machine, **settings: str) -> tuple[Broker, NodeCoordinatorLog]:
     broker = machine.start(**settings)
     log = offsets_log(broker)
     log.ensure_topic()
@@ -33,18 +36,20 @@ def test_a_topic_that_cannot_be_made_is_told_of_once(machine: Machine, caplog: p
     assert said.endswith("(offsets.topic.replication.factor=3)")
 
 
-def append(log: NodeOffsetsLog, *records: tuple[bytes, bytes | None], partition: int = 0) -> ErrorCode:
+def append(log: NodeCoordinatorLog, *records: tuple[bytes, bytes | None], partition: int = 0, epoch: int = 0) -> ErrorCode:
     """What becomes of it, alone in its partition: the only replica has committed it at once."""
-    told: list[ErrorCode | str] = []
-    log.append(partition, records, lambda: told.append("committed"), told.append)
-    code = told.pop()
-    assert isinstance(code, ErrorCode)
-    assert told == (["committed"] if code is ErrorCode.NONE else [])
+    try:
+        log.append(partition, epoch, build_batch(records))
+    except KafkaError as error:
+        return error.code
+    told: list[ErrorCode] = []
+    log.when_committed(partition, told.append)
+    (code,) = told
     return code
 
 
-def read(log: NodeOffsetsLog, partition: int = 0) -> list[tuple[bytes | None, bytes | None]]:
-    return [(record.key, record.value) for record in log.read_all(partition)]
+def read(log: NodeCoordinatorLog, partition: int = 0) -> list[tuple[bytes | None, bytes | None]]:
+    return [(record.key, record.value) for _, batch in log.read_batches(partition) for record in iter_records(batch)]
 
 
 def test_the_topic_is_made_once_with_its_settings(machine: Machine) -> None:
@@ -112,6 +117,7 @@ def test_an_append_that_fails_is_told_and_leaves_nothing(machine: Machine) -> No
     append(log, (b"k", b"v"))
     assert append(log, (b"k", bytes(2 * READ_BYTES))) is ErrorCode.MESSAGE_TOO_LARGE
     assert append(log, (b"k", b"v"), partition=7) is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    assert append(log, (b"k", b"v"), epoch=1) is ErrorCode.NOT_LEADER_OR_FOLLOWER
     machine.storage.capacity_bytes = machine.storage.used_bytes
     assert append(log, (b"k", b"v2")) is ErrorCode.KAFKA_STORAGE_ERROR
     machine.storage.capacity_bytes = None
@@ -123,39 +129,26 @@ def test_everything_that_is_there_is_committed_on_one_node(machine: Machine) -> 
     _, log = made(machine)
     append(log, (b"k", b"v"))
     told: list[bool] = []
-    log.when_committed(0, lambda: told.append(True))
+    log.on_commit(0, lambda: told.append(True))
     assert told == [True]
 
 
-def test_a_log_whose_start_was_moved_is_read_from_there(machine: Machine) -> None:
-    _, log = made(machine)
-    for number in range(5):
-        append(log, (b"k", b"%d" % number))
-    assert log.offsets(0) == range(5)
-    log.delete_before(0, 3)
-    machine.run()
-    assert log.offsets(0) == range(3, 5)
-    assert read(log) == [(b"k", b"3"), (b"k", b"4")]
-
-
-def test_offsets_of_transactions_stay_where_they_are(machine: Machine) -> None:
+def test_a_log_that_an_earlier_release_has_pruned_is_read_from_its_start(machine: Machine) -> None:
     broker, log = made(machine)
-    append(log, (b"k", b"v"))
-    batch = build_batch([(b"k", b"w")], producer_id=7, producer_epoch=0, base_sequence=0)
-    broker.services.replicas.find(CONSUMER_OFFSETS, 0).log.append_own(batch, 0, machine.clock.wall_ms())
-    assert len(log.offsets(0)) == 0
-    assert len(read(log)) == 2
+    for number in range(5):
+        append(log, (b"%d" % number, b"v"))
+    replicas = broker.services.replicas
+    replicas.delete_before(replicas.find(CONSUMER_OFFSETS, 0), 3)
+    machine.run()
+    assert read(log) == [(b"3", b"v"), (b"4", b"v")]
 
 
 @pytest.mark.parametrize("place", [8, 80], ids=["length", "value"])
-def test_damage_is_noticed_where_it_matters(machine: Machine, place: int) -> None:
-    """Whoever deletes what was before has to know; whoever loads takes what there is."""
+def test_whoever_loads_a_damaged_log_takes_what_there_is(machine: Machine, place: int) -> None:
     broker, log = made(machine)
     for number in range(5):
         append(log, (b"k", b"%d" % number))
     partition = broker.services.replicas.find(CONSUMER_OFFSETS, 0)
     file = partition.log.active.log.get()
     file.inode.content[2 * file.size // 5 + place] ^= 0x40
-    assert len(read(log)) >= 2
-    with pytest.raises(KafkaError):
-        list(log.read_all(0, checked=True))
+    assert read(log)[:2] == [(b"k", b"0"), (b"k", b"1")]
