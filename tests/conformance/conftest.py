@@ -15,7 +15,12 @@ from repeats import soak_after
 from tinykraft.testing import BrokerProcess
 from waiting import wait_until
 
-OVERRIDES = {"group.initial.rebalance.delay.ms": "0", "offsets.topic.num.partitions": "5"}
+OVERRIDES = {
+    "group.initial.rebalance.delay.ms": "0",
+    "offsets.topic.num.partitions": "5",
+    "transaction.state.log.num.partitions": "5",
+    "transaction.abort.timed.out.transaction.cleanup.interval.ms": "200",
+}
 SESSION_TIMEOUT_MS = 6000
 
 
@@ -40,7 +45,7 @@ def ours() -> Iterator[Target]:
 
 @pytest.fixture(scope="session")
 def apache_kafka(kafka_jars: str) -> Iterator[Target]:
-    with ApacheKafka(overrides={"offsets.topic.num.partitions": "5"}) as kafka:
+    with ApacheKafka(overrides=OVERRIDES) as kafka:
         yield Target("apache-kafka", kafka.bootstrap_servers)
 
 

@@ -121,6 +121,8 @@ def _decoder(path: Path) -> tuple[str, ...]:
         return ("--cluster-metadata-decoder",)
     if path.parent.name.startswith("__consumer_offsets-"):
         return ("--offsets-decoder",)
+    if path.parent.name.startswith("__transaction_state-"):
+        return ("--transaction-log-decoder",)
     return ()
 
 

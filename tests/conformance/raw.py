@@ -46,10 +46,9 @@ class Raw:
 
     def send(self, request: Request, version: int | None = None) -> None:
         """Ask, and read the answer later with `receive`."""
-        api = BY_KEY[request.API_KEY]
-        chosen = api.last if version is None else version
+        chosen = BY_KEY[request.API_KEY].last if version is None else version
         self._correlation_id += 1
-        flexible = api.flexible_from is not None and chosen >= api.flexible_from
+        flexible = request.FLEXIBLE_FROM is not None and chosen >= request.FLEXIBLE_FROM
         header = encode_request_header(RequestHeader(request.API_KEY, chosen, self._correlation_id, CLIENT_ID), flexible=flexible)
         body = bytes(header) + b"".join(codec.encode(request, chosen))
         self._socket.sendall(len(body).to_bytes(LENGTH_BYTES, "big") + body)
@@ -60,8 +59,7 @@ class Raw:
         correlation_id, cls, version = self._asked.pop(0)
         data = self._read(int.from_bytes(self._read(LENGTH_BYTES), "big"))
         assert int.from_bytes(data[:4], "big") == correlation_id
-        api = BY_KEY[cls.API_KEY]
-        flexible = api.flexible_from is not None and version >= api.flexible_from
+        flexible = cls.FLEXIBLE_FROM is not None and version >= cls.FLEXIBLE_FROM
         return codec.decode(cls, version, data, response_header_size(cls.API_KEY, flexible=flexible))
 
     def ask(self, request: Request, version: int | None = None) -> Any:

@@ -51,12 +51,21 @@ def libs() -> Path:
         if not any(Path(named).glob("kafka_2.13-*.jar")):
             raise PeerMissing(f"KAFKA_PEER_LIBS={named} holds no kafka_2.13-*.jar")
         return Path(named)
-    home = _cache() / VERSION
+    wanted = [("org.apache.kafka", name, VERSION) for name in ("kafka_2.13", "kafka-tools", "kafka-shell")]
+    return _downloaded(_cache() / VERSION, wanted)
+
+
+def streams_jars() -> list[Path]:
+    """Kafka Streams and what it needs, downloaded on first use. They are apart from the others because RocksDB is large."""
+    return sorted(_downloaded(_cache() / f"streams-{VERSION}", [("org.apache.kafka", "kafka-streams", VERSION)]).glob("*.jar"))
+
+
+def _downloaded(home: Path, wanted: Sequence[tuple[str, str, str]]) -> Path:
     if not (home / "complete").exists():
         home.mkdir(parents=True, exist_ok=True)
         with _alone_in(home):
             if not (home / "complete").exists():
-                _download(home)
+                _download(home, wanted)
     return home / "libs"
 
 
@@ -80,14 +89,13 @@ def _cache() -> Path:
     return Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache")) / "board-kafka-peer"
 
 
-def _download(home: Path) -> None:
+def _download(home: Path, wanted: Sequence[tuple[str, str, str]]) -> None:
     if shutil.which("mvn") is None:
         raise PeerMissing("Maven is not installed (Debian: maven), or set KAFKA_PEER_LIBS")
-    wanted = [("org.apache.kafka", name, VERSION) for name in ("kafka_2.13", "kafka-tools", "kafka-shell")]
-    wanted += [("org.apache.logging.log4j", name, LOG4J_VERSION) for name in ("log4j-core", "log4j-slf4j-impl")]
+    log4j = [("org.apache.logging.log4j", name, LOG4J_VERSION) for name in ("log4j-core", "log4j-slf4j-impl")]
     dependencies = "".join(
         f"<dependency><groupId>{group}</groupId><artifactId>{name}</artifactId><version>{version}</version></dependency>"
-        for group, name, version in wanted
+        for group, name, version in (*wanted, *log4j)
     )
     (home / "pom.xml").write_text(
         '<project xmlns="http://maven.apache.org/POM/4.0.0"><modelVersion>4.0.0</modelVersion>'
@@ -112,13 +120,14 @@ def java(arguments: Sequence[str], *, log_level: str = "ERROR", classpath: Seque
     return ["java", "-cp", places, f"-Dlog4j2.configurationFile={log4j}", f"-Dpeer.log.level={log_level}", *arguments]
 
 
-def compiled(source: Path) -> Path:
-    """The directory with the classes of one of our sources, compiled on first use."""
+def compiled(source: Path, classpath: Sequence[Path] = ()) -> Path:
+    """The directory with the classes of one of our sources, compiled on first use with Kafka's jars, or with `classpath`."""
     classes = _cache() / "classes" / hashlib.sha256(source.read_bytes()).hexdigest()
     if not classes.exists():
         classes.parent.mkdir(parents=True, exist_ok=True)
         made = tempfile.mkdtemp(dir=classes.parent)
-        command = ["javac", "--release", "17", "-encoding", "UTF-8", "-cp", f"{libs()}/*", "-d", made, str(source)]
+        places = os.pathsep.join(map(str, classpath or jars()))
+        command = ["javac", "--release", "17", "-encoding", "UTF-8", "-cp", places, "-d", made, str(source)]
         done = subprocess.run(command, capture_output=True, text=True, timeout=COMPILE_TIMEOUT_SECONDS, check=False)
         assert done.returncode == 0, done.stdout + done.stderr
         try:
