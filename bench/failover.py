@@ -29,6 +29,17 @@ QUIET_SECONDS = 1.0
 PARTITIONS_OF_GROWTH = 1000
 IDLE_SECONDS = 10.0
 NODES = (1, 2, 3)
+# Settings of producers that meet a failure.
+QUICK_RETRIES: dict[str, object] = {
+    # Connected to all from the start. Otherwise a client that knows only the stopped broker asks it again after its
+    # requests have timed out, which takes another 10 s.
+    "enable.sparse.connections": False,
+    "topic.metadata.refresh.fast.interval.ms": 20,
+    "retry.backoff.ms": 20,
+    "retry.backoff.max.ms": 100,
+    "reconnect.backoff.ms": 20,
+    "reconnect.backoff.max.ms": 100,
+}
 T = TypeVar("T")
 
 
@@ -89,14 +100,7 @@ class Stream:
                 "enable.idempotence": True,
                 "linger.ms": 0,
                 "log_level": 0,
-                # Connected to all from the start. Otherwise a client that knows only the stopped broker asks it again after its
-                # requests have timed out, which takes another 10 s.
-                "enable.sparse.connections": False,
-                "topic.metadata.refresh.fast.interval.ms": 20,
-                "retry.backoff.ms": 20,
-                "retry.backoff.max.ms": 100,
-                "reconnect.backoff.ms": 20,
-                "reconnect.backoff.max.ms": 100,
+                **QUICK_RETRIES,
             }
         )
         self._thread = threading.Thread(target=self._run, daemon=True)

@@ -16,6 +16,7 @@ import measurements as measure
 import network
 import perf_tools
 import readers
+import transactions
 from brokers import Breakable, Broker, OurBroker, OurCluster, TheirBroker, TheirCluster
 from memory import settle_disk
 from table import OURS, Figures
@@ -37,6 +38,7 @@ class Side:
         self.options = options
         self._kind = kind
         self._warm: Broker | None = None
+        self._warm_for_transactions: Broker | None = None
 
     def fresh(self) -> Broker:
         """New brokers, as a context manager. Warm ones are stopped first: the machine has no room for both."""
@@ -62,6 +64,14 @@ class Side:
         """As `warm`, with three brokers."""
         broker = self.warm()
         assert isinstance(broker, OurCluster | TheirCluster)
+        return broker
+
+    def warm_for_transactions(self) -> Breakable:
+        """As `warm_cluster`, and it has served transactions too."""
+        broker = self.warm_cluster()
+        if self._warm_for_transactions is not broker:
+            transactions.warm_up(broker)
+            self._warm_for_transactions = broker
         return broker
 
     def end(self) -> None:
@@ -124,6 +134,25 @@ def stalled_readers(side: Side, number: int) -> Figures:
     return readers.stalled_readers(side.warm(), LARGE_TOPIC)
 
 
+def commits(side: Side, number: int) -> Figures:
+    return transactions.commits(side.warm_for_transactions(), f"transactions-{number}", side.options.seconds)
+
+
+def read_committed(side: Side, number: int) -> Figures:
+    total = side.options.megabytes * MEGABYTE // 2
+    return transactions.read_committed(side.warm_for_transactions(), f"read-committed-{number}", total)
+
+
+def kill_coordinator(side: Side, number: int) -> Figures:
+    return transactions.kill_coordinator(side.warm_for_transactions(), f"kill-coordinator-{number}")
+
+
+def transactional_ids(side: Side, number: int) -> Figures:
+    with side.fresh() as broker:
+        measure.first_record(broker)
+        return transactions.memory_of_ids(broker)
+
+
 def kill(side: Side, number: int) -> Figures:
     broker = side.warm_cluster()
     return _silence("leader killed", failover.break_leader(broker, f"kill-{number}", broker.kill, broker.start))
@@ -180,6 +209,11 @@ def ours_alone(options: argparse.Namespace, side: str) -> int:
     return int(options.rounds) if side == OURS else 0
 
 
+def ours_once(options: argparse.Namespace, side: str) -> int:
+    """For the growth of memory, which says nothing about a JVM whose heap has a fixed size."""
+    return int(side == OURS)
+
+
 def kills(options: argparse.Namespace, side: str) -> int:
     """How many brokers to kill: a quarter for Apache Kafka, which takes much longer."""
     return int(options.kills if side == OURS else max(1, options.kills // 4))
@@ -206,6 +240,10 @@ MEASUREMENTS = {
     "kafka-tools": Measurement(kafka_tools),
     "memory": Measurement(memory, once),
     "stalled-readers": Measurement(stalled_readers, once),
+    "transactions": Measurement(commits, brokers=(3,)),
+    "read-committed": Measurement(read_committed, brokers=(3,)),
+    "kill-coordinator": Measurement(kill_coordinator, kills, (3,)),
+    "transactional-ids": Measurement(transactional_ids, ours_once, (3,)),
     "large-requests": Measurement(many_partitions, ours_alone),
     "kill": Measurement(kill, kills, (3,)),
     "kill-controller": Measurement(kill_controller, kills, (3,)),

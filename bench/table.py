@@ -44,6 +44,14 @@ BOUNDS: dict[int, Bounds] = {
         # No more than Kafka's. Both are the client's own time-out of 60 s, and it looks for time-outs once a second.
         "leader stopped (SIGSTOP), s without acknowledgement": ("must", 1.02, False),
         "1,000 partitions created, s": ("must", 1.0, False),
+        "transactions of 100 records, per s": ("must", 1.5, True),
+        "commit p50, ms": ("must", 1.0, False),
+        "commit p99, ms": ("must", 0.7, False),
+        "transactions of 100 records (Java), per s": ("must", 1.5, True),
+        "commit p50 (Java), ms": ("must", 1.0, False),
+        "commit p99 (Java), ms": ("must", 0.7, False),
+        "read_committed 1 kB, MB/s": ("must", 1.0, True),
+        "read_committed 1 kB, a tenth aborted, MB/s": ("must", 1.0, True),
     },
 }
 # Figures with absolute bounds, not relative to Apache Kafka's.
@@ -63,6 +71,8 @@ ABSOLUTE = {
         "leader killed that is the controller, s without acknowledgement": 1.0,
         "1,000 partitions, idle CPU of a broker, % of a core": 5.0,
         "a third of 1,000 partitions moved, s": 2.0,
+        "coordinator killed, s without a commit": 2.0,
+        "memory for 100,000 transactional ids, MB": 64.0,
     },
 }
 # The figures of `large_requests` begin alike, and have one bound.
