@@ -108,6 +108,7 @@ class Load:
         producers = [Producer(settings) for partition in range(PARTITIONS) if partition != OTHER_CLIENT]
         while not self._producing_ends.is_set():
             for partition, producer in enumerate(producers):
+                producer.poll(0)
                 for _ in range(self._burst):
                     if len(producer) and not self._pipelined:
                         break
@@ -117,7 +118,6 @@ class Load:
                     except BufferError:
                         break
                     self.sent[partition] += 1
-                producer.poll(0)
             time.sleep(self._pause_seconds)
         for partition, producer in enumerate(producers):
             if left := producer.flush(DELIVERY_TIMEOUT_SECONDS):
