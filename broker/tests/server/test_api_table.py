@@ -30,6 +30,7 @@ RANGES = {
     "DELETE_RECORDS": (0, 2),
     "INIT_PRODUCER_ID": (0, 5),
     "OFFSET_FOR_LEADER_EPOCH": (2, 4),
+    "TXN_OFFSET_COMMIT": (0, 5),
     "DESCRIBE_CONFIGS": (1, 4),
     "ALTER_CONFIGS": (0, 2),
     "DESCRIBE_LOG_DIRS": (1, 5),

@@ -70,6 +70,7 @@ TABLE = (
     Api(ApiKey.DELETE_RECORDS, 0, 2, 2),
     Api(ApiKey.INIT_PRODUCER_ID, 0, 5, 2),
     Api(ApiKey.OFFSET_FOR_LEADER_EPOCH, 2, 4, 4),
+    Api(ApiKey.TXN_OFFSET_COMMIT, 0, 5, 3),
     Api(ApiKey.DESCRIBE_CONFIGS, 1, 4, 4, BOTH),
     Api(ApiKey.ALTER_CONFIGS, 0, 2, 2, BOTH),
     Api(ApiKey.DESCRIBE_LOG_DIRS, 1, 5, 2),

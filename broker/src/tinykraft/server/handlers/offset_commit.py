@@ -18,17 +18,25 @@ TOPIC_IDS_SINCE = 10
 
 
 def handle(request: OffsetCommitRequest, context: RequestContext, broker: BrokerServices) -> OffsetCommitResponse | Deferred:
-    refused: list[OffsetCommitResponseTopic] = []
-    request.topics = [_known(topic, context, broker, refused) for topic in request.topics]
+    refused = take_unknown(request, context, broker)
     if not any(topic.partitions for topic in request.topics):
         return OffsetCommitResponse(topics=refused)
 
     def respond(response: OffsetCommitResponse) -> None:
-        _merge(response, refused)
+        merge(response, refused)
         context.respond(response)
 
     broker.groups.offset_commit(request, context.api_version, respond)
     return DEFERRED
+
+
+def take_unknown(
+    request: OffsetCommitRequest, context: RequestContext, broker: BrokerServices
+) -> list[OffsetCommitResponseTopic]:
+    """Take the partitions that do not exist out of the request; their part of the response."""
+    refused: list[OffsetCommitResponseTopic] = []
+    request.topics = [_known(topic, context, broker, refused) for topic in request.topics]
+    return refused
 
 
 def _known(
@@ -58,7 +66,7 @@ def _known(
     return topic
 
 
-def _merge(response: OffsetCommitResponse, refused: list[OffsetCommitResponseTopic]) -> None:
+def merge(response: OffsetCommitResponse, refused: list[OffsetCommitResponseTopic]) -> None:
     by_key = {(topic.name, topic.topic_id): topic for topic in response.topics}
     for topic in refused:
         known = by_key.get((topic.name, topic.topic_id))

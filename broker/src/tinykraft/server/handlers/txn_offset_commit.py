@@ -1,0 +1,130 @@
+"""TxnOffsetCommit (API key 28), versions 0-5: store the offsets of a group as part of a transaction.
+
+It is an OffsetCommit on behalf of a producer. The group's partition of `__consumer_offsets` must be part of the transaction like
+any other that is written to: that is verified first, and from version 5 on it is added (KIP-890).
+"""
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.offset_commit import (
+    OffsetCommitRequest,
+    OffsetCommitRequestPartition,
+    OffsetCommitRequestTopic,
+    OffsetCommitResponse,
+)
+from tinykraft_wire.protocol.messages.txn_offset_commit import (
+    TxnOffsetCommitRequest,
+    TxnOffsetCommitResponse,
+    TxnOffsetCommitResponsePartition,
+    TxnOffsetCommitResponseTopic,
+)
+from tinykraft_wire.record.batch import NO_SEQUENCE
+
+from tinykraft.coordinator.journal import APPEND_ERRORS, Producer
+from tinykraft.coordinator.runtime import partition_of
+from tinykraft.group.offsets import commit_error
+from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
+from tinykraft.replication.partition import Partition
+from tinykraft.server.handlers.offset_commit import merge, take_unknown
+from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+from tinykraft.server.verifier import Verdicts
+
+ADDS_PARTITION_SINCE = 5
+# Errors that older clients do not know: from which version on they are sent, and what stands for them before.
+LATER_ERRORS: dict[int, tuple[int, ErrorCode]] = {
+    ErrorCode.COORDINATOR_LOAD_IN_PROGRESS: (2, ErrorCode.COORDINATOR_NOT_AVAILABLE),
+    ErrorCode.TRANSACTION_ABORTABLE: (4, ErrorCode.INVALID_TXN_STATE),
+}
+
+
+def handle(
+    request: TxnOffsetCommitRequest, context: RequestContext, broker: BrokerServices
+) -> TxnOffsetCommitResponse | Deferred:
+    version = context.api_version
+    commit = _as_commit(request)
+    refused = take_unknown(commit, context, broker)
+    commit.topics = [topic for topic in commit.topics if topic.partitions]
+    if not commit.topics:
+        return _response(OffsetCommitResponse(topics=refused), version)
+
+    def respond(response: OffsetCommitResponse) -> None:
+        merge(response, refused)
+        context.respond(_response(response, version))
+
+    def verified(verdicts: Verdicts) -> None:
+        ((code, guard),) = verdicts.values()
+        if code is not ErrorCode.NONE:
+            respond(commit_error(commit, APPEND_ERRORS.get(code, code)))
+        elif request.producer_id < 0:
+            # Verification is switched off, and no marker would ever end such a transaction.
+            respond(commit_error(commit, ErrorCode.INVALID_PRODUCER_ID_MAPPING))
+        else:
+            broker.groups.offset_commit(commit, version, respond, Producer(request.producer_id, request.producer_epoch, guard))
+
+    try:
+        partition = _offsets_partition(request.group_id, broker)
+    except KafkaError as error:
+        respond(commit_error(commit, APPEND_ERRORS.get(error.code, error.code)))
+        return DEFERRED
+    broker.verifier.verify(
+        request.transactional_id,
+        request.producer_id,
+        request.producer_epoch,
+        {partition: NO_SEQUENCE},
+        add=version >= ADDS_PARTITION_SINCE,
+        on_done=verified,
+    )
+    return DEFERRED
+
+
+def _offsets_partition(group_id: str, broker: BrokerServices) -> Partition:
+    """KafkaError when it is not on this node."""
+    if not group_id:
+        raise KafkaError(ErrorCode.INVALID_GROUP_ID)
+    count = broker.groups.runtime.topic.partition_count()
+    return broker.replicas.find(CONSUMER_OFFSETS, partition_of(group_id, max(count, 1)))
+
+
+def _as_commit(request: TxnOffsetCommitRequest) -> OffsetCommitRequest:
+    return OffsetCommitRequest(
+        group_id=request.group_id,
+        generation_id_or_member_epoch=request.generation_id,
+        member_id=request.member_id,
+        group_instance_id=request.group_instance_id,
+        topics=[
+            OffsetCommitRequestTopic(
+                name=topic.name,
+                partitions=[
+                    OffsetCommitRequestPartition(
+                        partition_index=one.partition_index,
+                        committed_offset=one.committed_offset,
+                        committed_leader_epoch=one.committed_leader_epoch,
+                        committed_metadata=one.committed_metadata,
+                    )
+                    for one in topic.partitions
+                ],
+            )
+            for topic in request.topics
+        ],
+    )
+
+
+def _response(response: OffsetCommitResponse, version: int) -> TxnOffsetCommitResponse:
+    return TxnOffsetCommitResponse(
+        topics=[
+            TxnOffsetCommitResponseTopic(
+                name=topic.name,
+                partitions=[
+                    TxnOffsetCommitResponsePartition(
+                        partition_index=one.partition_index, error_code=_known(one.error_code, version)
+                    )
+                    for one in topic.partitions
+                ],
+            )
+            for topic in response.topics
+        ]
+    )
+
+
+def _known(code: int, version: int) -> int:
+    since, before = LATER_ERRORS.get(code, (0, ErrorCode.NONE))
+    return code if version >= since else before
