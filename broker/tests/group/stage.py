@@ -11,6 +11,7 @@ from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.simulated import NodeClock, SimulatedClock
 from tinykraft.clock.slices import Slices
 from tinykraft.config import BrokerConfig
+from tinykraft.coordinator.journal import NO_PRODUCER, Producer
 from tinykraft.group.classic_group import ClassicGroup
 from tinykraft.group.manager import GroupManager
 from tinykraft.group.membership import Client
@@ -35,7 +36,11 @@ from tinykraft_wire.protocol.messages.offset_delete import (
     OffsetDeleteRequestTopic,
     OffsetDeleteResponse,
 )
-from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequestGroup
+from tinykraft_wire.protocol.messages.offset_fetch import (
+    OffsetFetchRequestGroup,
+    OffsetFetchRequestTopics,
+    OffsetFetchResponseGroup,
+)
 from tinykraft_wire.protocol.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse
 
 from ..coordinator.memory_log import MemoryLog
@@ -215,7 +220,10 @@ class GroupStage:
     # Commands: offsets.
 
     def do_commit(self, command: Command) -> list[str]:
-        """`commit m1 offset=5 topic=t partition=0 metadata-length=10`; without a member it is a simple consumer's."""
+        """`commit m1 offset=5 topic=t partition=0 metadata-length=10`; without a member it is a simple consumer's.
+
+        With `producer=7` it is part of that producer's transaction.
+        """
         name, options = command.word(0, "nobody"), command.options
         generation = -1 if name == "nobody" else self._generation(options.get("group", "g"))
         item = OffsetCommitRequestPartition(
@@ -236,7 +244,35 @@ class GroupStage:
             code = ErrorCode(response.topics[0].partitions[0].error_code)
             self._say(f"commit: {code.name}")
 
-        self.manager.offset_commit(request, command.number("version", COMMIT_VERSION), committed)
+        producer = Producer(command.number("producer"), 0) if "producer" in options else NO_PRODUCER
+        self.manager.offset_commit(request, command.number("version", COMMIT_VERSION), committed, producer)
+        return self._said()
+
+    def do_marker(self, command: Command) -> list[str]:
+        """`marker commit producer=7`, `marker abort producer=7`"""
+        producer_id, committed = command.number("producer"), command.word(0) == "commit"
+        self.manager.complete_transaction(
+            0,
+            producer_id,
+            committed=committed,
+            append=lambda: self.log.add_marker(producer_id, committed=committed),
+            done=lambda code: self._say(f"marker: {code.name}"),
+        )
+        return self._said()
+
+    def do_stable(self, command: Command) -> list[str]:
+        """OffsetFetch with `require_stable`: of `t-0` and `t-1`, or `stable all`."""
+
+        def fetched(found: OffsetFetchResponseGroup) -> None:
+            shown = [
+                f"{t.name}-{p.partition_index}={ErrorCode(p.error_code).name if p.error_code else p.committed_offset}"
+                for t in found.topics
+                for p in t.partitions
+            ]
+            self._say(f"stable: {ErrorCode(found.error_code).name if found.error_code else ' '.join(shown) or 'none'}")
+
+        topics = None if command.flag("all") else [OffsetFetchRequestTopics(name="t", partition_indexes=[0, 1])]
+        self.manager.offset_fetch_stable(OffsetFetchRequestGroup(group_id="g", topics=topics), fetched)
         return self._said()
 
     def do_offsets(self, command: Command) -> list[str]:
