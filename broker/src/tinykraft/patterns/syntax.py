@@ -1,0 +1,236 @@
+"""Translates a pattern into a program for `matcher`. Groups capture nothing, so greedy and lazy repetitions are the same.
+
+Bounds: `SIZE_MAX`, `DEPTH_MAX`, `REPEAT_MAX`. Not done: Unicode scripts such as ``\\p{Greek}``, which Python has no table of.
+Source: RE2's syntax, and Thompson's construction.
+"""
+
+import re
+import string
+import unicodedata
+from collections.abc import Callable
+from typing import NamedTuple, NoReturn
+
+# For the characters of a pattern and the instructions of its program alike.
+SIZE_MAX = 5000
+DEPTH_MAX, REPEAT_MAX = 100, 1000
+WORD = frozenset(string.ascii_letters + string.digits + "_")
+PERL_CLASSES = {"d": frozenset(string.digits), "s": frozenset("\t\n\f\r "), "w": WORD}
+POSIX_CLASSES = {
+    "alnum": WORD - {"_"},
+    "alpha": frozenset(string.ascii_letters),
+    "ascii": frozenset(map(chr, range(128))),
+    "blank": frozenset("\t "),
+    "cntrl": frozenset(map(chr, (*range(32), 127))),
+    "digit": frozenset(string.digits),
+    "graph": frozenset(map(chr, range(33, 127))),
+    "lower": frozenset(string.ascii_lowercase),
+    "print": frozenset(map(chr, range(32, 127))),
+    "punct": frozenset(string.punctuation),
+    "space": frozenset(string.whitespace),
+    "upper": frozenset(string.ascii_uppercase),
+    "word": WORD,
+    "xdigit": frozenset(string.hexdigits),
+}
+CONTROLS = {"a": "\a", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v"}
+# By the characters before and after a position; "" beyond either end.
+POSITIONS: dict[str, Callable[[str, str], bool]] = {
+    r"\A": lambda before, after: before == "",
+    r"\z": lambda before, after: after == "",
+    r"\b": lambda before, after: (before in WORD) != (after in WORD),
+    r"\B": lambda before, after: (before in WORD) == (after in WORD),
+    "^": lambda before, after: before in ("", "\n"),
+    "$": lambda before, after: after in ("", "\n"),
+}
+# The tokens. None of them makes `re` go back more than once.
+POSITION = re.compile(r"\\[AzbB]|[$^]")
+REPETITION = re.compile(r"(?:([*+?])|\{(0|[1-9][0-9]{0,8})(,(0|[1-9][0-9]{0,8})?)?\})\??")
+FLAGS = re.compile(r"\(\?([imsU]*)(?:-([imsU]+))?([:)])")
+GROUP = re.compile(r"\((?:\?P?<[0-9A-Za-z_]+>|(?!\?))")
+QUOTED = re.compile(r"\\Q(.*?)(?:\\E|\Z)", re.DOTALL)
+NAMED_CLASS = re.compile(r"\\([dswDSW])|\\([pP])(?:\{(\^?)(\w*)\}|(\w))")
+POSIX_CLASS = re.compile(r"\[:(\^?)(\w*):\]")
+CATEGORY = re.compile(r"C[cfos]?|L[lmotu]?|M[cen]?|N[dlo]?|P[cdefios]?|S[ckmo]?|Z[lps]?|Any")
+NUMBER = re.compile(r"\\(?:(0[0-7]{0,2}|[1-7][0-7]{1,2})|x([0-9A-Fa-f]{2})|x\{([0-9A-Fa-f]+)\})")
+RANGE = re.compile(r"-(?!\])")
+Test = Callable[[str], bool]
+
+
+class PatternError(ValueError):
+    """The text is no pattern, or too large a one."""
+
+
+class Instruction(NamedTuple):
+    """Takes a character that passes `takes`, or else goes on at all `offsets` from itself if the position passes `at`."""
+
+    offsets: tuple[int, ...] = (1,)
+    takes: Test | None = None
+    at: Callable[[str, str], bool] | None = None
+
+
+Program = list[Instruction]
+
+
+def translate(pattern: str) -> Program:
+    """A text matches when it can lead from the first instruction to just behind the last. PatternError."""
+    parser = _Parser(pattern)
+    parser.check_size(len(pattern))
+    program = parser.alternatives(0)
+    if parser.position < len(pattern):
+        parser.fail("a ) closes no group")
+    return program
+
+
+class _Parser:
+    def __init__(self, pattern: str) -> None:
+        self.pattern = pattern
+        self.position = 0
+        self.flags: frozenset[str] = frozenset()
+
+    def fail(self, why: str) -> NoReturn:
+        raise PatternError(f"{why}, at position {self.position}")
+
+    def check_size(self, size: int) -> None:
+        if size > SIZE_MAX:
+            self.fail(f"it has more than {SIZE_MAX} characters, or as many when its repetitions are written out")
+
+    def _peek(self) -> str:
+        return self.pattern[self.position : self.position + 1]
+
+    def _skip(self, character: str) -> bool:
+        found = self._peek() == character
+        self.position += found
+        return found
+
+    def _take(self, token: re.Pattern[str]) -> re.Match[str] | None:
+        if found := token.match(self.pattern, self.position):
+            self.position = found.end()
+        return found
+
+    # Structure.
+
+    def alternatives(self, depth: int) -> Program:
+        branches = [self._sequence(depth)]
+        size = len(branches[0])
+        while self._skip("|"):
+            branches.append(self._sequence(depth))
+            size += len(branches[-1]) + 1
+            self.check_size(size)
+        if len(branches) == 1:
+            return branches[0]
+        starts = []
+        body: Program = []
+        for branch in branches:
+            starts.append(len(body) + 1)
+            body += branch
+            body.append(Instruction((size + 1 - len(body),)))
+        return [Instruction(tuple(starts)), *body]
+
+    def _sequence(self, depth: int) -> Program:
+        program: Program = []
+        # Where the piece begins that a repetition would repeat.
+        last: int | None = None
+        while self._peek() not in ("", "|", ")"):
+            if repetition := self._take(REPETITION):
+                if last is None:
+                    self.fail(f"{repetition[0]} has nothing to repeat")
+                program[last:], last = self._repeated(program[last:], repetition), None
+            else:
+                for piece in self._pieces(depth):
+                    last = len(program)
+                    program += piece
+            self.check_size(len(program))
+        return program
+
+    def _repeated(self, piece: Program, repetition: re.Match[str]) -> Program:
+        sign, least, comma, most = repetition.groups()
+        if sign:
+            low, high = int(sign == "+"), 1 if sign == "?" else None
+        else:
+            low, high = int(least), int(most) if most else None if comma else int(least)
+        if not low <= (low if high is None else high) <= REPEAT_MAX:
+            self.fail(f"{repetition[0]} is no count from 0 to {REPEAT_MAX}")
+        self.check_size(len(piece) * (high or low))
+        optional = [Instruction((1, len(piece) + 1)), *piece]
+        if high is not None:
+            return piece * low + optional * (high - low)
+        return [*(piece * low if low else optional), Instruction((-len(piece), 1))]
+
+    def _pieces(self, depth: int) -> list[Program]:
+        """One, but for quoted text and flags."""
+        if quoted := self._take(QUOTED):
+            return [[Instruction(takes=self._folded(character.__eq__))] for character in quoted[1]]
+        if position := self._take(POSITION):
+            name = position[0] if "m" in self.flags else {"^": r"\A", "$": r"\z"}.get(position[0], position[0])
+            return [[Instruction(at=POSITIONS[name])]]
+        if self._peek() != "(":
+            return [[Instruction(takes=self._character_test())]]
+        outer = self.flags
+        if flags := self._take(FLAGS):
+            self.flags = outer.union(flags[1]).difference(flags[2] or "")
+            if flags[3] == ")":
+                return []
+        elif not self._take(GROUP):
+            self.fail("RE2 has no such group")
+        if depth >= DEPTH_MAX:
+            self.fail(f"groups are nested more than {DEPTH_MAX} deep")
+        program = self.alternatives(depth + 1)
+        if not self._skip(")"):
+            self.fail("a ) is missing")
+        self.flags = outer
+        return [program]
+
+    # Single characters.
+
+    def _character_test(self) -> Test:
+        if self._skip("."):
+            return ("" if "s" in self.flags else "\n").__ne__
+        if not self._skip("["):
+            return self._named_class() or self._folded(self._character().__eq__)
+        negated = self._skip("^")
+        tests = [self._class_member()]
+        while not self._skip("]"):
+            tests.append(self._class_member())
+        return lambda character: any(test(character) for test in tests) != negated
+
+    def _class_member(self) -> Test:
+        if posix := self._take(POSIX_CLASS):
+            if posix[2] not in POSIX_CLASSES:
+                self.fail(f"{posix[0]} is no class")
+            return self._folded(POSIX_CLASSES[posix[2]].__contains__, negated=bool(posix[1]))
+        if named := self._named_class():
+            return named
+        low = high = self._character()
+        if self._take(RANGE) and (high := self._character()) < low:
+            self.fail(f"{low}-{high} is no range")
+        return self._folded(lambda character: low <= character <= high)
+
+    def _named_class(self) -> Test | None:
+        named = self._take(NAMED_CLASS)
+        if named is None:
+            return None
+        if named[1]:
+            return self._folded(PERL_CLASSES[named[1].lower()].__contains__, negated=named[1].isupper())
+        category = named[5] or named[4]
+        if not CATEGORY.fullmatch(category):
+            self.fail(f"{named[0]} is no general category of Unicode, such as \\pL or \\p{{Lu}}")
+        prefix, negated = category.removeprefix("Any"), (named[2] == "P") != bool(named[3])
+        return self._folded(lambda character: unicodedata.category(character).startswith(prefix), negated=negated)
+
+    def _character(self) -> str:
+        if number := self._take(NUMBER):
+            code = int(number[1], 8) if number[1] else int(number[2] or number[3], 16)
+            return chr(code) if code <= 0x10FFFF else self.fail(f"{number[0]} is no character")
+        escaped = self._skip("\\")
+        character = self._peek()
+        if not character:
+            self.fail("it ends too early")
+        if escaped and character.isascii() and character.isalnum() and character not in CONTROLS:
+            self.fail(f"RE2 has no \\{character}")
+        self.position += 1
+        return CONTROLS.get(character, character) if escaped else character
+
+    def _folded(self, test: Test, *, negated: bool = False) -> Test:
+        """With the flag i, a character passes when it does in either case."""
+        if "i" not in self.flags:
+            return lambda character: test(character) != negated
+        return lambda one: any(len(case) == 1 and test(case) for case in (one, one.lower(), one.upper())) != negated
