@@ -30,7 +30,7 @@ from tinykraft.metadata.topic_names import CLUSTER_METADATA, CONSUMER_OFFSETS, I
 from tinykraft.network.port import Network
 from tinykraft.node.bootstrap import read_bootstrap
 from tinykraft.node.controller_channel import ControllerChannel
-from tinykraft.node.coordinator_log import NodeCoordinatorLog, offsets_topic
+from tinykraft.node.coordinator_log import NodeCoordinatorLog, offsets_topic, transaction_topic
 from tinykraft.node.disk_watch import DiskWatch
 from tinykraft.node.doors import Doors
 from tinykraft.node.identity import identify
@@ -54,6 +54,8 @@ from tinykraft.server.producer_ids import ProducerIds
 from tinykraft.server.services import BrokerServices
 from tinykraft.server.verifier import Verifier
 from tinykraft.storage.port import Storage
+from tinykraft.transaction.coordinator import TransactionCoordinator
+from tinykraft.transaction.ports import Node
 
 log = logging.getLogger("tinykraft.node")
 # What `Broker.start` raises when something hinders it.
@@ -219,9 +221,17 @@ class Broker:
             on_peer_lost=self._peer_lost,
             in_doubt=self.doors.in_doubt,
         )
-        self.services.verifier = Verifier(config, world.clock, self.metadata, replicas, self.peers)
+        self._make_transactions(replicas)
         self.acceptor = Acceptor(config, world.clock, world.network, self.services)
         self._make_upkeep(replicas)
+
+    def _make_transactions(self, replicas: ReplicaManager) -> None:
+        """Their coordinator, and what asks the coordinators for this node's partitions."""
+        clock, config, services = self.world.clock, self.config, self.services
+        topic = NodeCoordinatorLog(transaction_topic(config), config.node_id, self.metadata, replicas, self.channel)
+        node = Node(clock, lambda: self.metadata.image, self.peers.send, services.producer_ids.next_id)
+        services.transactions = TransactionCoordinator(config, topic, self._slices, node)
+        services.verifier = Verifier(config, clock, self.metadata, replicas, self.peers)
 
     def _make_upkeep(self, replicas: ReplicaManager) -> None:
         cleaner = LogCleaner(self.logs, self._slices, {CLUSTER_METADATA, *INTERNAL}, replicas.is_under_replicated)
@@ -301,6 +311,7 @@ class Broker:
         """Coordinate the partitions of internal topics that this node leads; forget the offsets of deleted topics."""
         groups = self.services.groups
         groups.runtime.follow(before, after, may_lead=not self._stopping)
+        self.services.transactions.follow(before, after, may_lead=not self._stopping)
         if deleted := [name for name in before.topics if name not in after.topics]:
             groups.forget_topic(*deleted)
 
@@ -398,6 +409,7 @@ class Broker:
         self.upkeep.stop()
         self.controller_registration.stop()
         self.services.groups.close()
+        self.services.transactions.close()
         self.services.replicas.stop()
         self.acceptor.stop_listening()
         self.controller.stop()

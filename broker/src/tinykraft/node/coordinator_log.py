@@ -18,12 +18,14 @@ from tinykraft.coordinator.ports import Done
 from tinykraft.log.partition_log import AppendInfo
 from tinykraft.log.verification import VerificationGuard
 from tinykraft.metadata.publisher import MetadataPublisher
-from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
+from tinykraft.metadata.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from tinykraft.replication.manager import ReplicaManager
 from tinykraft.server.services import Controller
 
 log = logging.getLogger("tinykraft.node")
 CREATE_VERSION = 7
+# After this long a producer is told to ask again; what it has asked for may still be committed.
+TRANSACTION_WRITE_TIMEOUT_MS = 5_000
 READ_BYTES = 1 << 20
 
 
@@ -49,6 +51,25 @@ def offsets_topic(config: BrokerConfig) -> InternalTopic:
         config.offsets_topic_replication_factor,
         {"cleanup.policy": "compact", "segment.bytes": str(config.offsets_topic_segment_bytes)},
         config.value("offsets.commit.timeout.ms"),
+    )
+
+
+def transaction_topic(config: BrokerConfig) -> InternalTopic:
+    settings = {
+        "cleanup.policy": "compact",
+        "compression.type": "uncompressed",
+        "min.insync.replicas": str(config.transaction_state_log_min_isr),
+        "segment.bytes": str(config.transaction_state_log_segment_bytes),
+        "unclean.leader.election.enable": "false",
+    }
+    return InternalTopic(
+        TRANSACTION_STATE,
+        "transaction",
+        "transaction.state.log.replication.factor",
+        config.transaction_state_log_num_partitions,
+        config.transaction_state_log_replication_factor,
+        settings,
+        TRANSACTION_WRITE_TIMEOUT_MS,
     )
 
 

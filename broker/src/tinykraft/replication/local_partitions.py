@@ -13,7 +13,7 @@ from tinykraft.clock.slices import Slices
 from tinykraft.config import BrokerConfig, TopicConfig
 from tinykraft.log.log_manager import LogManager
 from tinykraft.metadata.image import BROKER_RESOURCE, TOPIC_RESOURCE, MetadataImage, PartitionImage, TopicImage
-from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
+from tinykraft.metadata.topic_names import INTERNAL
 from tinykraft.replication.fetchers import Fetchers
 from tinykraft.replication.figures import PartitionFigures
 from tinykraft.replication.hosting import Hosting, Key
@@ -116,8 +116,8 @@ class LocalPartitions:
         return Limits(config.min_insync_replicas, self._config.replica_lag_time_max_ms, config.flush_messages, config.flush_ms)
 
     def _may_open(self, topic: str) -> bool:
-        """Whether this turn has time for it. Nothing waits at the start, and no group coordinator for its partition."""
-        return self._slices.take_step() or not self._begun or topic == CONSUMER_OFFSETS
+        """Whether this turn has time for it. Nothing waits at the start, and no coordinator for its partition."""
+        return self._slices.take_step() or not self._begun or topic in INTERNAL
 
     def _open_later(self, keys: Iterable[Key]) -> None:
         is_under_way = bool(self._later)

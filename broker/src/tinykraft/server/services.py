@@ -23,6 +23,7 @@ from tinykraft.server.fetch_sessions import FetchSessions
 from tinykraft.server.producer_ids import ProducerIds
 from tinykraft.server.refusals import Refusals
 from tinykraft.server.verifier import Verifier
+from tinykraft.transaction.coordinator import TransactionCoordinator
 
 log = logging.getLogger("tinykraft.connection")
 OnDone = Callable[[Any], None]
@@ -75,6 +76,7 @@ class BrokerServices:
     refused: dict[str, None] = field(default_factory=dict)
     refused_batches: Refusals = field(default_factory=Refusals)
     verifier: Verifier = field(init=False)
+    transactions: TransactionCoordinator = field(init=False)
 
     @property
     def node_id(self) -> int:

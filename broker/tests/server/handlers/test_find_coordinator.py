@@ -39,7 +39,7 @@ def test_every_version(ready: Node, version: int) -> None:
         assert (response.error_code, response.node_id, response.host) == (0, 1, "broker.example")
 
 
-@pytest.mark.parametrize("kind", [1, 2, 9])
+@pytest.mark.parametrize("kind", [2, 9])
 def test_other_coordinators_are_not_there(ready: Node, kind: int) -> None:
     single = ready.ask(FindCoordinatorRequest(key="x", key_type=kind), 3)
     assert (single.error_code, single.node_id, single.port) == (ErrorCode.INVALID_REQUEST, -1, -1)

@@ -30,7 +30,7 @@ def test_who_comes_back_without_a_transaction_gets_a_new_id(node: Node) -> None:
 @pytest.mark.parametrize(
     ("asked", "code"),
     [
-        (request("tx"), ErrorCode.UNSUPPORTED_VERSION),
+        (request("tx"), ErrorCode.NOT_COORDINATOR),
         (request(""), ErrorCode.INVALID_REQUEST),
         (request(producer_id=5), ErrorCode.INVALID_REQUEST),
         (request(epoch=5), ErrorCode.INVALID_REQUEST),

@@ -130,7 +130,7 @@ def test_internal_topics_are_made_as_they_must_be(node: Node) -> None:
     assert node.services.replicas.topic_configs["__consumer_offsets"].cleanup_policy == "compact"
     node.ask(asked("__transaction_state", allow_auto_topic_creation=True))
     node.pass_time(1000)
-    assert "__transaction_state" not in node.services.metadata.image.topics
+    assert node.services.replicas.topic_configs["__transaction_state"].cleanup_policy == "compact"
 
 
 def test_a_partition_without_a_leader(node: Node) -> None:

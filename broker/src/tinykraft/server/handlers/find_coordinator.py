@@ -1,15 +1,16 @@
-"""FindCoordinator (API key 10), versions 0-6: which broker coordinates a group.
+"""FindCoordinator (API key 10), versions 0-6: which broker coordinates a group or a transactional id.
 
-The first request creates `__consumer_offsets`; until it exists the error is COORDINATOR_NOT_AVAILABLE, and clients retry.
-Not done: transaction and share coordinators, which are refused with INVALID_REQUEST.
+The first request creates `__consumer_offsets` or `__transaction_state`; until it exists the error is COORDINATOR_NOT_AVAILABLE,
+and clients retry. Not done: share coordinators, which are refused with INVALID_REQUEST.
 """
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.find_coordinator import Coordinator, FindCoordinatorRequest, FindCoordinatorResponse
 
+from tinykraft.metadata.features import why_no_transactions
 from tinykraft.server.services import BrokerServices, RequestContext
 
-GROUP_KEY = 0
+GROUP_KEY, TRANSACTION_KEY = 0, 1
 BATCHED_SINCE = 4
 NOBODY = -1
 
@@ -27,11 +28,7 @@ def handle(request: FindCoordinatorRequest, context: RequestContext, broker: Bro
 
 def _find(key: str, key_type: int, context: RequestContext, broker: BrokerServices) -> Coordinator:
     try:
-        if key_type != GROUP_KEY:
-            raise KafkaError(
-                ErrorCode.INVALID_REQUEST, f"key type {key_type} is not supported, only groups (0) have coordinators"
-            )
-        leader = broker.groups.leader_of(key)
+        leader = _leader_of(key, key_type, broker)
         registered = broker.metadata.image.brokers.get(leader)
         endpoint = registered.endpoint(context.listener_name) if registered is not None else None
         if endpoint is None:
@@ -39,3 +36,15 @@ def _find(key: str, key_type: int, context: RequestContext, broker: BrokerServic
     except KafkaError as error:
         return Coordinator(key=key, node_id=NOBODY, port=NOBODY, error_code=error.code, error_message=error.message)
     return Coordinator(key=key, node_id=leader, host=endpoint.host, port=endpoint.port, error_message=None)
+
+
+def _leader_of(key: str, key_type: int, broker: BrokerServices) -> int:
+    if key_type == GROUP_KEY:
+        return broker.groups.leader_of(key)
+    if key_type != TRANSACTION_KEY:
+        why = f"key type {key_type} is not supported, only groups (0) and transactional ids (1) have coordinators"
+        raise KafkaError(ErrorCode.INVALID_REQUEST, why)
+    if reason := why_no_transactions(broker.metadata.image):
+        # The only refusal on which every client stops, and shows the reason.
+        raise KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, reason)
+    return broker.transactions.leader_of(key)

@@ -1,23 +1,54 @@
-"""InitProducerId (API key 22), versions 0-5: a producer id for an idempotent producer.
+"""InitProducerId (API key 22), versions 0-5: an id and an epoch for a producer.
 
-Not done: transactional producers; they are refused with UNSUPPORTED_VERSION, which clients report unchanged.
+An idempotent producer gets a new id from any broker. One with a transactional id asks its coordinator, and fences whoever had it.
 """
+
+from functools import partial
 
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 
+from tinykraft.metadata.features import why_no_transactions
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+from tinykraft.server.transactional import known_error, submit
+from tinykraft.transaction import decisions
+from tinykraft.transaction.decisions import Answer
+from tinykraft.transaction.metadata import NO_PRODUCER, Producer
+
+PRODUCER_FENCED_SINCE = 4
+# What the key of a record in `__transaction_state` can hold.
+ID_BYTES_MAX = 32767
 
 
-def handle(request: InitProducerIdRequest, context: RequestContext, broker: BrokerServices) -> InitProducerIdResponse | Deferred:
-    if request.transactional_id is not None:
-        code = ErrorCode.INVALID_REQUEST if request.transactional_id == "" else ErrorCode.UNSUPPORTED_VERSION
-        return InitProducerIdResponse(error_code=code, producer_id=-1, producer_epoch=-1)
-    if (request.producer_id == -1) != (request.producer_epoch == -1):
-        return InitProducerIdResponse(error_code=ErrorCode.INVALID_REQUEST, producer_id=-1, producer_epoch=-1)
-    broker.producer_ids.next_id(
-        lambda error, producer_id: context.respond(
-            InitProducerIdResponse(error_code=error, producer_id=producer_id, producer_epoch=0 if producer_id >= 0 else -1)
-        )
-    )
+def handle(request: InitProducerIdRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
+    def respond(answer: Answer) -> None:
+        error = known_error(answer.error, knows_fenced=context.api_version >= PRODUCER_FENCED_SINCE)
+        producer_id, epoch = answer.producer
+        context.respond(InitProducerIdResponse(error_code=error, producer_id=producer_id, producer_epoch=epoch))
+
+    def allocated(error: ErrorCode, producer_id: int) -> None:
+        respond(Answer(error, Producer(producer_id, 0) if error is ErrorCode.NONE else NO_PRODUCER))
+
+    if refusal := _refusal(request, broker):
+        respond(Answer(refusal))
+    elif request.transactional_id is None:
+        broker.producer_ids.next_id(allocated)
+    else:
+        expected = Producer(request.producer_id, request.producer_epoch)
+        decide = partial(decisions.init_producer_id, timeout_ms=request.transaction_timeout_ms, expected=expected)
+        submit(broker, request.transactional_id, decide, respond)
     return DEFERRED
+
+
+def _refusal(request: InitProducerIdRequest, broker: BrokerServices) -> ErrorCode:
+    if (request.producer_id == -1) != (request.producer_epoch == -1):
+        return ErrorCode.INVALID_REQUEST
+    if request.transactional_id is None:
+        return ErrorCode.NONE
+    if not 0 < len(request.transactional_id.encode()) <= ID_BYTES_MAX:
+        return ErrorCode.INVALID_REQUEST
+    if not 0 < request.transaction_timeout_ms <= broker.config.transaction_max_timeout_ms:
+        return ErrorCode.INVALID_TRANSACTION_TIMEOUT
+    if why_no_transactions(broker.metadata.image):
+        return ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+    return ErrorCode.NONE

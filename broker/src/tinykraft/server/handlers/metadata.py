@@ -20,6 +20,7 @@ from tinykraft_wire.protocol.types import ZERO_UUID
 
 from tinykraft.clock.slices import Steps
 from tinykraft.metadata import topic_names
+from tinykraft.metadata.features import why_no_transactions
 from tinykraft.metadata.image import NO_LEADER, PartitionImage, TopicImage
 from tinykraft.server.authorized_operations import CLUSTER_OPERATIONS, NOT_ASKED, TOPIC_OPERATIONS
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
@@ -132,6 +133,8 @@ def _create(name: str, broker: BrokerServices) -> None:
         # Internal topics have settings of their own; the coordinators create them.
         if name == topic_names.CONSUMER_OFFSETS:
             broker.groups.ensure_topic()
+        elif not why_no_transactions(broker.metadata.image):
+            broker.transactions.runtime.topic.ensure_topic()
         return
     if name in broker.creating or len(broker.creating) >= CREATING_MAX:
         return

@@ -1,0 +1,33 @@
+"""AddOffsetsToTxn (API key 25), versions 0-4: add a group's partition of `__consumer_offsets` to a transaction.
+
+The offsets themselves go to the group's coordinator, by TxnOffsetCommit. Clients of version 2 send only that.
+"""
+
+from functools import partial
+
+from tinykraft_wire.protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest, AddOffsetsToTxnResponse
+
+from tinykraft.coordinator.runtime import partition_of
+from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
+from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+from tinykraft.server.transactional import known_error, submit
+from tinykraft.transaction import decisions
+from tinykraft.transaction.decisions import Answer
+from tinykraft.transaction.metadata import VERSION_0, Producer
+
+PRODUCER_FENCED_SINCE = 2
+
+
+def handle(request: AddOffsetsToTxnRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
+    def respond(answer: Answer) -> None:
+        error = known_error(answer.error, knows_fenced=context.api_version >= PRODUCER_FENCED_SINCE)
+        context.respond(AddOffsetsToTxnResponse(error_code=error))
+
+    # The topic is created only when the producer goes on to look for the group's coordinator.
+    topic = broker.metadata.image.topics.get(CONSUMER_OFFSETS)
+    count = len(topic.partitions) if topic is not None else broker.config.offsets_topic_num_partitions
+    partitions = frozenset({(CONSUMER_OFFSETS, partition_of(request.group_id, count))})
+    producer = Producer(request.producer_id, request.producer_epoch)
+    decide = partial(decisions.add_partitions, producer=producer, partitions=partitions, version=VERSION_0)
+    submit(broker, request.transactional_id, decide, respond)
+    return DEFERRED

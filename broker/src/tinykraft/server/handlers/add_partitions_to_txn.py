@@ -1,0 +1,110 @@
+"""AddPartitionsToTxn (API key 24), versions 0-5: tell the coordinator where a transaction writes, before it does.
+
+Up to version 3 a producer asks. From 4 on the leader of a partition does, for many transactions at once: it adds for a producer
+of version 2, and only verifies for the others (KIP-890). A transaction gets all the partitions that it names, or none.
+"""
+
+from collections.abc import Callable, Iterator
+from functools import partial
+
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.add_partitions_to_txn import (
+    AddPartitionsToTxnPartitionResult,
+    AddPartitionsToTxnRequest,
+    AddPartitionsToTxnResponse,
+    AddPartitionsToTxnResult,
+    AddPartitionsToTxnTopicResult,
+    AddPartitionsToTxnTransaction,
+)
+
+from tinykraft.metadata.topic_names import INTERNAL
+from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+from tinykraft.server.transactional import known_error, submit
+from tinykraft.transaction import decisions
+from tinykraft.transaction.decisions import Answer
+from tinykraft.transaction.metadata import VERSION_0, VERSION_2, Producer, TopicPartition
+
+PRODUCER_FENCED_SINCE, FROM_BROKERS_SINCE = 2, 4
+TRANSACTIONS_PER_STEP = 10
+OnResults = Callable[[list[AddPartitionsToTxnTopicResult]], None]
+
+
+def handle(request: AddPartitionsToTxnRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
+    if context.api_version < FROM_BROKERS_SINCE:
+        transaction = AddPartitionsToTxnTransaction(
+            transactional_id=request.v3_and_below_transactional_id,
+            producer_id=request.v3_and_below_producer_id,
+            producer_epoch=request.v3_and_below_producer_epoch,
+            topics=request.v3_and_below_topics,
+        )
+
+        def respond(results: list[AddPartitionsToTxnTopicResult]) -> None:
+            context.respond(AddPartitionsToTxnResponse(results_by_topic_v3_and_below=results))
+
+        _add(transaction, context.api_version, broker, respond)
+    elif not request.transactions:
+        context.respond(AddPartitionsToTxnResponse())
+    else:
+        broker.slices.add(_add_each(request.transactions, context, broker))
+    return DEFERRED
+
+
+def _add_each(
+    transactions: list[AddPartitionsToTxnTransaction], context: RequestContext, broker: BrokerServices
+) -> Iterator[None]:
+    results: list[AddPartitionsToTxnResult] = []
+
+    def collect(transactional_id: str, topics: list[AddPartitionsToTxnTopicResult]) -> None:
+        results.append(AddPartitionsToTxnResult(transactional_id=transactional_id, topic_results=topics))
+        if len(results) == len(transactions):
+            context.respond(AddPartitionsToTxnResponse(results_by_transaction=results))
+
+    for number, transaction in enumerate(transactions, start=1):
+        _add(transaction, context.api_version, broker, partial(collect, transaction.transactional_id))
+        if number % TRANSACTIONS_PER_STEP == 0:
+            yield
+
+
+def _add(transaction: AddPartitionsToTxnTransaction, version: int, broker: BrokerServices, on_results: OnResults) -> None:
+    partitions = frozenset((topic.name, index) for topic in transaction.topics for index in topic.partitions)
+    if refused := _refusals(partitions, version, broker):
+        on_results(_results(transaction, lambda key: refused.get(key, ErrorCode.OPERATION_NOT_ATTEMPTED)))
+        return
+
+    def answered(answer: Answer) -> None:
+        error = known_error(answer.error, knows_fenced=version >= PRODUCER_FENCED_SINCE)
+        on_results(_results(transaction, lambda key: ErrorCode.TRANSACTION_ABORTABLE if key in answer.missing else error))
+
+    producer = Producer(transaction.producer_id, transaction.producer_epoch)
+    if transaction.verify_only:
+        decide = partial(decisions.verify_partitions, producer=producer, partitions=partitions)
+    else:
+        protocol = VERSION_2 if version >= FROM_BROKERS_SINCE else VERSION_0
+        decide = partial(decisions.add_partitions, producer=producer, partitions=partitions, version=protocol)
+    submit(broker, transaction.transactional_id, decide, answered)
+
+
+def _refusals(partitions: frozenset[TopicPartition], version: int, broker: BrokerServices) -> dict[TopicPartition, ErrorCode]:
+    topics = broker.metadata.image.topics
+    refused = {}
+    for name, index in partitions:
+        if name in INTERNAL and version < FROM_BROKERS_SINCE:
+            refused[name, index] = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+        elif name not in topics or index not in topics[name].partitions:
+            refused[name, index] = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    return refused
+
+
+def _results(
+    transaction: AddPartitionsToTxnTransaction, error_of: Callable[[TopicPartition], ErrorCode]
+) -> list[AddPartitionsToTxnTopicResult]:
+    return [
+        AddPartitionsToTxnTopicResult(
+            name=topic.name,
+            results_by_partition=[
+                AddPartitionsToTxnPartitionResult(partition_index=index, partition_error_code=error_of((topic.name, index)))
+                for index in topic.partitions
+            ],
+        )
+        for topic in transaction.topics
+    ]

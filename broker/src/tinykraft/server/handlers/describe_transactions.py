@@ -1,0 +1,61 @@
+"""DescribeTransactions (API key 65), version 0: the producer, state and partitions of transactional ids (KIP-664)."""
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.describe_transactions import (
+    DescribeTransactionsRequest,
+    DescribeTransactionsResponse,
+    TopicData,
+    TransactionState,
+)
+
+from tinykraft.clock.slices import Steps
+from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+from tinykraft.server.transactional import when_all_committed
+from tinykraft.transaction.metadata import STATE_NAMES, by_topic
+from tinykraft.transaction.shard import TransactionShard
+
+IDS_PER_STEP = 20
+
+
+def handle(request: DescribeTransactionsRequest, context: RequestContext, broker: BrokerServices) -> Steps[Deferred]:
+    ids = request.transactional_ids
+    if len(ids) > IDS_PER_STEP:
+        # Else a request that repeats one large transaction would get a response without a bound.
+        ids = list(dict.fromkeys(ids))
+    found: list[tuple[TransactionShard | None, TransactionState]] = []
+    for transactional_id in ids:
+        try:
+            shard = broker.transactions.find(transactional_id)
+        except KafkaError as error:
+            found.append((None, TransactionState(error_code=error.code, transactional_id=transactional_id)))
+        else:
+            found.append((shard, _describe(shard, transactional_id)))
+        if len(found) % IDS_PER_STEP == 0:
+            yield
+
+    def respond(failed: dict[TransactionShard, ErrorCode]) -> None:
+        states = [
+            TransactionState(error_code=failed[shard], transactional_id=state.transactional_id) if shard in failed else state
+            for shard, state in found
+        ]
+        context.respond(DescribeTransactionsResponse(transaction_states=states))
+
+    when_all_committed(list(dict.fromkeys(shard for shard, _ in found if shard is not None)), respond)
+    return DEFERRED
+
+
+def _describe(shard: TransactionShard, transactional_id: str) -> TransactionState:
+    """A prepared transaction shows only the partitions that still lack their marker."""
+    metadata, ending = shard.transactions.get(transactional_id), shard.endings.get(transactional_id)
+    if metadata is None:
+        return TransactionState(error_code=ErrorCode.TRANSACTIONAL_ID_NOT_FOUND, transactional_id=transactional_id)
+    topics = by_topic(metadata.partitions if ending is None else ending.markers.remaining)
+    return TransactionState(
+        transactional_id=transactional_id,
+        transaction_state=STATE_NAMES[metadata.state],
+        transaction_timeout_ms=metadata.timeout_ms,
+        transaction_start_time_ms=metadata.started_ms,
+        producer_id=metadata.producer_id,
+        producer_epoch=metadata.producer_epoch,
+        topics=[TopicData(topic=topic, partitions=indexes) for topic, indexes in topics.items()],
+    )

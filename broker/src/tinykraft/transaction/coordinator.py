@@ -1,0 +1,98 @@
+"""The transaction coordinator of one node: finds the shard of a transactional id, and runs the background work of all shards.
+
+A node without transactions pays for none of it: the shards' code is loaded, and the timers start, with the first election.
+"""
+
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import TYPE_CHECKING
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+
+from tinykraft.clock.port import Timer
+from tinykraft.clock.slices import Slices
+from tinykraft.config import BrokerConfig
+from tinykraft.coordinator.journal import Journal
+from tinykraft.coordinator.ports import CoordinatorLog
+from tinykraft.coordinator.runtime import CoordinatorRuntime
+from tinykraft.metadata.image import MetadataImage
+from tinykraft.transaction.ports import Node
+
+if TYPE_CHECKING:
+    from tinykraft.transaction.shard import TransactionShard
+
+Work = Callable[["TransactionShard"], Iterator[None]]
+
+
+class TransactionCoordinator:
+    """See the module."""
+
+    def __init__(self, config: BrokerConfig, topic: CoordinatorLog, slices: Slices, node: Node) -> None:
+        self.runtime = CoordinatorRuntime(topic, slices, self._make_shard)
+        self.figures = node.figures
+        self._config = config
+        self._slices = slices
+        self._node = node
+        self._timers: dict[Work, Timer] = {}
+        self._is_closed = False
+        # Grows with each change of leaders, which ends the work that the last one began.
+        self._changes = 0
+
+    def leader_of(self, transactional_id: str) -> int:
+        """The node that coordinates an id; KafkaError(COORDINATOR_NOT_AVAILABLE) while there is none. Creates the topic."""
+        return self.runtime.leader_of(transactional_id)
+
+    def find(self, transactional_id: str) -> "TransactionShard":
+        """KafkaError: INVALID_REQUEST for the empty id, NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS."""
+        if not transactional_id:
+            raise KafkaError(ErrorCode.INVALID_REQUEST)
+        return self.runtime.find(transactional_id)
+
+    def follow(self, before: MetadataImage, after: MetadataImage, *, may_lead: bool = True) -> None:
+        """Coordinate the partitions that this node leads, and send waiting markers to new leaders."""
+        self.runtime.follow(before, after, may_lead=may_lead)
+        if after.topics is not before.topics and any(shard.endings for shard in self.runtime.machines.values()):
+            self._changes += 1
+            self._slices.add(self._hurry_markers(self._changes))
+
+    def close(self) -> None:
+        self._is_closed = True
+        for timer in self._timers.values():
+            timer.cancel()
+        self.runtime.close()
+
+    def _make_shard(self, journal: Journal) -> "TransactionShard":
+        from tinykraft.transaction.shard import TransactionShard  # noqa: PLC0415 - see the module
+
+        if not self._timers:
+            self._repeat(
+                self._config.transaction_abort_timed_out_transaction_cleanup_interval_ms, TransactionShard.abort_timed_out
+            )
+            self._repeat(self._config.transaction_remove_expired_transaction_cleanup_interval_ms, self._expire_idle)
+        return TransactionShard(self._node, journal)
+
+    def _expire_idle(self, shard: "TransactionShard") -> Iterator[None]:
+        return shard.expire_idle(self._node.clock.wall_ms() - self._config.transactional_id_expiration_ms)
+
+    def _hurry_markers(self, change: int) -> Iterator[None]:
+        for _ in self._in_each_shard(lambda shard: shard.hurry_markers()):
+            yield
+            if change != self._changes:
+                return
+
+    def _repeat(self, interval_ms: int, work: Work) -> None:
+        """The interval counts from the end of the last run. It is the node's, so that elections do not put the work off."""
+
+        def run() -> Iterator[None]:
+            yield from self._in_each_shard(work)
+            self._repeat(interval_ms, work)
+
+        if not self._is_closed:
+            clock = self._node.clock
+            self._timers[work] = clock.call_at(clock.monotonic_ms() + interval_ms, partial(self._slices.add, run()))
+
+    def _in_each_shard(self, work: Work) -> Iterator[None]:
+        for shard in list(self.runtime.machines.values()):
+            yield from work(shard)
+            if shard.transactions:
+                yield

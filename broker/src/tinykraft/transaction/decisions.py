@@ -1,0 +1,183 @@
+"""What a request does to one transactional id: pure functions from its metadata to an answer, and the metadata to write.
+
+They refuse with KafkaError, and check in Kafka's order, since the error code tells a client whether to retry, abort or stop.
+Leaves out: writing, waiting and markers (`shard`). Source: ``TransactionCoordinator``.
+"""
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.record.batch import NO_PRODUCER_EPOCH, NO_PRODUCER_ID
+
+from tinykraft.core import Result
+from tinykraft.transaction.metadata import (
+    COMPLETE,
+    LAST_CLIENT_EPOCH,
+    NO_PARTITIONS,
+    NO_PRODUCER,
+    PREPARED,
+    VERSION_0,
+    VERSION_2,
+    Producer,
+    State,
+    TopicPartition,
+    TransactionMetadata,
+)
+
+
+class Answer(NamedTuple):
+    """What the response says."""
+
+    error: ErrorCode = ErrorCode.NONE
+    # The id and epoch to go on with, for the requests that give one.
+    producer: Producer = NO_PRODUCER
+    # Of the partitions to verify, those that the transaction does not have.
+    missing: frozenset[TopicPartition] = NO_PARTITIONS
+
+
+Decision = Result[TransactionMetadata, Answer]
+
+
+class NeedsProducerId(Exception):
+    """Decide again with a `spare_producer_id`, for which the controller may have to be asked."""
+
+
+class StillEnding(Exception):
+    """Decide again when the previous transaction is complete, or refuse with CONCURRENT_TRANSACTIONS."""
+
+
+class Situation(NamedTuple):
+    """All that a decision depends on, beside its request."""
+
+    # None for an id that is not known.
+    current: TransactionMetadata | None
+    now_ms: int
+    # The cluster's `transaction.version`.
+    level: int
+    spare_producer_id: int = NO_PRODUCER_ID
+
+    def new_producer_id(self) -> int:
+        if self.spare_producer_id == NO_PRODUCER_ID:
+            raise NeedsProducerId
+        return self.spare_producer_id
+
+    def known(self) -> TransactionMetadata:
+        if self.current is None:
+            raise KafkaError(ErrorCode.INVALID_PRODUCER_ID_MAPPING)
+        return self.current
+
+    def settled(self) -> TransactionMetadata:
+        """As `known`. Nothing is checked before the markers are written: the producer may have the id that comes after them."""
+        current = self.known()
+        if current.state in PREPARED:
+            raise StillEnding
+        return current
+
+
+Decide = Callable[[Situation], Decision]
+OnAnswer = Callable[[Answer], None]
+
+
+def init_producer_id(situation: Situation, timeout_ms: int, expected: Producer) -> Decision:
+    """A new producer takes the id over and fences the last one; or, as `expected`, the same one goes on in a new epoch."""
+    if situation.current is None:
+        current = TransactionMetadata(situation.new_producer_id())
+    else:
+        current = situation.settled()
+        was_replaced = expected.producer_id == current.previous_producer_id and expected.epoch >= LAST_CLIENT_EPOCH
+        if expected != NO_PRODUCER and expected.producer_id != current.producer_id and not was_replaced:
+            raise KafkaError(ErrorCode.PRODUCER_FENCED)
+    if current.state is State.ONGOING:
+        # The retry raises the epoch once more, so nobody ever holds the one of these markers.
+        return Result(Answer(ErrorCode.CONCURRENT_TRANSACTIONS), [_fenced(situation, current)])
+    producer_id, epoch, last_epoch = current.producer_id, current.producer_epoch, current.last_epoch
+    if expected == NO_PRODUCER or epoch in (NO_PRODUCER_EPOCH, expected.epoch):
+        last_epoch = NO_PRODUCER_EPOCH if expected == NO_PRODUCER else epoch
+        producer_id, epoch = (situation.new_producer_id(), 0) if current.is_exhausted else (producer_id, epoch + 1)
+    elif expected.epoch != last_epoch:
+        raise KafkaError(ErrorCode.PRODUCER_FENCED)
+    initialised = current.initialised(producer_id, epoch, last_epoch, timeout_ms, situation.now_ms)
+    return Result(Answer(producer=Producer(producer_id, epoch)), [initialised])
+
+
+def add_partitions(situation: Situation, producer: Producer, partitions: frozenset[TopicPartition], version: int) -> Decision:
+    current = situation.settled()
+    _check_producer(current, producer)
+    if current.state is State.ONGOING and partitions <= current.partitions:
+        return Result(Answer())
+    return Result(Answer(), [current.with_partitions(partitions, version, situation.now_ms)])
+
+
+def verify_partitions(situation: Situation, producer: Producer, partitions: frozenset[TopicPartition]) -> Decision:
+    """A leader asks before a transaction's first batch: one that no marker follows would stay open for ever (KIP-890)."""
+    current = situation.known()
+    _check_producer(current, producer)
+    if current.state in PREPARED:
+        raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS)
+    return Result(Answer(missing=partitions - current.partitions))
+
+
+def end_in_version_0(situation: Situation, producer: Producer, *, commit: bool) -> Decision:
+    """All transactions of a producer have the same epoch: a retry is known only by finding its outcome in place."""
+    current = situation.known()
+    _check_producer(current, producer)
+    if current.state is State.ONGOING:
+        return Result(Answer(), [current.prepared(VERSION_0, NO_PRODUCER_ID, situation.now_ms, commit=commit)])
+    if current.state in PREPARED:
+        # Not `StillEnding`: a retry that waited could come after the start of the next transaction, and end that.
+        raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS)
+    _check_outcome(current, commit=commit)
+    return Result(Answer())
+
+
+def end_in_version_2(situation: Situation, producer: Producer, *, commit: bool) -> Decision:
+    """Each transaction has its own epoch. A producer that cannot know whether it has begun one may always abort."""
+    current = situation.settled()
+    if is_retry(current, producer):
+        if current.state not in COMPLETE:
+            raise KafkaError(ErrorCode.PRODUCER_FENCED)
+        _check_outcome(current, commit=commit)
+        return Result(Answer(producer=Producer(current.producer_id, current.producer_epoch)))
+    _check_producer(current, producer)
+    if commit and current.state is not State.ONGOING:
+        raise KafkaError(ErrorCode.INVALID_TXN_STATE)
+    prepared = _prepared_in_version_2(situation, current, commit=commit)
+    return Result(Answer(producer=prepared.next_producer), [prepared])
+
+
+def is_retry(current: TransactionMetadata, producer: Producer) -> bool:
+    """Whether an EndTxn of version 2 is for the transaction before. Delayed in the network, it must not end the next one."""
+    if producer.producer_id == current.producer_id:
+        return producer.epoch + 1 == current.producer_epoch
+    return producer == (current.previous_producer_id, LAST_CLIENT_EPOCH) and current.producer_epoch == 0
+
+
+def abort_if_timed_out(situation: Situation) -> Decision:
+    current = situation.known()
+    return Result(Answer(), [_fenced(situation, current)] if current.has_timed_out(situation.now_ms) else [])
+
+
+def _fenced(situation: Situation, current: TransactionMetadata) -> TransactionMetadata:
+    """The coordinator aborts, with a new epoch in either protocol: the producer does not know of it, and may go on writing."""
+    if situation.level >= VERSION_2:
+        return _prepared_in_version_2(situation, current, commit=False)
+    bumped = current._replace(producer_epoch=current.bumped_epoch, last_epoch=NO_PRODUCER_EPOCH)
+    return bumped.prepared(VERSION_0, NO_PRODUCER_ID, situation.now_ms, commit=False)
+
+
+def _prepared_in_version_2(situation: Situation, current: TransactionMetadata, *, commit: bool) -> TransactionMetadata:
+    next_producer_id = situation.new_producer_id() if current.is_exhausted else NO_PRODUCER_ID
+    return current.prepared(VERSION_2, next_producer_id, situation.now_ms, commit=commit)
+
+
+def _check_producer(current: TransactionMetadata, producer: Producer) -> None:
+    if producer.producer_id != current.producer_id:
+        raise KafkaError(ErrorCode.INVALID_PRODUCER_ID_MAPPING)
+    if producer.epoch != current.producer_epoch:
+        raise KafkaError(ErrorCode.PRODUCER_FENCED)
+
+
+def _check_outcome(current: TransactionMetadata, *, commit: bool) -> None:
+    if current.state is not (State.COMPLETE_COMMIT if commit else State.COMPLETE_ABORT):
+        raise KafkaError(ErrorCode.INVALID_TXN_STATE)

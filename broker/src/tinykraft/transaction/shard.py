@@ -1,0 +1,283 @@
+"""The transactional ids of one partition of `__transaction_state`: a state machine on the coordinator runtime.
+
+It writes what `decisions` decides, and takes every prepared transaction to its end: markers, then the Complete record.
+Invariants: no answer leaves before all that it was decided on is committed; an id is in `endings` exactly while it is prepared.
+Bounds: `ID_BYTES_MAX`, `OPEN_PARTITIONS_MAX`, `HOLD_MS`, `HELD_MAX`. Source: ``TransactionStateManager``.
+"""
+
+import logging
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from functools import partial
+
+from tinykraft_wire.protocol.codec import MalformedMessage
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.record.batch import NO_PRODUCER_ID
+from tinykraft_wire.record.records import Record
+
+from tinykraft.clock.port import Timer
+from tinykraft.coordinator.journal import Journal
+from tinykraft.metadata.features import transaction_version
+from tinykraft.transaction import decisions, records
+from tinykraft.transaction.decisions import Answer, Decide, NeedsProducerId, OnAnswer, Situation, StillEnding
+from tinykraft.transaction.markers import MarkerDelivery
+from tinykraft.transaction.metadata import PREPARED, State, TransactionMetadata
+from tinykraft.transaction.ports import Node
+
+log = logging.getLogger("tinykraft.transaction")
+# A client that is told CONCURRENT_TRANSACTIONS sleeps far longer than markers take. So requests wait for them, until this long
+# after the outcome was decided: a transaction that is stuck holds up nobody after that (docs/adr/0054).
+HOLD_MS, HELD_MAX = 200, 1000
+COMPLETE_RETRY_MS = 100
+# For the whole node: the memory of ids, each counted as its name and `BYTES_PER_ID`; and the partitions of open transactions.
+ID_BYTES_MAX, BYTES_PER_ID = 256 * 1024 * 1024, 350
+OPEN_PARTITIONS_MAX = 1_000_000
+WARNING_INTERVAL_MS = 60_000
+# What one step of background work decodes, and what it only looks at.
+DECODED_PER_STEP, SEEN_PER_STEP = 50, 500
+TOMBSTONE_BYTES_PER_STEP = 4096
+
+
+@dataclass(slots=True)
+class Ending:
+    """A prepared transaction, and the requests that wait for its end."""
+
+    markers: MarkerDelivery
+    hold_until_ms: int
+    held: list[tuple[Decide, OnAnswer]] = field(default_factory=list)
+    hold_timer: Timer | None = None
+
+    def release(self) -> list[tuple[Decide, OnAnswer]]:
+        if self.hold_timer is not None:
+            self.hold_timer.cancel()
+        held, self.held, self.hold_timer = self.held, [], None
+        return held
+
+    def refuse(self, error: ErrorCode) -> None:
+        for _, on_answer in self.release():
+            on_answer(Answer(error))
+
+
+class TransactionShard:
+    """See the module. Others only read `transactions`, `ongoing` and `endings`."""
+
+    def __init__(self, node: Node, journal: Journal) -> None:
+        self.journal = journal
+        self.transactions: dict[str, TransactionMetadata] = {}
+        self.ongoing: dict[str, None] = {}
+        self.endings: dict[str, Ending] = {}
+        self._node = node
+        self._elected_ms = node.clock.monotonic_ms()
+        # While loading, the last value of each key: it holds the whole state, so the others need not be decoded.
+        self._loaded: dict[bytes, bytes] = {}
+        # This partition's share of the node's figures.
+        self._id_bytes = self._open_partitions = 0
+
+    # Loading.
+
+    def replay(self, record: Record, producer_id: int) -> None:
+        key = record.key or b""
+        records.check_known(key, record.value)
+        if record.value is None:
+            self._loaded.pop(key, None)
+        else:
+            self._loaded[key] = record.value
+
+    def replay_marker(self, producer_id: int, *, committed: bool) -> None:
+        """No transaction writes to this topic."""
+
+    def on_loaded(self) -> Iterator[None]:
+        while self._loaded:
+            try:
+                transactional_id, metadata = records.decode(*self._loaded.popitem())
+            except MalformedMessage as error:
+                log.warning("skipped a record of %s: %s", self.journal, error)
+            else:
+                self._put(transactional_id, metadata)
+                if metadata.state in PREPARED:
+                    self.endings[transactional_id].markers.start()
+            if len(self._loaded) % DECODED_PER_STEP == 0:
+                yield
+        self._loaded = {}
+        figures = self._node.figures
+        figures.load_ms_max = max(figures.load_ms_max, self._node.clock.monotonic_ms() - self._elected_ms)
+
+    def on_unloaded(self) -> None:
+        self._count(-self._id_bytes, -self._open_partitions)
+        for ending in list(self.endings.values()):
+            ending.refuse(ErrorCode.NOT_COORDINATOR)
+
+    # Requests.
+
+    def submit(self, transactional_id: str, decide: Decide, on_answer: OnAnswer, spare_id: int = NO_PRODUCER_ID) -> None:
+        """Decide, write, and call `on_answer` once, when that is committed."""
+        level = transaction_version(self._node.image())
+        try:
+            decision = decide(Situation(self.transactions.get(transactional_id), self._node.clock.wall_ms(), level, spare_id))
+            for metadata in decision.records:
+                self._check_room(transactional_id, metadata)
+                self._write(transactional_id, metadata)
+            answer = decision.response
+        except KafkaError as error:
+            answer = Answer(error.code)
+        except NeedsProducerId:
+            self._node.next_producer_id(partial(self._submit_with_id, transactional_id, decide, on_answer))
+            return
+        except StillEnding:
+            self._hold(self.endings[transactional_id], decide, on_answer)
+            return
+        self.journal.when_committed(lambda code: on_answer(answer if code is ErrorCode.NONE else Answer(code)))
+
+    def _submit_with_id(self, transactional_id: str, decide: Decide, on_answer: OnAnswer, code: ErrorCode, spare_id: int) -> None:
+        if code is not ErrorCode.NONE or not self.journal.is_open:
+            on_answer(Answer(code if self.journal.is_open else ErrorCode.NOT_COORDINATOR))
+        else:
+            self.submit(transactional_id, decide, on_answer, spare_id)
+
+    def _hold(self, ending: Ending, decide: Decide, on_answer: OnAnswer) -> None:
+        left_ms = ending.hold_until_ms - self._node.clock.monotonic_ms()
+        if left_ms <= 0 or len(ending.held) >= HELD_MAX:
+            on_answer(Answer(ErrorCode.CONCURRENT_TRANSACTIONS))
+            return
+        ending.held.append((decide, on_answer))
+        if ending.hold_timer is None:
+            ending.hold_timer = self.journal.after(left_ms, partial(ending.refuse, ErrorCode.CONCURRENT_TRANSACTIONS))
+
+    # Changing.
+
+    def _write(self, transactional_id: str, metadata: TransactionMetadata) -> None:
+        """KafkaError when the log refuses it; then nothing has changed."""
+        record = records.encode_key(transactional_id), records.encode_value(metadata, transaction_version(self._node.image()))
+        code = self.journal.write([record], apply=partial(self._put, transactional_id, metadata))
+        if code is not ErrorCode.NONE:
+            raise KafkaError(code)
+        if metadata.state in PREPARED:
+            self.endings[transactional_id].markers.start()
+
+    def _put(self, transactional_id: str, metadata: TransactionMetadata) -> None:
+        before = self.transactions.get(transactional_id)
+        self.transactions[transactional_id] = metadata
+        if before is None:
+            self._count(_bytes_of(transactional_id), len(metadata.partitions))
+        else:
+            self._count(0, len(metadata.partitions) - len(before.partitions))
+        if metadata.state is State.ONGOING:
+            self.ongoing[transactional_id] = None
+        else:
+            self.ongoing.pop(transactional_id, None)
+        if metadata.state in PREPARED:
+            markers = MarkerDelivery(self._node, self.journal, metadata, partial(self._complete, transactional_id))
+            self.endings[transactional_id] = Ending(markers, self._node.clock.monotonic_ms() + HOLD_MS)
+        else:
+            self.endings.pop(transactional_id, None)
+
+    def _complete(self, transactional_id: str) -> None:
+        """Nobody waits for this record alone: those that were held write behind it, and all is committed together."""
+        ending, completed = (
+            self.endings[transactional_id],
+            self.transactions[transactional_id].completed(self._node.clock.wall_ms()),
+        )
+        try:
+            self._write(transactional_id, completed)
+        except KafkaError:
+            self.journal.after(COMPLETE_RETRY_MS, partial(self._complete, transactional_id))
+            return
+        if completed.state is State.COMPLETE_COMMIT:
+            self._node.figures.commits += 1
+        else:
+            self._node.figures.aborts += 1
+        for decide, on_answer in ending.release():
+            self.submit(transactional_id, decide, on_answer)
+
+    # Bounds.
+
+    def _count(self, id_bytes: int, open_partitions: int) -> None:
+        self._id_bytes += id_bytes
+        self._open_partitions += open_partitions
+        self._node.figures.id_bytes += id_bytes
+        self._node.figures.open_partitions += open_partitions
+
+    def _check_room(self, transactional_id: str, metadata: TransactionMetadata) -> None:
+        """Only what adds is refused: known ids go on working, and transactions can always end."""
+        figures, before = self._node.figures, self.transactions.get(transactional_id)
+        if before is None and figures.id_bytes + _bytes_of(transactional_id) > ID_BYTES_MAX:
+            self._warn(
+                f"refused the new transactional id {transactional_id[:100]!r}: those of this broker fill "
+                f"{ID_BYTES_MAX >> 20} MiB; let producers reuse their ids, or lower transactional.id.expiration.ms"
+            )
+            # The only refusal of an id on which every client stops.
+            raise KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
+        added = len(metadata.partitions) - len(before.partitions) if before is not None else 0
+        if added > 0 and figures.open_partitions + added > OPEN_PARTITIONS_MAX:
+            self._warn(
+                f"open transactions have {OPEN_PARTITIONS_MAX} partitions: {transactional_id[:100]!r} waits until some end"
+            )
+            raise KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
+
+    def _warn(self, text: str) -> None:
+        figures, now_ms = self._node.figures, self._node.clock.monotonic_ms()
+        if figures.warned_ms is None or now_ms - figures.warned_ms >= WARNING_INTERVAL_MS:
+            figures.warned_ms = now_ms
+            log.warning("%s", text)
+
+    # Background work, in steps.
+
+    def scan(self, ids: list[str]) -> Iterator[tuple[str, TransactionMetadata] | None]:
+        """Those of `ids` that are still known when their turn comes, and None wherever a step should end."""
+        for number, transactional_id in enumerate(ids, start=1):
+            if not self.journal.is_open:
+                return
+            if (metadata := self.transactions.get(transactional_id)) is not None:
+                yield transactional_id, metadata
+            if number % SEEN_PER_STEP == 0:
+                yield None
+
+    def abort_timed_out(self) -> Iterator[None]:
+        """One that cannot be written now is found again next time."""
+        now_ms = self._node.clock.wall_ms()
+        for found in self.scan(list(self.ongoing)):
+            if found is None:
+                yield
+            elif found[1].has_timed_out(now_ms):
+                self.submit(found[0], decisions.abort_if_timed_out, partial(self._timed_out, *found))
+                yield
+
+    def _timed_out(self, transactional_id: str, metadata: TransactionMetadata, answer: Answer) -> None:
+        if answer.error is ErrorCode.NONE:
+            self._node.figures.timeouts += 1
+            text = "aborted the transaction of %r: it was open for more than its transaction.timeout.ms=%d"
+            log.info(text, transactional_id[:100], metadata.timeout_ms)
+
+    def expire_idle(self, since_ms: int) -> Iterator[None]:
+        """Forget the ids without an open transaction that have not changed since then."""
+        keys: dict[str, bytes] = {}
+        size = 0
+        for found in self.scan(list(self.transactions)):
+            if found is not None and found[1].is_idle_since(since_ms):
+                key = keys[found[0]] = records.encode_key(found[0])
+                size += len(key)
+            if found is None or size >= TOMBSTONE_BYTES_PER_STEP:
+                # Before the step ends: after it, one of them may be in use again.
+                self._forget(keys)
+                keys, size = {}, 0
+                yield
+        self._forget(keys)
+
+    def _forget(self, keys: dict[str, bytes]) -> None:
+        def apply() -> None:
+            for transactional_id in keys:
+                del self.transactions[transactional_id]
+                self._count(-_bytes_of(transactional_id), 0)
+
+        self.journal.write([(key, None) for key in keys.values()], apply=apply)
+
+    def hurry_markers(self) -> Iterator[None]:
+        for number, ending in enumerate(list(self.endings.values()), start=1):
+            is_waiting = bool(ending.markers.unsent)
+            ending.markers.hurry()
+            if is_waiting or number % SEEN_PER_STEP == 0:
+                yield
+
+
+def _bytes_of(transactional_id: str) -> int:
+    return BYTES_PER_ID + len(transactional_id) * (1 if transactional_id.isascii() else 4)
