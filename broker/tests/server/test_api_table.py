@@ -49,6 +49,16 @@ RANGES = {
     "DESCRIBE_PRODUCERS": (0, 0),
     "UNREGISTER_BROKER": (0, 0),
     "UPDATE_FEATURES": (0, 2),
+    # Refused.
+    "CONSUMER_GROUP_HEARTBEAT": (0, 1),
+    "SHARE_GROUP_HEARTBEAT": (1, 1),
+    "STREAMS_GROUP_HEARTBEAT": (0, 0),
+    "SASL_HANDSHAKE": (0, 1),
+    "DESCRIBE_ACLS": (1, 3),
+    "CREATE_ACLS": (1, 3),
+    "DELETE_ACLS": (1, 3),
+    "DESCRIBE_CLIENT_QUOTAS": (0, 1),
+    "ALTER_CLIENT_QUOTAS": (0, 1),
     # Between nodes.
     "VOTE": (0, 2),
     "BEGIN_QUORUM_EPOCH": (0, 1),
@@ -82,6 +92,11 @@ ON_BOTH = {
     "DESCRIBE_CLUSTER",
     "UNREGISTER_BROKER",
     "UPDATE_FEATURES",
+    "SASL_HANDSHAKE",
+    "DESCRIBE_ACLS",
+    "CREATE_ACLS",
+    "DELETE_ACLS",
+    "ALTER_CLIENT_QUOTAS",
 }
 BETWEEN_NODES = {
     "VOTE",
@@ -201,6 +216,7 @@ PARTS_AT_START = {
     "tinykraft.server.frames",
     "tinykraft.server.local",
     "tinykraft.server.metrics_listener",
+    "tinykraft.server.missing",
     "tinykraft.server.producer_ids",
     "tinykraft.server.refusals",
     "tinykraft.server.request_budget",

@@ -81,7 +81,10 @@ class Acceptor:
     def closed(self, connection: Connection) -> None:
         self.connections.pop(connection, None)
 
-    def log_closing(self, host: str, listener: str, reason: str) -> None:
+    def log_closing(self, host: str, listener: str, reason: str, *, once: bool = False) -> None:
+        """`once`: not again for this host and reason. A line that would be left out below does not count as said."""
+        if once and self._closing_lines < CLOSING_LINES_PER_SWEEP and not self.services.missing.is_news(host, reason):
+            return
         self._closing_lines += 1
         if self._closing_lines <= CLOSING_LINES_PER_SWEEP:
             log.warning("closing the connection from %s on %s: %s", host, listener, reason)

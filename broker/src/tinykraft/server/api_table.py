@@ -104,6 +104,16 @@ TABLE = (
     Api(ApiKey.LIST_CONFIG_RESOURCES, 0, 1, 0),
     Api(ApiKey.DESCRIBE_TOPIC_PARTITIONS, 0, 0, 0),
     Api(ApiKey.UPDATE_RAFT_VOTER, 0, 0, 0, NODES),
+    # Served only to be refused: some clients wait in silence for an API that is not advertised (docs/adr/0056).
+    Api(ApiKey.CONSUMER_GROUP_HEARTBEAT, 0, 1, 0),
+    Api(ApiKey.SHARE_GROUP_HEARTBEAT, 1, 1, 0),
+    Api(ApiKey.STREAMS_GROUP_HEARTBEAT, 0, 0, 0),
+    Api(ApiKey.SASL_HANDSHAKE, 0, 1, None, BOTH),
+    Api(ApiKey.DESCRIBE_ACLS, 1, 3, 2, BOTH),
+    Api(ApiKey.CREATE_ACLS, 1, 3, 2, BOTH),
+    Api(ApiKey.DELETE_ACLS, 1, 3, 2, BOTH),
+    Api(ApiKey.DESCRIBE_CLIENT_QUOTAS, 0, 1, 1),
+    Api(ApiKey.ALTER_CLIENT_QUOTAS, 0, 1, 1, BOTH),
 )
 BY_KEY = {api.key.value: api for api in TABLE}
 # librdkafka derives features from the range of Produce; Kafka advertises from 0 although it refuses 0 to 2 (KAFKA-18659).

@@ -30,6 +30,7 @@ from tinykraft.network.port import Network
 from tinykraft.server import frames, requests
 from tinykraft.server.api_table import NODES
 from tinykraft.server.frames import FrameReader
+from tinykraft.server.missing import NotServed
 from tinykraft.server.request_budget import Budget, Share
 from tinykraft.server.requests import FETCH_FOLLOWER, read_request
 from tinykraft.server.responses import LONG_ARRAY_MIN, ResponseQueue, Slot, framed, framed_in_steps
@@ -60,7 +61,7 @@ class Server(Protocol):
 
     def closed(self, connection: "Connection") -> None: ...
 
-    def log_closing(self, host: str, listener: str, reason: str) -> None: ...
+    def log_closing(self, host: str, listener: str, reason: str, *, once: bool = False) -> None: ...
 
 
 class Connection(asyncio.BufferedProtocol):
@@ -126,7 +127,7 @@ class Connection(asyncio.BufferedProtocol):
             elif complete := self._frames.fill(nbytes):
                 self._arrived(*complete, in_scratch=False)
         except (MalformedMessage, CloseConnection) as error:
-            self.abort(str(error))
+            self.abort(str(error), once=isinstance(error, NotServed))
 
     def eof_received(self) -> bool:
         return False
@@ -336,7 +337,7 @@ class Connection(asyncio.BufferedProtocol):
                 frame, share, arrived_ms = self._waiting.popleft()
                 self._run_and_give_back(frame, share, arrived_ms, self._acceptor.clock.monotonic_ms() - arrived_ms)
         except (MalformedMessage, CloseConnection) as error:
-            self.abort(str(error))
+            self.abort(str(error), once=isinstance(error, NotServed))
         finally:
             self._running = False
         self._throttle()
@@ -394,9 +395,9 @@ class Connection(asyncio.BufferedProtocol):
         for share in shares:
             share.give_back()
 
-    def abort(self, reason: str) -> None:
-        """Close the connection at once and log why."""
-        self._acceptor.log_closing(self.client_host, self.listener_name, reason)
+    def abort(self, reason: str, *, once: bool = False) -> None:
+        """Close the connection at once and log why; with `once`, not again for a client that keeps trying."""
+        self._acceptor.log_closing(self.client_host, self.listener_name, reason, once=once)
         self._end_transfer()
         self._release()
         self._acceptor.closed(self)

@@ -12,12 +12,15 @@ from tinykraft_wire.protocol.codec import MalformedMessage
 from tinykraft_wire.protocol.types import Buffer
 
 from tinykraft.clock.port import Clock
+from tinykraft.server.missing import TLS, NotServed
 from tinykraft.server.request_budget import Budget, Share
 
 LENGTH = struct.Struct(">i")
 LENGTH_BYTES = 4
 # A frame has at least an API key, a version and a correlation id.
 FRAME_BYTES_MIN = 8
+# The first two bytes from a client that speaks TLS.
+TLS_HANDSHAKE = 0x1603
 # The first size of a large frame's buffer, which doubles whenever it is full: a client can claim any length. It holds whatever
 # part of the frame the scratch buffer brings.
 FRAME_ROOM_BYTES = 1024 * 1024
@@ -69,6 +72,8 @@ class FrameReader:
         while end - position >= LENGTH_BYTES:
             (length,) = LENGTH.unpack_from(data, position)
             if not FRAME_BYTES_MIN <= length <= self._bytes_max:
+                if length >> 16 == TLS_HANDSHAKE:
+                    raise NotServed(TLS)
                 raise MalformedMessage(
                     f"invalid request size {length}; socket.request.max.bytes allows {FRAME_BYTES_MIN} to {self._bytes_max}"
                 )

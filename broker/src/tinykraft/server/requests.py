@@ -14,6 +14,7 @@ from tinykraft_wire.protocol.messages.fetch import FetchRequest
 from tinykraft_wire.protocol.types import Buffer
 
 from tinykraft.server.api_table import BY_KEY, Api
+from tinykraft.server.missing import NotServed, client_named
 
 # Kafka counts the two kinds of Fetch apart.
 FETCH_CONSUMER, FETCH_FOLLOWER = "FetchConsumer", "FetchFollower"
@@ -39,12 +40,13 @@ def read_request(frame: Buffer, listener_name: str, listener_kind: str) -> Recei
     key, version, correlation_id = peek_api(frame)
     api = BY_KEY.get(key)
     if api is None or listener_kind not in api.listeners:
-        raise MalformedMessage(f"API key {key} is not served on listener {listener_name}")
+        name = next((f" ({one.name})" for one in ApiKey if one == key), "")
+        raise _not_served(f"API key {key} is not served on listener {listener_name}{name}", frame)
     if key != ApiKey.PRODUCE and len(frame) > OTHER_REQUEST_BYTES_MAX:
         raise MalformedMessage(f"a request of API key {key} has {len(frame)} bytes, more than {OTHER_REQUEST_BYTES_MAX}")
     supported = api.first <= version <= api.last
     if not supported and key != ApiKey.API_VERSIONS:
-        raise MalformedMessage(f"version {version} of {api.key.name} is not supported; supported are {api.first} to {api.last}")
+        raise _not_served(f"version {version} of {api.key.name} is not supported; supported are {api.first} to {api.last}", frame)
     header, position = decode_request_header(frame, api.flexible_from if supported else None)
     answered_as = version if supported else 0
     flexible = api.flexible_from is not None and answered_as >= api.flexible_from
@@ -56,3 +58,11 @@ def read_request(frame: Buffer, listener_name: str, listener_kind: str) -> Recei
         is_follower = max(body.replica_id, body.replica_state.replica_id) >= 0
         counted_as = FETCH_FOLLOWER if is_follower else FETCH_CONSUMER
     return Received(api, version, header.client_id, body, counted_as, head, answered_as)
+
+
+def _not_served(what: str, frame: Buffer) -> NotServed:
+    try:
+        header, _ = decode_request_header(frame, None)
+    except MalformedMessage:
+        return NotServed(what)
+    return NotServed(f"{what}; asked by {client_named(header.client_id)}")

@@ -3,6 +3,7 @@
 import logging
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any, Protocol
 
 from tinykraft_wire.protocol.codec import MalformedMessage
@@ -20,6 +21,7 @@ from tinykraft.metadata.publisher import MetadataPublisher
 from tinykraft.raft.driver import RaftDriver
 from tinykraft.replication.manager import ReplicaManager
 from tinykraft.server.fetch_sessions import FetchSessions
+from tinykraft.server.missing import MissingFeatures
 from tinykraft.server.producer_ids import ProducerIds
 from tinykraft.server.refusals import Refusals
 from tinykraft.server.verifier import Verifier
@@ -77,6 +79,10 @@ class BrokerServices:
     refused_batches: Refusals = field(default_factory=Refusals)
     verifier: Verifier = field(init=False)
     transactions: TransactionCoordinator = field(init=False)
+
+    @cached_property
+    def missing(self) -> MissingFeatures:
+        return MissingFeatures(self.clock)
 
     @property
     def node_id(self) -> int:

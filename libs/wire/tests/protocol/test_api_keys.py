@@ -62,6 +62,15 @@ KAFKA_4_3 = {
     "AssignReplicasToDirs": (73, 0, 0, 0, "c"),
     "UpdateRaftVoter": (82, 0, 0, 0, "c"),
     "DescribeTopicPartitions": (75, 0, 0, 0, "b"),
+    "ConsumerGroupHeartbeat": (68, 0, 1, 0, "b"),
+    "ShareGroupHeartbeat": (76, 1, 1, 0, "b"),
+    "StreamsGroupHeartbeat": (88, 0, 0, 0, "b"),
+    "SaslHandshake": (17, 0, 1, None, "bc"),
+    "DescribeAcls": (29, 1, 3, 2, "bc"),
+    "CreateAcls": (30, 1, 3, 2, "bc"),
+    "DeleteAcls": (31, 1, 3, 2, "bc"),
+    "DescribeClientQuotas": (48, 0, 1, 1, "b"),
+    "AlterClientQuotas": (49, 0, 1, 1, "bc"),
 }
 REQUESTS = {cls.__name__.removesuffix("Request"): cls for cls in message_classes() if issubclass(cls, Request)}
 RESPONSES = {cls.__name__.removesuffix("Response"): cls for cls in message_classes() if issubclass(cls, Response)}

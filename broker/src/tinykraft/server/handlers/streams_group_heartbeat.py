@@ -1,0 +1,14 @@
+"""StreamsGroupHeartbeat (API key 88), version 0: refused, as by Kafka at streams.version 0."""
+
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse
+
+from tinykraft.server.missing import STREAMS_GROUPS
+from tinykraft.server.services import BrokerServices, RequestContext
+
+
+def handle(
+    request: StreamsGroupHeartbeatRequest, context: RequestContext, broker: BrokerServices
+) -> StreamsGroupHeartbeatResponse:
+    broker.missing.note(context, STREAMS_GROUPS)
+    return StreamsGroupHeartbeatResponse(error_code=ErrorCode.UNSUPPORTED_VERSION, error_message=STREAMS_GROUPS)

@@ -1,0 +1,68 @@
+"""Tells the operator, once for each client, what it has asked for and this broker lacks (docs/adr/0056).
+
+A client is its host and its `client.id`. Bound: `REMEMBERED_MAX` lines in `FORGET_AFTER_MS`.
+"""
+
+import logging
+from typing import Protocol
+
+from tinykraft_wire.protocol.codec import MalformedMessage
+
+from tinykraft.clock.port import Clock
+
+log = logging.getLogger("tinykraft.connection")
+REMEMBERED_MAX = 1000
+FORGET_AFTER_MS = 3_600_000
+# A client id may have 32 kB.
+CLIENT_ID_SHOWN = 100
+CONSUMER_GROUPS = "this broker does not support the consumer protocol of KIP-848; set group.protocol=classic"
+STREAMS_GROUPS = "this broker does not support streams groups (KIP-1071); set group.protocol=classic"
+SHARE_GROUPS = "this broker does not support share groups (KIP-932); use a consumer group"
+SASL = "this broker does not support SASL; set security.protocol=PLAINTEXT"
+TLS = "this broker does not support TLS; set security.protocol=PLAINTEXT"
+ACLS = "this broker does not support ACLs; every client may do everything"
+QUOTAS = "this broker does not support quotas"
+
+
+class NotServed(MalformedMessage):
+    """A request for something missing that cannot be answered, so its connection is closed."""
+
+
+class Asker(Protocol):
+    """Who has sent a request."""
+
+    client_id: str | None
+    client_host: str
+
+
+class MissingFeatures:
+    """See the module."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._said: set[tuple[str, str]] = set()
+        self._since_ms = clock.monotonic_ms()
+
+    def note(self, asker: Asker, what: str) -> None:
+        """`what` says what is missing, and what the client can do instead."""
+        text = f"refused {client_named(asker.client_id)} at {asker.client_host}: {what}"
+        if self.is_news(asker.client_host, text):
+            log.warning("%s", text)
+
+    def is_news(self, host: str, text: str) -> bool:
+        """Whether this is to be logged; from then on it is not."""
+        if (host, text) in self._said:
+            return False
+        if len(self._said) >= REMEMBERED_MAX:
+            if self._clock.monotonic_ms() - self._since_ms < FORGET_AFTER_MS:
+                return False
+            self._said, self._since_ms = set(), self._clock.monotonic_ms()
+        self._said.add((host, text))
+        if len(self._said) == REMEMBERED_MAX:
+            log.warning("%d clients have asked for what this broker lacks; more are not logged for up to an hour", REMEMBERED_MAX)
+        return True
+
+
+def client_named(client_id: str | None) -> str:
+    """A client in a line of the log, whatever its id holds."""
+    return "a client without client.id" if client_id is None else f"client {client_id[:CLIENT_ID_SHOWN]!r}"

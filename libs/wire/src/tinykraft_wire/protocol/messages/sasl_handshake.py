@@ -1,0 +1,20 @@
+"""SaslHandshake (17): choose the mechanism with which a client logs in.
+
+After 1 the tokens come in SaslAuthenticate requests, after 0 without a request header.
+"""
+
+from tinykraft_wire.protocol.message import Request, Response
+from tinykraft_wire.protocol.types import array, int16, string
+
+
+class SaslHandshakeRequest(Request, key=17, versions="0-1", listeners=("broker", "controller")):
+    """The mechanism that the client wants."""
+
+    mechanism: str = string()
+
+
+class SaslHandshakeResponse(Response, key=17, versions="0-1"):
+    """The mechanisms that the listener has."""
+
+    error_code: int = int16()
+    mechanisms: list[str] = array(string)
