@@ -11,16 +11,19 @@ from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
 from itertools import pairwise
 
+from tinykraft.log.aborted import AbortedIndex
 from tinykraft.log.failure import is_of_directory
-from tinykraft.log.file_names import LEADER_EPOCHS, PARTITION_METADATA, SNAPSHOT, segment_path
+from tinykraft.log.file_names import ABORTED_CHECKPOINT, LEADER_EPOCHS, PARTITION_METADATA, SNAPSHOT, segment_path
 from tinykraft.log.leader_epochs import LeaderEpochs
 from tinykraft.log.open_files import LogFile, OpenFiles
 from tinykraft.log.segment import Segment
 from tinykraft.storage.port import File
 
-# How many segments one round of fsyncs covers: each needs up to three descriptors until it is done.
+# How many segments one round of fsyncs covers: each needs up to four descriptors until it is done.
 SEGMENTS_PER_FLUSH = 8
 OnDurable = Callable[[OSError | None], None]
+# Indexes of aborted transactions, each with the number of its changes that are written.
+WrittenAborted = dict[AbortedIndex, int]
 
 
 class Durability:
@@ -154,6 +157,7 @@ class Durability:
         self._flush_target = rest[0].base_offset if rest else self._end_offset()
         epochs_written, name_changes, cuts = self._epochs_written, self._name_changes, self.cuts
         indexed: list[Segment] = []
+        aborted: WrittenAborted | None = None
 
         def finished(error: OSError | None) -> None:
             if error is not None and not is_of_directory(error) and self._files.flush_turns.wait_for_others(self._flush):
@@ -168,7 +172,7 @@ class Durability:
                 self._durable_cuts, self._durable_name_changes = cuts, name_changes
                 if cuts == self.cuts:
                     self._shortened = None
-                self._note_durable(indexed, epochs_written)
+                self._note_durable(indexed, epochs_written, aborted)
                 if rest:
                     self._waiting = [*waiting, *self._waiting]
                     self._ask_for_turn()
@@ -188,9 +192,11 @@ class Durability:
         small = self._small_files()
         epochs_written, name_changes = self._epochs_written, self._name_changes
         indexed += self._written_indexes()
+        aborted = self._written_aborted([*segments[:SEGMENTS_PER_FLUSH], *indexed])
         files = [segment.log for segment in segments[:SEGMENTS_PER_FLUSH]]
         files += [index.file for segment in indexed for index in (segment.offset_index, segment.time_index)]
-        directories = self._directories(records_only=not indexed and self._urgent.issuperset(waiting))
+        files += [index.file for index in aborted or ()]
+        directories = self._directories(records_only=not (indexed or aborted) and self._urgent.issuperset(waiting))
         self._storage.fsync_soon(self._opened(files, small), finished, directories, lane=self._files.lane)
 
     def _directories(self, *, records_only: bool) -> list[str]:
@@ -216,12 +222,14 @@ class Durability:
         return segments[first:]
 
     def _small_files(self) -> list[str]:
-        """The checkpoint of the epochs and the topic id, as far as they have to be fsynced."""
+        """The checkpoints and the topic id, as far as they have to be fsynced."""
         names = []
         if not self._epochs_durable and (not self._epochs.dirty or self.save_epochs()):
             names.append(LEADER_EPOCHS)
         if not self._names_durable:
             names.append(PARTITION_METADATA)
+        if self._durable_name_changes != self._name_changes:
+            names.append(ABORTED_CHECKPOINT)
         paths = [f"{self._directory}/{name}" for name in names]
         return [path for path in paths if self._storage.exists(path)]
 
@@ -237,16 +245,32 @@ class Durability:
             found.append(segment)
         return found
 
-    def _note_durable(self, indexed: list[Segment], epochs_written: int) -> None:
+    def _written_aborted(self, segments: Sequence[Segment]) -> WrittenAborted | None:
+        """Write their indexes of aborted transactions that were not fsynced; None when the disk is full.
+
+        Also that of the active segment: when it is sealed at the recovery point, no start checks it.
+        """
+        indexes = [segment.aborted for segment in segments if segment.aborted is not None and not segment.aborted.is_durable]
+        try:
+            for index in indexes:
+                index.flush()
+        except OSError as error:
+            self._on_error(error)
+            return None
+        return {index: index.changes for index in indexes}
+
+    def _note_durable(self, indexed: list[Segment], epochs_written: int, aborted: WrittenAborted | None) -> None:
         """Everything up to the target, some indexes and a version of the epochs are durable."""
-        for segment in indexed:
+        for index, changes in (aborted or {}).items():
+            index.durable_changes = changes
+        for segment in indexed if aborted is not None else ():
             segment.indexes_durable = True
         self._loose_indexes = [segment for segment in self._loose_indexes if not segment.indexes_durable]
         if epochs_written == self._epochs_written and not self._epochs.dirty:
             self._epochs_durable = True
         self._names_durable = True
         self.persisted_end_offset = max(self.persisted_end_offset, self._flush_target)
-        if self._epochs_durable:
+        if self._epochs_durable and aborted is not None:
             ends = [self.persisted_end_offset, *(segment.base_offset for segment in self._loose_indexes[:1])]
             self.recovery_point = max(self.recovery_point, min(ends))
 
@@ -275,7 +299,9 @@ class Durability:
         snapshot = segment_path(self._directory, self._end_offset(), SNAPSHOT)
         if changed or not self._storage.exists(snapshot):
             write_snapshot()
+            checkpoint = f"{self._directory}/{ABORTED_CHECKPOINT}"
             paths += [snapshot] if has_producers else []
+            paths += [checkpoint] if self._storage.exists(checkpoint) else []
         if self._shortened is not None or self.persisted_end_offset < self._end_offset():
             paths += [segment.log.path for segment in self._unflushed()]
         for segment in [*self._loose_indexes, self._segments[-1]]:
@@ -283,6 +309,7 @@ class Durability:
                 segment.flush_indexes()
                 # Opening makes the file of an index that has no entry yet.
                 paths += [index.file.get().path for index in (segment.offset_index, segment.time_index)]
+        paths += [index.file.get().path for one in self._segments if (index := one.aborted) is not None and not index.is_durable]
         topic_id = f"{self._directory}/{PARTITION_METADATA}"
         if not self._names_durable and self._storage.exists(topic_id):
             paths.append(topic_id)

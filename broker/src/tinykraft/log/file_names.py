@@ -13,6 +13,7 @@ INDEX_SUFFIXES = (OFFSET_INDEX, TIME_INDEX, TXN_INDEX)
 # Left by a crash in the middle of something, and worth nothing.
 LEFTOVER_SUFFIXES = (DELETED, ".tmp", CLEANED)
 LEADER_EPOCHS = "leader-epoch-checkpoint"
+ABORTED_CHECKPOINT = "txnindex-checkpoint"
 PARTITION_METADATA = "partition.metadata"
 # Directories of partitions that are no longer part of the log: deleted by the cluster, and unknown to it.
 DELETE_DIRECTORY, STRAY_DIRECTORY = "-delete", "-stray"

@@ -12,7 +12,7 @@ import json
 import logging
 import posixpath
 import uuid
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 
 from tinykraft_wire.protocol.types import uuid_from_base64, uuid_to_base64
 
@@ -39,6 +39,8 @@ RECOVERY_POINTS = "recovery-point-offset-checkpoint"
 LOG_STARTS = "log-start-offset-checkpoint"
 HIGH_WATERMARKS = "replication-offset-checkpoint"
 FIRST_DIRTY = "cleaner-offset-checkpoint"
+# Says that no log here has aborted transactions which a release without their index has replicated.
+TRANSACTIONS_INDEXED = ".transactions_indexed"
 METADATA_TOPIC = "__cluster_metadata"
 NO_BROKER_EPOCH = -1
 Key = tuple[str, int]
@@ -82,6 +84,7 @@ class LogManager:
         self._reopened: set[Key] = set()
         # Those that could not be opened: there is no clean stop without them.
         self._unopened: set[Key] = set()
+        self._may_be_unindexed = False
         self._lock: Lock | None = None
         self.clean = False
         # The epoch of the life that ended with a clean stop; the controller lets such a broker stay in its ISRs (KIP-966).
@@ -194,6 +197,8 @@ class LogManager:
             on_refusal=lambda error: self._refused(key, error),
             on_cut=lambda: self._distrust_checkpoints(opened),
             on_torn=lambda error: self._torn(key, error),
+            high_watermark=self.high_watermarks.get(key, 0),
+            may_be_unindexed=self._may_be_unindexed,
         )
         opened.first_dirty_offset = min(max(self._first_dirty.get(key, 0), opened.log_start_offset), opened.log_end_offset)
         self._unopened.discard(key)
@@ -210,6 +215,18 @@ class LogManager:
                 opened.log_end_offset,
             )
         return opened
+
+    @contextlib.contextmanager
+    def first_opening(self, *, cluster_has_transactions: bool) -> Iterator[None]:
+        """Around the opening of all partitions at the start. Once in a directory's life, their transactions are indexed."""
+        path = self._path(TRANSACTIONS_INDEXED)
+        is_indexed = self._storage.exists(path)
+        self._may_be_unindexed = cluster_has_transactions and not is_indexed
+        yield
+        if not is_indexed and not self._unopened:
+            self._may_be_unindexed = False
+            with contextlib.suppress(OSError):  # without it, the next start does the same
+                self._storage.write_atomically(path, b"", durable=False)
 
     def _claim(self, directory: str, key: Key, topic_id: uuid.UUID) -> bool:
         """Make the directory of a partition, unless it is there: whether it was.

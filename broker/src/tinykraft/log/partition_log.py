@@ -9,7 +9,9 @@ Leaves out: who may append and what is visible (`replication`), which logs exist
 Source: ``UnifiedLog``, ``LocalLog``.
 """
 
+import contextlib
 import logging
+import sys
 import zlib
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
@@ -24,21 +26,22 @@ from tinykraft_wire.record.batch import (
     stamp,
 )
 
-from tinykraft.log import producer_snapshot
 from tinykraft.log.conversion import compression_of
 from tinykraft.log.durability import Durability
 from tinykraft.log.failure import LogDirFailure, is_of_directory
-from tinykraft.log.file_names import DELETED, SNAPSHOT, SWAP, segment_path
+from tinykraft.log.file_names import DELETED, SWAP
 from tinykraft.log.file_slice import Batches, FileSlice
 from tinykraft.log.index import RELATIVE_OFFSET_MAX
 from tinykraft.log.leader_epochs import UNDEFINED_EPOCH
 from tinykraft.log.log_config import LogConfig, compacts, deletes
 from tinykraft.log.open_files import OpenFiles
+from tinykraft.log.producer_recovery import drop_snapshot, drop_snapshots_before, load_producers, write_snapshot
+from tinykraft.log.producer_state import ProducerState
 from tinykraft.log.reader import LogReader, Search
-from tinykraft.log.recovery import LogLoader, drop_snapshot, drop_snapshots_before, load_producers
+from tinykraft.log.recovery import LogLoader
 from tinykraft.log.retention import Retention
 from tinykraft.log.segment import Segment
-from tinykraft.log.transactions import TxnMarker
+from tinykraft.log.transactions import AbortedTransaction, TxnMarker
 from tinykraft.log.validation import ValidationRules, leader_batches, only_batch, validate_client_batch
 from tinykraft.log.verification import VerificationGuard
 from tinykraft.storage.port import ReadError
@@ -63,6 +66,7 @@ class AppendInfo(NamedTuple):
 class PartitionLog:
     """See the module. `on_failure` hears of a directory that cannot be trusted, `on_refusal` of an error that concerns one
     operation, `on_cut` of less being durable, `on_torn` of a cut that was left half done: the log has to be opened again.
+    `high_watermark`, `may_be_unindexed`: see `LogLoader`.
     """
 
     def __init__(
@@ -80,6 +84,8 @@ class PartitionLog:
         on_refusal: Callable[[OSError], None] = lambda error: None,
         on_cut: Callable[[], None] = lambda: None,
         on_torn: Callable[[OSError], None] = lambda error: None,
+        high_watermark: int = sys.maxsize,
+        may_be_unindexed: bool = False,
     ) -> None:
         self._files = files
         self._storage = files.storage
@@ -95,10 +101,12 @@ class PartitionLog:
             clean=clean,
             compacted=self.rules.keys_required,
             now_ms=now_ms,
+            high_watermark=high_watermark,
+            may_be_unindexed=may_be_unindexed,
         ).load()
         # The parts hold `segments` and `epochs` too, so both are changed in place and never replaced.
         self.segments, self.producers, self.epochs = loaded.segments, loaded.producers, loaded.epochs
-        self.cut_bytes = loaded.cut_bytes
+        self.cut_bytes, self._aborted_checkpoint = loaded.cut_bytes, loaded.aborted_checkpoint
         self.log_end_offset = max(loaded.end_offset, self.segments[-1].base_offset)
         self.log_start_offset = min(max(start_offset, self.segments[0].base_offset), self.log_end_offset)
         # Compaction has seen all keys before it (`cleaning`).
@@ -147,6 +155,11 @@ class PartitionLog:
     @property
     def size_bytes(self) -> int:
         return sum(segment.size for segment in self.segments)
+
+    @property
+    def has_transactions(self) -> bool:
+        """Whether it has ever had one."""
+        return self._aborted_checkpoint.is_kept
 
     # Appending.
 
@@ -223,7 +236,7 @@ class PartitionLog:
         self._append([header for header, _ in run], [batch for _, batch in run])
         for header, batch in run:
             if header.producer_id >= 0:
-                self.producers.update(header, batch if header.is_control else None)
+                self._note_producer(header, (batch,))
             self.assign_epoch(header.partition_leader_epoch, header.base_offset)
         return count
 
@@ -232,8 +245,24 @@ class PartitionLog:
         self._roll_for(header, header.size, now_ms)
         self._append((header,), buffers)
         if header.producer_id >= 0:
-            self.producers.update(header, b"".join(buffers) if header.is_control else None)
+            self._note_producer(header, buffers)
         self.assign_epoch(header.partition_leader_epoch, header.base_offset)
+
+    def _note_producer(self, header: BatchHeader, buffers: Sequence[Buffer]) -> None:
+        """A batch of a producer was appended to the active segment."""
+        if not header.is_transactional:
+            self.producers.update(header)
+            return
+        aborted = self.producers.update(header, b"".join(buffers) if header.is_control else None)
+        if aborted is not None:
+            self.active.add_aborted(aborted)
+        if not self._aborted_checkpoint.is_kept:
+            self._aborted_checkpoint.is_kept = True
+            self._save_aborted_checkpoint()
+
+    def _save_aborted_checkpoint(self) -> None:
+        with contextlib.suppress(OSError):  # without it, the next start reads more
+            self._aborted_checkpoint.save()
 
     def _is_due(self, header: BatchHeader, size: int, now_ms: int) -> bool:
         """Whether `size` bytes that end with this batch belong into a new segment."""
@@ -313,8 +342,8 @@ class PartitionLog:
 
     def write_snapshot(self, *, durable: bool = False) -> None:
         """Keep what is known of the producers at the log end offset. OSError."""
-        path = segment_path(self.directory, self.log_end_offset, SNAPSHOT)
-        self._storage.write_atomically(path, producer_snapshot.encode(self.producers), durable=durable)
+        write_snapshot(self._storage, self.directory, self.log_end_offset, self.producers, durable=durable)
+        self._aborted_checkpoint.save()
 
     def assign_epoch(self, epoch: int, start_offset: int) -> None:
         """Note that a leader epoch begins here, if that is news. Its first records write it down; a leader change does not."""
@@ -348,7 +377,9 @@ class PartitionLog:
             end_offset = max(end_offset, self.active.base_offset, self.log_start_offset)
             self.epochs.truncate_from_end(end_offset)
             self._cut_back_to(end_offset)
+            before = self.producers
             self.producers, _ = load_producers(self._storage, self.directory, self.segments, end_offset)
+            self.producers.take_over(before, end_offset)
         except OSError as error:
             self._on_torn(error)
             raise self.refusal(error) from error
@@ -369,7 +400,8 @@ class PartitionLog:
                 )
             ]
             self.active.create()
-            self.producers, _ = load_producers(self._storage, self.directory, [], -1)  # all snapshots go
+            drop_snapshots_before(self._storage, self.directory, sys.maxsize)
+            self.producers = ProducerState()
             self.epochs.clear()
             self.epochs.assign(epoch, offset)
             self.log_start_offset = offset
@@ -424,12 +456,14 @@ class PartitionLog:
             for segment in old:
                 self.remove_later(segment)
             new.rename("")
-            for segment in old[1:]:
+            # Also the first: it may know an open transaction whose marker a later round removes.
+            for segment in old:
                 drop_snapshot(self._storage, self.directory, segment.base_offset)
         except OSError as error:
             self._on_torn(error)
             raise
         self.segments[first : first + len(old)] = [new]
+        self._save_aborted_checkpoint()
         self._reader.forget()
 
     # The start.
@@ -533,6 +567,17 @@ class PartitionLog:
             if skip_empty and offset < (self.active.base_offset if compacts(self.config) else self.first_dirty_offset):
                 offset = self._reader.skip_empty(offset, upper_offset)
             return self._reader.slice(offset, max_bytes, upper_offset, self.log_end_offset, at_least_one=at_least_one)
+        except OSError as error:
+            raise self._unreadable(error) from error
+
+    def aborted_in_slice(self) -> list[AbortedTransaction]:
+        """The aborted transactions that reach into the batches which `slice` has just returned."""
+        return self.aborted_among(self._reader.sliced)
+
+    def aborted_among(self, offsets: range) -> list[AbortedTransaction]:
+        """The aborted transactions that reach into `offsets`, in the order of their markers."""
+        try:
+            return self._reader.aborted_among(offsets) if self.has_transactions else []
         except OSError as error:
             raise self._unreadable(error) from error
 

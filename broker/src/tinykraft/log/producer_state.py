@@ -118,6 +118,11 @@ class ProducerState:
         if entry.txn_first_offset != NO_OFFSET:
             self.transactions.open[producer_id] = entry.txn_first_offset
 
+    def take_over(self, before: "ProducerState", end_offset: int) -> None:
+        """The log was cut at `end_offset`: keep what is in no snapshot."""
+        self.transactions.take_unreplicated(before.transactions, end_offset)
+        self.verifications = before.verifications
+
     def start_verification(
         self, producer_id: int, epoch: int, sequence: int, *, supports_epoch_bump: bool, now_ms: int
     ) -> VerificationGuard:

@@ -1,4 +1,4 @@
-"""Finding things in one log: batches by offset, records by time.
+"""Finding things in one log: batches by offset, records by time, the transactions that were aborted among some offsets.
 
 Invariant: where a slice ended is remembered, so that a consumer that continues there needs no index. Leaves out: what a reader
 may see (`replication`), what an error of the disk means (`partition_log`), reading the batches (`file_slice`).
@@ -18,6 +18,7 @@ from tinykraft.log.decoding import decoded
 from tinykraft.log.file_slice import Batches, FileSlice
 from tinykraft.log.scan import scan_headers
 from tinykraft.log.segment import Segment
+from tinykraft.log.transactions import AbortedTransaction
 
 # How many ends of slices are remembered.
 ENDS_MAX = 16
@@ -49,6 +50,8 @@ class LogReader:
         self._on_slice_failed = on_slice_failed
         # Where slices ended: the offset there -> (segment, position).
         self._ends: dict[int, tuple[Segment, int]] = {}
+        # The offsets of the last slice.
+        self.sliced = range(0)
 
     def forget(self) -> None:
         """Segments were cut or removed."""
@@ -79,9 +82,19 @@ class LogReader:
         if end == position:
             return None
         self._remember_end(next_offset, segment, end)
+        self.sliced = range(offset, next_offset)
         if segment.is_suspect(position, end):
             return segment.read_suspect(position, end)
         return FileSlice(segment.log, position, end - position, partial(self._on_slice_failed, segment))
+
+    def aborted_among(self, offsets: range) -> list[AbortedTransaction]:
+        """The aborted transactions that reach into `offsets`, in the order of their markers, which may be in later segments."""
+        found: list[AbortedTransaction] = []
+        first = max(bisect_right(self._segments, offsets.start, key=lambda segment: segment.base_offset) - 1, 0)
+        for segment in islice(self._segments, first, None):
+            if segment.aborted is not None and segment.aborted.collect(offsets.start, offsets.stop, found):
+                break
+        return found
 
     def skip_empty(self, offset: int, upper_offset: int) -> int:
         """Where a consumer's read from `offset` begins: after the batches that compaction has emptied, or at the last of them.

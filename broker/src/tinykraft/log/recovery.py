@@ -4,40 +4,40 @@ After a clean stop only what lies behind the indexes is read. Otherwise every se
 checked batch by batch: its torn tail is cut, its indexes are rebuilt, and segments behind a cut are dropped: what was not
 fsynced survives up to some offset, never with a hole. An index that is missing or does not agree with its log is rebuilt, an
 index without a log is removed, and leader epochs without a file are read from all batch headers. Source: ``LogLoader``.
+Aborted transactions are indexed anew in the checked segments, and where `aborted_checkpoint` does not vouch for the index.
 An exchange of segments that a crash has interrupted is completed (`finish_exchange`).
 """
 
 import contextlib
+import logging
 import sys
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from tinykraft_wire.record.batch import BatchHeader
+from tinykraft_wire.record.batch import TRANSACTIONAL_FLAG, BatchHeader
 
-from tinykraft.log import producer_snapshot
+from tinykraft.log.aborted_checkpoint import AbortedCheckpoint
 from tinykraft.log.checkpoints import read_lines
 from tinykraft.log.file_names import (
+    ABORTED_CHECKPOINT,
     CLEANED,
     INDEX_SUFFIXES,
     LEADER_EPOCHS,
     LEFTOVER_SUFFIXES,
     LOG,
-    SEGMENT_SUFFIXES,
-    SNAPSHOT,
+    OFFSET_DIGITS,
     SWAP,
     offset_in_name,
     offset_of,
-    segment_path,
 )
 from tinykraft.log.leader_epochs import LeaderEpochs
 from tinykraft.log.open_files import LogFile, OpenFiles
+from tinykraft.log.producer_recovery import load_producers, rebuild_aborted, recall_unreplicated
 from tinykraft.log.producer_state import ProducerState
-from tinykraft.log.scan import scan_batches, scan_headers
+from tinykraft.log.scan import scan_headers
 from tinykraft.log.segment import Segment
-from tinykraft.storage.port import Storage
 
-# How far before a snapshot of the producers their batches are looked for.
-RECALLED_OFFSETS = 500
+log = logging.getLogger("tinykraft.log")
 
 
 @dataclass
@@ -46,6 +46,7 @@ class Loaded:
 
     segments: list[Segment]
     epochs: LeaderEpochs
+    aborted_checkpoint: AbortedCheckpoint
     end_offset: int = 0
     cut_bytes: int = 0
     producers: ProducerState = field(default_factory=ProducerState)
@@ -62,7 +63,8 @@ class EpochSeen(NamedTuple):
 class LogLoader:
     """One opening of one directory. `recovery_point`: what lies below it was durable; `clean`: everything was.
 
-    `compacted`: offsets may be missing at the end of a segment.
+    `compacted`: offsets may be missing at the end of a segment. `high_watermark`: transactions whose markers are not below it
+    still count. `may_be_unindexed`: it may have transactions of which its directory shows no sign.
     """
 
     def __init__(
@@ -75,6 +77,8 @@ class LogLoader:
         clean: bool,
         compacted: bool,
         now_ms: int,
+        high_watermark: int = sys.maxsize,
+        may_be_unindexed: bool = False,
     ) -> None:
         self._files = files
         self._storage = files.storage
@@ -84,17 +88,22 @@ class LogLoader:
         self._clean = clean
         self._compacted = compacted
         self._now_ms = now_ms
+        self._high_watermark = high_watermark
+        self._may_be_unindexed = may_be_unindexed
         # What the headers of checked batches show, and where the checked batches begin.
         self._epochs_seen: list[EpochSeen] = []
         self._end_of_seen = 0
         self._checked_from: int | None = None
+        self._has_checked_transactions = False
         self._removed = False
 
     def load(self) -> Loaded:
         """Open all segments, recovering those that need it. An empty directory gets its first segment."""
         names = self._names()
         bases = sorted(base for name in names if (base := offset_in_name(name, LOG)) is not None)
-        loaded = Loaded([], LeaderEpochs())
+        segments: list[Segment] = []
+        checkpoint = AbortedCheckpoint(self._storage, self._directory, segments, is_kept=ABORTED_CHECKPOINT in names)
+        loaded = Loaded(segments, LeaderEpochs(), checkpoint)
         hole = False
         for number, base in enumerate(bases):
             segment = self._segment(base, names)
@@ -118,11 +127,40 @@ class LogLoader:
             first.create()
             loaded.segments.append(first)
         loaded.epochs = self._epochs(loaded)
-        loaded.producers, removed = load_producers(self._storage, self._directory, loaded.segments, loaded.end_offset)
-        if self._removed or removed:
+        self._load_producers(loaded)
+        if self._removed:
             # What is gone must not come back beside the batches that will take its place.
             self._storage.fsync_directory(self._directory)
         return loaded
+
+    def _load_producers(self, loaded: Loaded) -> None:
+        storage, directory, segments = self._storage, self._directory, loaded.segments
+        trusted = [one for one in segments if self._checked_from is None or one.base_offset < self._checked_from]
+        loaded.producers, removed = load_producers(
+            storage,
+            directory,
+            segments,
+            loaded.end_offset,
+            recovered=segments[len(trusted) :],
+            has_transactions=self._has_checked_transactions,
+        )
+        self._removed |= removed
+        self._check_aborted(loaded, trusted)
+        recall_unreplicated(storage, directory, segments, loaded.producers, self._high_watermark)
+
+    def _check_aborted(self, loaded: Loaded, trusted: list[Segment]) -> None:
+        """Index anew those segments that were not checked, and for whose aborted transactions the checkpoint does not vouch."""
+        checkpoint = loaded.aborted_checkpoint
+        has_index = any(segment.aborted is not None for segment in loaded.segments)
+        checkpoint.is_kept = checkpoint.is_kept or has_index or loaded.producers.has_transactions
+        doubtful = checkpoint.differing(trusted) if checkpoint.is_kept or self._may_be_unindexed else []
+        if doubtful:
+            log.info("%s: indexing the aborted transactions of %d segments", self._directory, len(doubtful))
+            checkpoint.is_kept |= rebuild_aborted(self._storage, self._directory, loaded.segments, doubtful)
+            checkpoint.save(durable=True)
+        elif len(loaded.segments) > len(trusted):
+            with contextlib.suppress(OSError):  # a full disk must not keep the log closed
+                checkpoint.save()
 
     @staticmethod
     def _reaches(segment: Segment, offset: int) -> bool:
@@ -161,9 +199,7 @@ class LogLoader:
         return kept
 
     def _segment(self, base: int, names: list[str] | tuple[()]) -> Segment:
-        existing = [
-            suffix for suffix in SEGMENT_SUFFIXES if segment_path(self._directory, base, suffix).rsplit("/", 1)[1] in names
-        ]
+        existing = [suffix for suffix in (LOG, *INDEX_SUFFIXES) if f"{base:0{OFFSET_DIGITS}d}{suffix}" in names]
         return Segment(
             self._files,
             self._directory,
@@ -191,8 +227,13 @@ class LogLoader:
     def _recover(self, segment: Segment, loaded: Loaded) -> None:
         if self._checked_from is None:
             self._checked_from = segment.base_offset
-        loaded.end_offset, cut = segment.recover(self._note_epoch)
+        loaded.end_offset, cut = segment.recover(self._note_checked)
         loaded.cut_bytes += cut
+
+    def _note_checked(self, header: BatchHeader) -> None:
+        self._note_epoch(header)
+        if header.attributes & TRANSACTIONAL_FLAG:
+            self._has_checked_transactions = True
 
     def _note_epoch(self, header: BatchHeader) -> None:
         if not self._epochs_seen or self._epochs_seen[-1].epoch != header.partition_leader_epoch:
@@ -218,21 +259,6 @@ class LogLoader:
                 start = starts.get(seen.epoch, seen.first_offset)
                 epochs.assign(seen.epoch, start if seen.end_before <= start <= seen.first_offset else seen.first_offset)
         return epochs
-
-
-def drop_snapshot(storage: Storage, directory: str, offset: int) -> None:
-    """Remove the snapshot of producers at `offset`, if there is one."""
-    path = segment_path(directory, offset, SNAPSHOT)
-    if storage.exists(path):
-        storage.remove(path)
-
-
-def drop_snapshots_before(storage: Storage, directory: str, start_offset: int) -> None:
-    """Remove the snapshots of producers that nobody needs who begins at `start_offset`."""
-    for name in storage.list_directory(directory):
-        offset = offset_in_name(name, SNAPSHOT)
-        if offset is not None and offset < start_offset:
-            storage.remove(f"{directory}/{name}")
 
 
 def finish_exchange(files: OpenFiles, directory: str, names: list[str]) -> None:
@@ -261,65 +287,6 @@ def finish_exchange(files: OpenFiles, directory: str, names: list[str]) -> None:
         storage.rename(f"{directory}/{name}", f"{directory}/{name.removesuffix(SWAP)}")
     if swaps:
         storage.fsync_directory(directory)
-
-
-def load_producers(storage: Storage, directory: str, segments: list[Segment], end_offset: int) -> tuple[ProducerState, bool]:
-    """A log's producers, from the newest usable snapshot and the batches after it, and whether a snapshot was removed.
-
-    Removed are those that are beyond the end, damaged, or belong to no segment.
-    """
-    bases = {segment.base_offset for segment in segments}
-    state, start = ProducerState(), 0
-    found = removed = False
-    names = storage.list_directory(directory)
-    for offset in sorted((o for name in names if (o := offset_in_name(name, SNAPSHOT)) is not None), reverse=True):
-        path = segment_path(directory, offset, SNAPSHOT)
-        if offset > end_offset or (found and offset not in bases):
-            storage.remove(path)
-            removed = True
-        elif not found:
-            decoded = producer_snapshot.decode(storage.read(path))
-            if decoded is None:
-                storage.remove(path)
-                removed = True
-            else:
-                state, start, found = decoded, offset, True
-    _recall(state, start, segments)
-    _replay(state, start, segments, end_offset)
-    return state, removed
-
-
-def _recall(state: ProducerState, start: int, segments: list[Segment]) -> None:
-    """Learn from the last batches before a snapshot what it leaves out.
-
-    In Kafka a leader that was restarted knows the last batch of a producer alone, and refuses a retry of one that was sent
-    with it as out of order, which is the end of an idempotent producer. Brokers that are back at once meet such retries.
-    """
-    if not len(state):
-        return
-    for segment in [one for one in segments if one.base_offset < start][-2:]:
-        found = segment.position_of(max(start - RECALLED_OFFSETS, segment.base_offset))
-        for _, header in scan_headers(segment.log, found[0], segment.size) if found is not None else ():
-            if header.base_offset >= start:
-                return
-            state.recall(header)
-
-
-def _replay(state: ProducerState, start: int, segments: list[Segment], end_offset: int) -> None:
-    for number, segment in enumerate(segments):
-        following = segments[number + 1].base_offset if number + 1 < len(segments) else end_offset
-        if following <= start:
-            continue
-        found = segment.position_of(max(start, segment.base_offset))
-        if found is None:
-            continue
-        for position, header in scan_headers(segment.log, found[0], segment.size):
-            if header.is_control:
-                batch = next(scan_batches(segment.log, position, segment.size))[2]
-                if header.producer_id >= 0:
-                    state.update(header, batch)
-            elif header.producer_id >= 0:
-                state.update(header)
 
 
 def _agree(epochs: LeaderEpochs, segments: list[Segment]) -> bool:

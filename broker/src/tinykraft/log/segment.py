@@ -1,4 +1,4 @@
-"""One segment: a file of consecutive batches with its two indexes.
+"""One segment: a file of consecutive batches with its two indexes, and one of aborted transactions if it has any.
 
 Owns: appending with index entries where Kafka places them, finding a batch by offset or time, reading whole batches, cutting
 a torn tail, rebuilding indexes. Invariant: an index entry stands at the first batch that begins more than
@@ -21,10 +21,12 @@ from tinykraft_wire.record.batch import (
     read_header,
 )
 
+from tinykraft.log.aborted import AbortedIndex
 from tinykraft.log.file_names import INDEX_SUFFIXES, LOG, OFFSET_INDEX, TIME_INDEX, TXN_INDEX, segment_path
 from tinykraft.log.index import RELATIVE_OFFSET_MAX, OffsetIndex, TimeIndex
 from tinykraft.log.open_files import LogFile, OpenFiles
 from tinykraft.log.scan import scan_batches, scan_headers
+from tinykraft.log.transactions import AbortedTransaction
 
 NO_OFFSET = -1
 
@@ -38,6 +40,7 @@ class Segment:
         "_has_indexes",
         "_indexed_position",
         "_suffix",
+        "aborted",
         "base_offset",
         "created_ms",
         "first_timestamp",
@@ -77,6 +80,7 @@ class Segment:
         self.offset_index = OffsetIndex(files, path, base_offset, exists=OFFSET_INDEX in existing)
         path = self._path(TIME_INDEX)
         self.time_index = TimeIndex(files, path, base_offset, exists=TIME_INDEX in existing)
+        self.aborted = AbortedIndex(files, self._path(TXN_INDEX), exists=True) if TXN_INDEX in existing else None
         self._indexed_position = 0
         # Bytes of the log of which the disk has failed to read some.
         self.suspect = range(0)
@@ -121,6 +125,12 @@ class Segment:
             self._indexed_position = position
             self.indexes_durable = False
 
+    def add_aborted(self, aborted: AbortedTransaction) -> None:
+        """Its marker is a batch of this segment, behind those of all that were added before."""
+        if self.aborted is None:
+            self.aborted = AbortedIndex(self._files, self._path(TXN_INDEX), exists=False)
+        self.aborted.append(aborted)
+
     def should_roll(
         self,
         first: BatchHeader,
@@ -163,6 +173,8 @@ class Segment:
     def flush_indexes(self) -> None:
         self.offset_index.flush()
         self.time_index.flush()
+        if self.aborted is not None:
+            self.aborted.flush()
 
     def fsync_indexes(self) -> None:
         """Make the indexes durable, blocking."""
@@ -170,6 +182,13 @@ class Segment:
         for index in (self.offset_index, self.time_index):
             index.file.get().fsync()
         self.indexes_durable = True
+
+    def fsync_aborted(self) -> None:
+        """Make the index of aborted transactions durable, blocking."""
+        if self.aborted is not None:
+            self.aborted.flush()
+            self.aborted.file.get().fsync()
+            self.aborted.durable_changes = self.aborted.changes
 
     # Reading
 
@@ -294,9 +313,15 @@ class Segment:
         self._indexed_position = 0
         self.indexes_durable = False
 
+    def reset_aborted(self) -> None:
+        """Forget the aborted transactions; only who knows the producers can find them again."""
+        if self.aborted is not None:
+            self.aborted.reset()
+
     def recover(self, on_batch: Callable[[BatchHeader], None] | None = None) -> tuple[int, int]:
         """Check every batch, cut the torn tail, rebuild the indexes: (offset after the last batch, bytes cut off)."""
         self._reset_indexes()
+        self.reset_aborted()
         end, next_offset = 0, self.base_offset
         for position, header, batch in scan_batches(self.log, 0, self.log.size):
             in_range = next_offset <= header.base_offset and header.last_offset - self.base_offset <= RELATIVE_OFFSET_MAX
@@ -321,6 +346,8 @@ class Segment:
             self.log.truncate(found[0])
         self.offset_index.truncate(offset)
         self.time_index.truncate(offset)
+        if self.aborted is not None:
+            self.aborted.truncate(offset)
         if not self.log.size:
             self.created_ms = now_ms
             self._forget_timestamps()
@@ -338,6 +365,8 @@ class Segment:
         self.log.retire()
         self.offset_index.file.close()
         self.time_index.file.close()
+        if self.aborted is not None:
+            self.aborted.file.close()
 
     def rename(self, suffix: str) -> list[str]:
         """Give the names of the files another suffix, which takes them out of the log, or none; their new paths."""
@@ -349,6 +378,9 @@ class Segment:
             if storage.exists(file.path):
                 file.move(self._path(kind))
                 moved.append(file.path)
+        if self.aborted is not None:
+            self.aborted.file.close()
+            self.aborted.file.path = self._path(TXN_INDEX)
         if storage.exists(aborted):
             storage.rename(aborted, self._path(TXN_INDEX))
             moved.append(self._path(TXN_INDEX))

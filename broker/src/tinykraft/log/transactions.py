@@ -44,11 +44,13 @@ class AbortedTransaction(NamedTuple):
 class Transactions:
     """See the module."""
 
-    __slots__ = ("_unreplicated", "open")
+    __slots__ = ("_unreplicated", "open", "seen_from")
 
     def __init__(self) -> None:
         # First offsets, by producer.
         self.open: dict[int, int] = {}
+        # What ended before this offset is not counted: the rest is known from a snapshot there.
+        self.seen_from = 0
         # (first offset, offset of the marker), both growing: one that lies within a later one holds nothing back.
         # An empty deque takes 600 bytes, so a partition without transactions has none.
         self._unreplicated: deque[tuple[int, int]] | None = None

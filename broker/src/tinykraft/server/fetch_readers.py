@@ -1,7 +1,8 @@
 """The two kinds of reader, consumer and follower: which partitions a fetch checks, what it may read, and what wakes it.
 
-For a consumer all of its partitions are checked, and it reads committed records. For a follower only those with news are
-checked (`replication.follower_session`), and it reads everything; its fetch offsets show how far it has replicated.
+For a consumer all of its partitions are checked, and it reads up to the high watermark, or with read_committed up to the last
+stable offset. For a follower only those with news are checked (`replication.follower_session`), and it reads everything; its
+fetch offsets show how far it has replicated.
 Leaves out: how long a fetch waits, and its response (`handlers.fetch`).
 """
 
@@ -13,6 +14,7 @@ from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.fetch import FetchRequest
 
 from tinykraft.log.file_slice import Batches
+from tinykraft.log.transactions import AbortedTransaction
 from tinykraft.replication.follower_session import FollowerSession, PartitionKey
 from tinykraft.replication.manager import ReplicaManager
 from tinykraft.replication.partition import DivergingEpoch, FollowerFetch, Partition
@@ -31,6 +33,8 @@ class Found:
     diverging: DivergingEpoch | None = None
     batches: Batches | None = None
     size: int = 0
+    # Among the batches, for a consumer with read_committed.
+    aborted: Sequence[AbortedTransaction] = ()
     high_watermark: int = -1
     log_start_offset: int = -1
 
@@ -39,6 +43,7 @@ class Reader(Protocol):
     """The consumer or follower behind one request."""
 
     is_follower: bool
+    read_committed: bool
 
     def due(self) -> Iterable[tuple[PartitionKey, Wanted]]:
         """The partitions to check."""
@@ -70,7 +75,8 @@ class ConsumerReader:
 
     is_follower = False
 
-    def __init__(self, asked: FetchContext, replicas: ReplicaManager) -> None:
+    def __init__(self, asked: FetchContext, replicas: ReplicaManager, *, read_committed: bool = False) -> None:
+        self.read_committed = read_committed
         self._asked = asked
         self._replicas = replicas
         # While it waits: the partitions with their epochs and sizes at the last read, and how many bytes were missing then.
@@ -83,7 +89,7 @@ class ConsumerReader:
 
     def read(self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Batches | None:
         partition.leading(wanted.current_leader_epoch)
-        return partition.read(wanted.fetch_offset, max_bytes, at_least_one=at_least_one)
+        return partition.read(wanted.fetch_offset, max_bytes, at_least_one=at_least_one, read_committed=self.read_committed)
 
     def arrived(self, found: Sequence[Found], now_ms: int) -> None:
         """Nothing depends on a consumer's position."""
@@ -125,14 +131,16 @@ class ConsumerReader:
 
 
 def _known_size(partition: Partition) -> int:
-    """Bytes of the log that a consumer may read; 0 when that is unknown because replicas lag behind."""
-    return partition.log.size_bytes if partition.high_watermark == partition.log.log_end_offset else 0
+    """Bytes of the log that a consumer may read; 0 when that is unknown because replicas lag or a transaction is open."""
+    log = partition.log
+    return log.size_bytes if partition.high_watermark == log.log_end_offset and not log.producers.transactions.open else 0
 
 
 class FollowerReader:
     """See the module."""
 
     is_follower = True
+    read_committed = False
 
     def __init__(
         self, asked: FetchContext, replicas: ReplicaManager, replica_id: int, request: FetchRequest, *, by_id: bool

@@ -4,7 +4,8 @@ Sessions (KIP-227) decide which partitions are read and reported; a request wait
 has passed. The response has at least one whole batch if any exists (KIP-74). Missing partitions are reported in the response,
 but do not end the wait while others exist, as in Kafka. The batches stay in their files until the connection sends them.
 The differences between consumers and followers are in `server.fetch_readers`.
-Not done: read_committed beyond the high watermark (there are no transactions), preferred replicas.
+With read_committed the batches come with the aborted transactions among them, and the client drops their records.
+Not done: preferred replicas.
 """
 
 import uuid
@@ -13,6 +14,7 @@ from operator import attrgetter
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.fetch import (
+    AbortedTransaction,
     EpochEndOffset,
     FetchableTopicResponse,
     FetchRequest,
@@ -58,7 +60,7 @@ def handle(request: FetchRequest, context: RequestContext, broker: BrokerService
     reader: Reader = (
         FollowerReader(asked, broker.replicas, replica_id, request, by_id=by_id)
         if replica_id >= 0
-        else ConsumerReader(asked, broker.replicas)
+        else ConsumerReader(asked, broker.replicas, read_committed=request.isolation_level == READ_COMMITTED)
     )
     PendingFetch(request, context, broker, asked, reader).look()
     return DEFERRED
@@ -182,6 +184,8 @@ class PendingFetch:
                 raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
             partition = found.partition = self._broker.replicas.find(topic, key[2])
             batches = self._reader.read(partition, wanted, max_bytes, at_least_one=at_least_one)
+            if batches is not None and self._reader.read_committed:
+                found.aborted = partition.log.aborted_in_slice()
         except KafkaError as error:
             found.error = error.code
             if found.partition is not None and error.code is ErrorCode.OFFSET_OUT_OF_RANGE and self._reader.is_follower:
@@ -232,9 +236,9 @@ class PendingFetch:
             partition_index=one.key[2],
             error_code=one.error,
             high_watermark=one.high_watermark,
-            last_stable_offset=one.high_watermark,
+            last_stable_offset=_last_stable_offset(one),
             log_start_offset=one.log_start_offset,
-            aborted_transactions=[] if self._request.isolation_level == READ_COMMITTED and not one.error else None,
+            aborted_transactions=_aborted(one) if self._reader.read_committed and not one.error else None,
             records=b"" if one.batches is None else [one.batches],
         )
         if one.diverging:
@@ -250,8 +254,20 @@ class PendingFetch:
         ]
 
 
+def _last_stable_offset(one: Found) -> int:
+    """Asked only for what is reported. The high watermark may have moved since the partition was read."""
+    return one.high_watermark if one.partition is None else min(one.high_watermark, one.partition.last_stable_offset)
+
+
+def _aborted(one: Found) -> list[AbortedTransaction]:
+    return [AbortedTransaction(producer_id=entry.producer_id, first_offset=entry.first_offset) for entry in one.aborted]
+
+
 def _is_news(one: Found, *, is_incremental: bool) -> bool:
-    """Whether it must be reported; remembers it as reported. After an error everything is news (the high watermark is -1)."""
+    """Whether it must be reported; remembers it as reported. After an error everything is news (the high watermark is -1).
+
+    The last stable offset moves only together with the high watermark or the log start offset.
+    """
     now = (one.high_watermark, one.log_start_offset)
     if is_incremental and one.wanted.told == now and not (one.error or one.size or one.diverging):
         return False

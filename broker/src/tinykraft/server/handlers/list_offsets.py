@@ -2,6 +2,7 @@
 
 The special values of tiered storage (-4, -5, -6) are answered as by a broker without it. A new leader that does not know the
 high watermark yet answers OFFSET_NOT_AVAILABLE rather than an end offset below one that clients have seen (KIP-207).
+With read_committed the log ends at the last stable offset.
 Searches by time run one after the other: each waits for the disk if it has to, and then decodes its batch in steps.
 """
 
@@ -27,6 +28,7 @@ LATEST, EARLIEST, MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING
 # The first version in which each special timestamp may be sent.
 SPECIAL_SINCE = {LATEST: 0, EARLIEST: 0, MAX_TIMESTAMP: 7, EARLIEST_LOCAL: 8, LATEST_TIERED: 9, EARLIEST_PENDING: 11}
 NEVER = 2**15
+CONSUMER, READ_COMMITTED = -1, 1
 LEADER_EPOCH_SINCE = 4
 NOT_AVAILABLE_SINCE = 5
 
@@ -35,9 +37,10 @@ def handle(request: ListOffsetsRequest, context: RequestContext, broker: BrokerS
     named = Counter((topic.name, item.partition_index) for topic in request.topics for item in topic.partitions)
     response = ListOffsetsResponse(topics=[ListOffsetsTopicResponse(name=topic.name) for topic in request.topics])
     searches: deque[Lookup] = deque()
+    read_committed = request.isolation_level == READ_COMMITTED and request.replica_id == CONSUMER
     for topic, answers in zip(request.topics, response.topics, strict=True):
         for item in topic.partitions:
-            lookup = Lookup(topic.name, item, context.api_version, broker)
+            lookup = Lookup(topic.name, item, context.api_version, broker, read_committed=read_committed)
             answers.partitions.append(lookup.answer)
             if named[topic.name, item.partition_index] > 1:
                 lookup.answer.error_code = ErrorCode.INVALID_REQUEST
@@ -54,7 +57,10 @@ def handle(request: ListOffsetsRequest, context: RequestContext, broker: BrokerS
 class Lookup:
     """One partition of a request, and its `answer`."""
 
-    def __init__(self, topic: str, item: ListOffsetsPartition, version: int, broker: BrokerServices) -> None:
+    def __init__(
+        self, topic: str, item: ListOffsetsPartition, version: int, broker: BrokerServices, *, read_committed: bool = False
+    ) -> None:
+        self._read_committed = read_committed
         self._topic, self._item, self._version, self._broker = topic, item, version, broker
         self._knows_high_watermark = False
         self.answer = ListOffsetsPartitionResponse(partition_index=item.partition_index, timestamp=-1, offset=-1, leader_epoch=-1)
@@ -66,11 +72,12 @@ class Lookup:
             partition = self._broker.replicas.find(self._topic, self._item.partition_index)
             leader = partition.leading(self._item.current_leader_epoch)
             self._knows_high_watermark = leader.epoch_start_offset <= partition.high_watermark
+            end_offset = partition.last_stable_offset if self._read_committed else partition.high_watermark
             if timestamp >= 0:
-                return partition.log.offset_for_timestamp(timestamp, partition.high_watermark)
+                return partition.log.offset_for_timestamp(timestamp, end_offset)
             if timestamp == MAX_TIMESTAMP:
-                return partition.log.max_timestamp_offset(partition.high_watermark)
-            self._fill(_boundary(partition, timestamp))
+                return partition.log.max_timestamp_offset(end_offset)
+            self._fill(_boundary(partition, timestamp, end_offset))
         except KafkaError as error:
             self.answer.error_code = error.code
         return None
@@ -137,10 +144,10 @@ class Searches:
             self.proceed()
 
 
-def _boundary(partition: Partition, timestamp: int) -> TimestampOffset | None:
+def _boundary(partition: Partition, timestamp: int, end_offset: int) -> TimestampOffset | None:
     """The start or the end of the log; None for those of tiered storage."""
     if timestamp == LATEST:
-        return TimestampOffset(-1, partition.high_watermark, partition.leader_epoch)
+        return TimestampOffset(-1, end_offset, partition.leader_epoch)
     if timestamp in (EARLIEST, EARLIEST_LOCAL):
         start = partition.log.log_start_offset
         epochs = reversed(partition.log.epochs.entries)

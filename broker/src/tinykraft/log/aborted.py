@@ -1,0 +1,120 @@
+"""`<offset>.txnindex`: the transactions that the markers of one segment abort, in Kafka's format.
+
+Consumers with read_committed are sent the entries for the records that they fetch, and drop those records themselves.
+Entries are in the order of their markers. They stay on disk; only the newest, not yet written ones are in memory. A segment
+without an aborted transaction has no such file. Leaves out: whether the file is right (`aborted_checkpoint`), building it anew
+(`producer_recovery`). Source: ``TransactionIndex``, ``AbortedTxn``.
+"""
+
+import contextlib
+import struct
+from bisect import bisect_left
+from collections.abc import Iterator
+
+from tinykraft_wire.record.crc import crc32c
+
+from tinykraft.log.index import PENDING_ENTRIES_MAX
+from tinykraft.log.open_files import LogFile, OpenFiles
+from tinykraft.log.transactions import AbortedTransaction
+
+VERSION = 0
+# version, producer id, first offset, last offset, last stable offset
+ENTRY = struct.Struct(">hqqqq")
+# How many entries are read at a time.
+WINDOW_ENTRIES = 512
+
+
+class AbortedIndex:
+    """See the module. Every method but `append` may raise OSError."""
+
+    __slots__ = ("_checksum", "_pending", "changes", "durable_changes", "file")
+
+    def __init__(self, files: OpenFiles, path: str, *, exists: bool) -> None:
+        self.file = LogFile(files, path, exists=exists)
+        self._pending = bytearray()
+        # None until it is asked for.
+        self._checksum: int | None = None if exists else 0
+        # How often it has changed since it was opened, and how many of these changes whoever fsyncs it has made durable.
+        self.changes = self.durable_changes = 0
+
+    @property
+    def count(self) -> int:
+        return (self.file.size + len(self._pending)) // ENTRY.size
+
+    @property
+    def is_durable(self) -> bool:
+        return self.durable_changes == self.changes
+
+    def append(self, aborted: AbortedTransaction) -> None:
+        """Its marker is in the log already, so a full disk must not lose the entry: it waits for the next flush."""
+        entry = ENTRY.pack(VERSION, *aborted)
+        self._pending += entry
+        self.changes += 1
+        if self._checksum is not None:
+            self._checksum = crc32c(entry, self._checksum)
+        if len(self._pending) >= PENDING_ENTRIES_MAX * ENTRY.size:
+            with contextlib.suppress(OSError):
+                self.flush()
+
+    def flush(self) -> None:
+        """Write what is pending."""
+        if self._pending:
+            self.file.append([self._pending])
+            self._pending.clear()
+
+    def collect(self, start_offset: int, end_offset: int, found: list[AbortedTransaction]) -> bool:
+        """Add the transactions that reach into these offsets to `found`; whether no later index can have another."""
+        for window in self._windows(self._count_before(start_offset)):
+            for _, producer_id, first_offset, last_offset, last_stable_offset in ENTRY.iter_unpack(window):
+                if first_offset < end_offset:
+                    found.append(AbortedTransaction(producer_id, first_offset, last_offset, last_stable_offset))
+                if last_stable_offset >= end_offset:
+                    return True
+        return False
+
+    def checksum(self) -> int:
+        """Of all its bytes."""
+        if self._checksum is None:
+            checksum = 0
+            for window in self._windows(0):
+                checksum = crc32c(window, checksum)
+            self._checksum = checksum
+        return self._checksum
+
+    def truncate(self, offset: int) -> None:
+        """Forget the entries whose markers are at `offset` or after it."""
+        if (count := self._count_before(offset)) < self.count:
+            self._keep(count * ENTRY.size)
+
+    def reset(self) -> None:
+        """Forget everything, also what is no whole entry."""
+        self._keep(0)
+
+    def _keep(self, size: int) -> None:
+        del self._pending[max(0, size - self.file.size) :]
+        if size < self.file.size:
+            self.file.truncate(size)
+        self._checksum = None if size else 0
+        self.changes += 1
+
+    def _count_before(self, offset: int) -> int:
+        """How many markers lie before `offset`. A consumer at the end of the log needs one look."""
+        count = self.count
+        if not count or self._marker_offset(count - 1) < offset:
+            return count
+        return bisect_left(range(count - 1), offset, key=self._marker_offset)
+
+    def _marker_offset(self, number: int) -> int:
+        position = number * ENTRY.size
+        if position >= self.file.size:
+            entry = ENTRY.unpack_from(self._pending, position - self.file.size)
+        else:
+            entry = ENTRY.unpack(self.file.pread(ENTRY.size, position))
+        return int(entry[3])
+
+    def _windows(self, number: int) -> Iterator[bytes]:
+        """The bytes from this entry on, some at a time."""
+        start, size, step = number * ENTRY.size, self.file.size, WINDOW_ENTRIES * ENTRY.size
+        for position in range(start, size, step):
+            yield self.file.pread(min(step, size - position), position)
+        yield bytes(self._pending[max(0, start - size) :])

@@ -1,0 +1,54 @@
+"""`txnindex-checkpoint`: by which a start can tell that an index of aborted transactions is missing, torn or damaged.
+
+Kafka's index has no checksum, and a lost one looks like a segment without aborts: consumers would be given aborted records.
+So a log that has had a transaction notes, for each segment, its size and the checksum of its index. A segment that differs from
+the note is indexed anew, whoever has changed it. A lost note costs time, never data. Kafka ignores this file (docs/adr/0055).
+"""
+
+from collections.abc import Iterable, Sequence
+
+from tinykraft.log.checkpoints import encode_lines, read_lines
+from tinykraft.log.file_names import ABORTED_CHECKPOINT
+from tinykraft.log.segment import Segment
+from tinykraft.storage.port import ReadError, Storage
+
+
+class AbortedCheckpoint:
+    """See the module. `segments` is the list that the log keeps current. `is_kept`: whether the log has had a transaction."""
+
+    __slots__ = ("_directory", "_segments", "_storage", "is_kept")
+
+    def __init__(self, storage: Storage, directory: str, segments: Sequence[Segment], *, is_kept: bool) -> None:
+        self._storage = storage
+        self._directory = directory
+        self._segments = segments
+        self.is_kept = is_kept
+
+    @property
+    def path(self) -> str:
+        return f"{self._directory}/{ABORTED_CHECKPOINT}"
+
+    def save(self, *, durable: bool = False) -> None:
+        """Note the segments as they are. OSError."""
+        if self.is_kept:
+            lines = [_line(segment) for segment in self._segments if segment.size]
+            self._storage.write_atomically(self.path, encode_lines(lines), durable=durable)
+
+    def differing(self, segments: Iterable[Segment]) -> list[Segment]:
+        """Those of them that are not as the file says; without a file, all that have records or an index."""
+        noted = set(read_lines(self._storage, self.path) or ())
+        return [segment for segment in segments if not _is_as_noted(segment, noted)]
+
+
+def _line(segment: Segment) -> str:
+    index = segment.aborted
+    return f"{segment.base_offset} {segment.size} {index.checksum() if index is not None else 0}"
+
+
+def _is_as_noted(segment: Segment, noted: set[str]) -> bool:
+    if not segment.size:
+        return segment.aborted is None or not segment.aborted.file.size
+    try:
+        return _line(segment) in noted
+    except ReadError:
+        return False

@@ -1,0 +1,160 @@
+"""What follows from the batches of a log's producers, found again from a snapshot and the batches after it: their state, the
+indexes of aborted transactions, and the transactions that are not replicated.
+
+Leaves out: which segments stand, and which of them need this (`recovery`). Source: ``UnifiedLog.rebuildProducerState``.
+"""
+
+import contextlib
+import sys
+from collections.abc import Collection, Iterator, Sequence
+
+from tinykraft_wire.record.batch import BatchHeader
+
+from tinykraft.log import producer_snapshot
+from tinykraft.log.file_names import SNAPSHOT, offset_in_name, segment_path
+from tinykraft.log.producer_state import ProducerState
+from tinykraft.log.scan import scan_headers
+from tinykraft.log.segment import Segment
+from tinykraft.storage.port import Storage
+
+# How far before a snapshot of the producers their batches are looked for.
+RECALLED_OFFSETS = 500
+
+
+def write_snapshot(storage: Storage, directory: str, offset: int, state: ProducerState, *, durable: bool = False) -> None:
+    """Keep the producers as they are at `offset`. OSError."""
+    storage.write_atomically(segment_path(directory, offset, SNAPSHOT), producer_snapshot.encode(state), durable=durable)
+
+
+def drop_snapshot(storage: Storage, directory: str, offset: int) -> None:
+    """Remove the snapshot of producers at `offset`, if there is one."""
+    path = segment_path(directory, offset, SNAPSHOT)
+    if storage.exists(path):
+        storage.remove(path)
+
+
+def drop_snapshots_before(storage: Storage, directory: str, start_offset: int) -> None:
+    """Remove the snapshots of producers that nobody needs who begins at `start_offset`."""
+    for offset, path in _snapshots(storage, directory):
+        if offset < start_offset:
+            storage.remove(path)
+
+
+def _snapshots(storage: Storage, directory: str) -> list[tuple[int, str]]:
+    """(offset, path), the newest first."""
+    names = reversed(storage.list_directory(directory))
+    return [(offset, f"{directory}/{name}") for name in names if (offset := offset_in_name(name, SNAPSHOT)) is not None]
+
+
+def load_producers(
+    storage: Storage,
+    directory: str,
+    segments: list[Segment],
+    end_offset: int,
+    *,
+    recovered: Sequence[Segment] = (),
+    has_transactions: bool = False,
+) -> tuple[ProducerState, bool]:
+    """A log's producers, from the newest usable snapshot and the batches after it, and whether a snapshot was removed.
+
+    Removed are those that are outside the log, damaged, or belong to no segment. `recovered`: the last segments, which were
+    checked after a crash; `has_transactions`: whether that has met one. They get their aborted transactions again, and a
+    snapshot among them is not trusted with transactions: a power cut may have brought it back from before a truncation.
+    """
+    bases = {segment.base_offset for segment in segments}
+    trusted_offset = recovered[0].base_offset if recovered else end_offset
+    state, start = ProducerState(), 0
+    found = removed = False
+    for offset, path in _snapshots(storage, directory):
+        is_outside = offset > end_offset or offset < segments[0].base_offset
+        if found and offset in bases:
+            continue
+        decoded = None if found or is_outside else producer_snapshot.decode(storage.read(path))
+        if decoded is not None and offset > trusted_offset:
+            has_transactions = has_transactions or decoded.has_transactions
+        if decoded is None or (has_transactions and offset > trusted_offset):
+            storage.remove(path)
+            removed = True
+        else:
+            state, start, found = decoded, offset, True
+    _recall(state, start, segments)
+    state.transactions.seen_from = start
+    for segment in _from(segments, start):
+        if has_transactions and segment.base_offset > trusted_offset:
+            with contextlib.suppress(OSError):  # without it, the next start reads more
+                write_snapshot(storage, directory, segment.base_offset, state)
+        _replay(state, start, segment, indexes=bool(recovered) and segment.base_offset >= trusted_offset)
+    return state, removed
+
+
+def rebuild_aborted(storage: Storage, directory: str, segments: list[Segment], doubtful: Collection[Segment]) -> bool:
+    """Index the aborted transactions of some segments anew, durably; whether a transaction was met on the way."""
+    bases = {segment.base_offset for segment in doubtful}
+    state, start = _snapshot_before(storage, directory, segments, min(bases))
+    last_base = max(bases)
+    for segment in _from(segments, start):
+        if segment.base_offset in bases:
+            segment.reset_aborted()
+            _replay(state, start, segment, indexes=True)
+            segment.fsync_aborted()
+        elif segment.base_offset < last_base:
+            _replay(state, start, segment, indexes=False)
+    return state.has_transactions or any(segment.aborted is not None for segment in doubtful)
+
+
+def recall_unreplicated(storage: Storage, directory: str, segments: list[Segment], state: ProducerState, offset: int) -> None:
+    """Let `state` count the transactions whose markers are at `offset` or after it, if its snapshot has hidden some."""
+    seen_from = state.transactions.seen_from
+    if offset >= seen_from or not state.has_transactions:
+        return
+    headers = (header for segment in _from(segments, offset) for _, header in _headers(segment, offset))
+    if next((header.base_offset for header in headers if header.is_control), seen_from) >= seen_from:
+        return
+    earlier, start = _snapshot_before(storage, directory, segments, offset)
+    for segment in _from(segments, start):
+        _replay(earlier, start, segment, indexes=False)
+    state.transactions.take_unreplicated(earlier.transactions, sys.maxsize)
+
+
+def _snapshot_before(storage: Storage, directory: str, segments: list[Segment], limit: int) -> tuple[ProducerState, int]:
+    """The producers at `limit` or at an offset before it, and that offset."""
+    for offset, path in _snapshots(storage, directory):
+        if segments[0].base_offset <= offset <= limit and (state := producer_snapshot.decode(storage.read(path))) is not None:
+            return state, offset
+    return ProducerState(), 0
+
+
+def _recall(state: ProducerState, start: int, segments: list[Segment]) -> None:
+    """Learn from the last batches before a snapshot what it leaves out.
+
+    In Kafka a leader that was restarted knows the last batch of a producer alone, and refuses a retry of one that was sent
+    with it as out of order, which is the end of an idempotent producer. Brokers that are back at once meet such retries.
+    """
+    if not len(state):
+        return
+    for segment in [one for one in segments if one.base_offset < start][-2:]:
+        for _, header in _headers(segment, start - RECALLED_OFFSETS):
+            if header.base_offset >= start:
+                return
+            state.recall(header)
+
+
+def _from(segments: list[Segment], offset: int) -> list[Segment]:
+    """The segment that holds `offset`, and those after it."""
+    return segments[max(0, sum(segment.base_offset <= offset for segment in segments) - 1) :]
+
+
+def _headers(segment: Segment, offset: int) -> Iterator[tuple[int, BatchHeader]]:
+    """(position, header) of its batches, from the one that holds `offset`."""
+    found = segment.position_of(max(offset, segment.base_offset)) if segment.size else None
+    return scan_headers(segment.log, found[0], segment.size) if found is not None else iter(())
+
+
+def _replay(state: ProducerState, start: int, segment: Segment, *, indexes: bool) -> None:
+    """Tell `state` of the batches from `start` on. `indexes`: add the aborted transactions to the segment's index."""
+    for position, header in _headers(segment, start):
+        if header.producer_id < 0:
+            continue
+        aborted = state.update(header, segment.log.pread(header.size, position) if header.is_control else None)
+        if aborted is not None and indexes:
+            segment.add_aborted(aborted)

@@ -1,0 +1,99 @@
+"""WriteTxnMarkers (API key 27), versions 1-2: end transactions in partitions that this node leads.
+
+Sent by a transaction's coordinator, and by an operator who aborts one that hangs. The response waits until every marker is
+committed or has failed. A marker for `__consumer_offsets` goes through the group coordinator, which settles the offsets of the
+transaction with it. Source: ``KafkaApis.handleWriteTxnMarkersRequest``.
+"""
+
+from functools import partial
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.write_txn_markers import (
+    WritableTxnMarkerPartitionResult,
+    WritableTxnMarkerResult,
+    WritableTxnMarkerTopicResult,
+    WriteTxnMarkersRequest,
+    WriteTxnMarkersResponse,
+)
+
+from tinykraft.clock.slices import Steps, finish
+from tinykraft.log.transactions import TxnMarker
+from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
+from tinykraft.replication.waiting import OnAnswer
+from tinykraft.server.services import DEFERRED, PARTITIONS_AT_ONCE, PARTITIONS_PER_STEP, BrokerServices, Reply, RequestContext
+
+# How long a marker waits for the replicas: the default of Kafka's request.timeout.ms.
+COMMIT_TIMEOUT_MS = 30_000
+# By producer id, topic and partition.
+Codes = dict[int, dict[str, dict[int, ErrorCode]]]
+
+
+def handle(request: WriteTxnMarkersRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
+    steps = _write_all(request, context, broker)
+    count = sum(len(topic.partition_indexes) for marker in request.markers for topic in marker.topics)
+    return finish(steps) if count <= PARTITIONS_AT_ONCE else steps
+
+
+def _write_all(request: WriteTxnMarkersRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
+    codes: Codes = {}
+    # The markers that wait, and the writing itself.
+    left = 1
+
+    def settled(of_topic: dict[int, ErrorCode], index: int, code: ErrorCode) -> None:
+        nonlocal left
+        left -= 1
+        of_topic[index] = code
+        if left == 0:
+            context.respond(_response(codes))
+
+    count = 0
+    for one in request.markers:
+        marker = TxnMarker(
+            one.producer_id, one.producer_epoch, one.coordinator_epoch, one.transaction_result, one.transaction_version
+        )
+        for name, index in dict.fromkeys((topic.name, index) for topic in one.topics for index in topic.partition_indexes):
+            count += 1
+            if count % PARTITIONS_PER_STEP == 0:
+                yield
+            left += 1
+            of_topic = codes.setdefault(one.producer_id, {}).setdefault(name, {})
+            # Its place in the response is that in the request, whenever it is settled.
+            of_topic[index] = ErrorCode.NONE
+            _write(marker, name, index, broker, partial(settled, of_topic, index))
+    left -= 1
+    return DEFERRED if left else _response(codes)
+
+
+def _write(marker: TxnMarker, topic: str, index: int, broker: BrokerServices, answer: OnAnswer) -> None:
+    """Append one marker; `answer` is called once."""
+    partition = broker.replicas.partitions.get((topic, index))
+    if partition is None:
+        # Kafka says so also of a partition that other brokers have.
+        answer(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+    elif marker.producer_id < 0 or marker.producer_epoch < 0:
+        # Kafka fails to build such a batch, and has no code for that.
+        answer(ErrorCode.UNKNOWN_SERVER_ERROR)
+    elif topic == CONSUMER_OFFSETS:
+        append = partial(broker.replicas.append_marker, partition, marker)
+        broker.groups.complete_transaction(index, marker.producer_id, committed=marker.committed, append=append, done=answer)
+    else:
+        try:
+            info = broker.replicas.append_marker(partition, marker)
+        except KafkaError as error:
+            answer(error.code)
+            return
+        broker.replicas.when_committed(partition, info, COMMIT_TIMEOUT_MS, answer)
+
+
+def _response(codes: Codes) -> WriteTxnMarkersResponse:
+    return WriteTxnMarkersResponse(
+        markers=[
+            WritableTxnMarkerResult(producer_id=producer_id, topics=[_topic(name, of_topic) for name, of_topic in topics.items()])
+            for producer_id, topics in codes.items()
+        ]
+    )
+
+
+def _topic(name: str, codes: dict[int, ErrorCode]) -> WritableTxnMarkerTopicResult:
+    partitions = [WritableTxnMarkerPartitionResult(partition_index=index, error_code=code) for index, code in codes.items()]
+    return WritableTxnMarkerTopicResult(name=name, partitions=partitions)
