@@ -13,10 +13,10 @@ from tinykraft_wire.record.records import Record, iter_records
 NOW_MS, RETENTION_MS = 1_000_000, 5_000
 
 
-def newest_of(batches: Iterable[bytes], start_offset: int = 0, **settings: int) -> NewestOffsets:
+def newest_of(batches: Iterable[bytes], start_offset: int = 0, *, aborted: range = range(0), **settings: int) -> NewestOffsets:
     newest = NewestOffsets(start_offset, **settings)
     for batch in batches:
-        for _ in newest.add(read_header(batch), batch):
+        for _ in newest.add(read_header(batch), batch, is_aborted=read_header(batch).base_offset in aborted):
             pass
     return newest
 
@@ -136,12 +136,13 @@ def transactional(value: bytes, offset: int) -> bytes:
 
 def test_only_a_committed_transaction_replaces_records() -> None:
     before = build_batch([(b"a", b"1")])
-    for end, expected in ((ControlType.COMMIT, [b"2"]), (ControlType.ABORT, [b"1", b"2"])):
-        batches = [before, transactional(b"2", 1), marker(end, 2)]
-        remains = compacted(batches)
-        assert [record.value for record in found(remains[:2])] == expected
-        assert remains[2] == batches[2]
-    assert [record.value for record in found(compacted([before, transactional(b"2", 1)]))] == [b"1", b"2"]
+    committed = [before, transactional(b"2", 1), marker(ControlType.COMMIT, 2)]
+    assert compacted(committed) == [None, *committed[1:]]
+    aborted = [before, transactional(b"2", 1), marker(ControlType.ABORT, 2)]
+    compaction = Compaction(newest_of(aborted, aborted=range(1, 3)), {}, now_ms=NOW_MS, delete_retention_ms=RETENTION_MS)
+    remains = [finish(compaction.compact(read_header(one), one, is_aborted=one is not before)) for one in aborted]
+    assert remains[:2] == [before, None]
+    assert read_header(remains[2] or b"").delete_horizon_ms == NOW_MS + RETENTION_MS
 
 
 def test_a_marker_goes_some_time_after_the_records_of_its_transaction() -> None:
@@ -157,5 +158,13 @@ def test_a_marker_goes_some_time_after_the_records_of_its_transaction() -> None:
     # A follower that still has the record of the transaction copies the marker.
     _, copied = compacted([transactional(b"1", 0), bytes(marked)], now_ms=later)
     assert copied is not None and read_header(copied).delete_horizon_ms is None
-    aborted = marker(ControlType.ABORT, 1)
-    assert compacted([aborted], newest, later) == [aborted]
+
+
+def test_of_the_markers_of_a_producer_only_that_of_its_epoch_stays() -> None:
+    """In transaction version 2 every marker begins an epoch, so the producer's state has no batch between transactions."""
+    (marked,) = compacted([marker(ControlType.COMMIT, 1)])
+    assert marked is not None
+    for epoch, stays in ((0, True), (1, False)):
+        later = NOW_MS + RETENTION_MS
+        compaction = Compaction(NewestOffsets(3), {5: NO_OFFSET}, now_ms=later, delete_retention_ms=0, epochs={5: epoch})
+        assert (finish(compaction.compact(read_header(marked), marked)) is not None) is stays

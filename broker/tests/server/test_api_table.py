@@ -34,6 +34,7 @@ RANGES = {
     "ADD_PARTITIONS_TO_TXN": (0, 5),
     "ADD_OFFSETS_TO_TXN": (0, 4),
     "END_TXN": (0, 5),
+    "WRITE_TXN_MARKERS": (1, 2),
     "DESCRIBE_TRANSACTIONS": (0, 0),
     "LIST_TRANSACTIONS": (0, 2),
     "DESCRIBE_CONFIGS": (1, 4),

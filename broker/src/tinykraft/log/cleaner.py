@@ -22,7 +22,7 @@ RETRY_MS = 600_000
 
 
 class LogCleaner:
-    """See the module. `left_out`: topics that others keep short. Under-replicated partitions keep their tombstones.
+    """See the module. `left_out`: topics that others keep short. Under-replicated partitions keep tombstones and markers.
 
     `only`: the topics to clean, if not all. `marker_retention_ms`: how long markers stay, if not for delete.retention.ms.
     """
@@ -56,7 +56,14 @@ class LogCleaner:
         self._is_cleaning = True
         key, part = found
         now_ms = self._slices.clock.wall_ms()
-        cleaning = Cleaning(self._logs.files, self._logs.logs[key], part, now_ms, self._is_under_replicated(key))
+        cleaning = Cleaning(
+            self._logs.files,
+            self._logs.logs[key],
+            part,
+            now_ms,
+            self._is_under_replicated(key),
+            marker_retention_ms=self._marker_retention_ms,
+        )
 
         def ended() -> None:
             self._is_cleaning = False

@@ -2,24 +2,23 @@
 up to there, some at a time.
 
 Owns: which part is dirty, which segments become one, reading and writing them in steps that never wait for the disk.
-Invariants: the active segment, and what is not committed or not durable, is never touched; the last batch of a segment stays, if
-need be without records, so that a segment says how far it reaches. A round ends without harm wherever it is interrupted.
+Invariants: the active segment, and what is not durable or not below the last stable offset, is never touched; the last batch of
+a segment stays, if need be without records, so that a segment says how far it reaches; an aborted transaction stays in the index
+as long as one of its batches does. A round ends without harm wherever it is interrupted.
 Leaves out: what stays of a batch (`compaction`), when and which log (`cleaner`), the exchange (`partition_log`).
 Source: ``LogCleanerManager.cleanableOffsets``, ``Cleaner.cleanSegments``.
 """
 
-from bisect import bisect_right
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator
 from functools import partial
-from itertools import chain, pairwise
+from itertools import pairwise
 from typing import NamedTuple
 
 from tinykraft_wire.record.batch import BatchHeader, Buffer, CorruptBatch, check_crc, iter_batches, peek_size, read_header
-from tinykraft_wire.record.builder import empty_batch
 
-from tinykraft.log.compaction import Compaction, NewestOffsets
-from tinykraft.log.file_names import CLEANED, TXN_INDEX, segment_path
+from tinykraft.log.compaction import AbortedLookup, Compaction, NewestOffsets
+from tinykraft.log.file_names import CLEANED
 from tinykraft.log.index import RELATIVE_OFFSET_MAX
 from tinykraft.log.log_config import compacts
 from tinykraft.log.open_files import OpenFiles
@@ -77,9 +76,20 @@ def dirty_part(log: PartitionLog, high_watermark: int, now_ms: int) -> DirtyPart
 class Cleaning:
     """See the module. Do the `steps` one by one, as long as the log `is_as_expected`; they raise OSError and KafkaError."""
 
-    def __init__(self, files: OpenFiles, log: PartitionLog, part: DirtyPart, now_ms: int, keeps_tombstones: bool) -> None:
+    def __init__(
+        self,
+        files: OpenFiles,
+        log: PartitionLog,
+        part: DirtyPart,
+        now_ms: int,
+        keeps_tombstones: bool,
+        *,
+        marker_retention_ms: int | None = None,
+    ) -> None:
         self.log = log
         self._keeps_tombstones = keeps_tombstones
+        self._marker_retention_ms = marker_retention_ms
+        self._aborted = AbortedLookup(log.aborted_among)
         self._files = files
         self._part = part
         self._now_ms = now_ms
@@ -112,32 +122,30 @@ class Cleaning:
             producer_id: entry.batches[-1].last_offset if entry.batches else NO_OFFSET
             for producer_id, entry in log.producers.items()
         }
+        epochs = {producer_id: entry.epoch for producer_id, entry in log.producers.items()}
         ends = [*(segment.base_offset for segment in self._segments[1:]), self._part.end_offset]
         for segment, end in zip(tuple(self._segments), ends, strict=True):
             if end > self._part.start_offset and not newest.is_full:
-                yield from self._read(segment, newest.add)
+                yield from self._read(segment, partial(self._take_keys, newest))
         if not newest.is_full:
             newest.end_offset = self._part.end_offset
-        for segment in self._from(newest.end_offset):
-            if newest.is_decided:
-                break
-            yield from self._read(segment, newest.decide)
         compaction = Compaction(
             newest,
             last_offsets,
             now_ms=self._now_ms,
             delete_retention_ms=config.delete_retention_ms,
             keeps_tombstones=self._keeps_tombstones,
+            epochs=epochs,
+            marker_retention_ms=self._marker_retention_ms,
         )
         due = deque(segment for segment in self._segments if segment.base_offset < newest.end_offset)
         while due:
             yield from self._rewrite(due, compaction)
         log.first_dirty_offset = newest.end_offset
 
-    def _from(self, offset: int) -> list[Segment]:
-        """All segments of the log from the one on that holds this offset, the active one included."""
-        segments = self.log.segments
-        return segments[bisect_right(segments, offset, key=lambda segment: segment.base_offset) - 1 :]
+    def _take_keys(self, newest: NewestOffsets, header: BatchHeader, batch: Buffer) -> Iterator[None]:
+        yield from newest.add(header, batch, is_aborted=self._aborted.find(header) is not None)
+        yield
 
     def _read(self, segment: Segment, take: Callable[[BatchHeader, Buffer], Iterator[None]]) -> DiskSteps:
         """Hand all batches of a segment to `take`."""
@@ -172,13 +180,16 @@ class Cleaning:
         group: list[Segment] = []
         while due and (not group or (len(group) < SEGMENTS_AT_ONCE and self._has_room(cleaned, due[0]))):
             group.append(due.popleft())
-            yield from self._read(group[-1], partial(_write, cleaned, compaction, gone))
+            yield from self._read(group[-1], partial(self._write, cleaned, compaction, gone))
         for header in gone:
-            _append(cleaned, empty_batch(header))
+            _append(cleaned, compaction.emptied(header))
         cleaned.seal()
         files = [cleaned.log, cleaned.offset_index.file, cleaned.time_index.file]
-        yield from _waited(partial(self._fsync, chain(self._files.one_by_one(files), self._copy_aborted(group))))
+        files += [cleaned.aborted.file] if cleaned.aborted is not None else []
+        yield from _waited(partial(self._fsync, self._files.one_by_one(files)))
         cleaned.indexes_durable = True
+        if cleaned.aborted is not None:
+            cleaned.aborted.durable_changes = cleaned.aborted.changes
         # From now on these files may be the only copy.
         self._cleaned = None
         self.log.replace(group, cleaned)
@@ -197,22 +208,18 @@ class Cleaning:
             and end_offset - cleaned.base_offset <= RELATIVE_OFFSET_MAX
         )
 
-    def _copy_aborted(self, group: list[Segment]) -> Iterator[File]:
-        """Copy the index of aborted transactions, which Apache Kafka has written: its offsets are as right as before.
-
-        The copy is open until the next file is asked for.
-        """
-        storage, directory = self._files.storage, self.log.directory
-        paths = [segment_path(directory, segment.base_offset, TXN_INDEX) for segment in group]
-        entries = b"".join(storage.read(path) for path in paths if storage.exists(path))
-        if not entries:
-            return
-        copy = storage.open(segment_path(directory, group[0].base_offset, TXN_INDEX) + CLEANED)
-        try:
-            copy.append([entries])
-            yield copy
-        finally:
-            copy.close()
+    def _write(
+        self, cleaned: Segment, compaction: Compaction, gone: list[BatchHeader], header: BatchHeader, batch: Buffer
+    ) -> Iterator[None]:
+        """Write what remains of a batch. `gone` has the last one when nothing remains of it."""
+        aborted = self._aborted.find(header)
+        if aborted is not None and header.is_control and compaction.has_remains(header.producer_id):
+            cleaned.add_aborted(aborted)
+        remains = yield from compaction.compact(header, batch, is_aborted=aborted is not None)
+        gone[:] = [header] if remains is None else []
+        if remains is not None:
+            _append(cleaned, remains)
+        yield
 
     def _fsync(self, files: Iterable[File], done: OnDone) -> None:
         """Of new files: when that fails for lack of room, nothing else is lost."""
@@ -221,17 +228,6 @@ class Cleaning:
             done(OSError(error.errno, error.strerror, error.filename) if isinstance(error, FsyncError) else error)
 
         self._files.storage.fsync_soon(files, synced)
-
-
-def _write(
-    cleaned: Segment, compaction: Compaction, gone: list[BatchHeader], header: BatchHeader, batch: Buffer
-) -> Iterator[None]:
-    """Write what remains of a batch. `gone` has the last one when nothing remains of it."""
-    remains = yield from compaction.compact(header, batch)
-    gone[:] = [header] if remains is None else []
-    if remains is not None:
-        _append(cleaned, remains)
-    yield
 
 
 def _append(segment: Segment, batch: Buffer) -> None:

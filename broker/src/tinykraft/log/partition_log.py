@@ -452,13 +452,13 @@ class PartitionLog:
         """
         first = self.segments.index(old[0])
         try:
+            # Also that of the first: it may know an open transaction whose marker compaction removes.
+            for segment in old:
+                drop_snapshot(self._storage, self.directory, segment.base_offset)
             new.rename(SWAP)
             for segment in old:
                 self.remove_later(segment)
             new.rename("")
-            # Also the first: it may know an open transaction whose marker a later round removes.
-            for segment in old:
-                drop_snapshot(self._storage, self.directory, segment.base_offset)
         except OSError as error:
             self._on_torn(error)
             raise

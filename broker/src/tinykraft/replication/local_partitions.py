@@ -13,7 +13,7 @@ from tinykraft.clock.slices import Slices
 from tinykraft.config import BrokerConfig, TopicConfig
 from tinykraft.log.log_manager import LogManager
 from tinykraft.metadata.image import BROKER_RESOURCE, TOPIC_RESOURCE, MetadataImage, PartitionImage, TopicImage
-from tinykraft.metadata.topic_names import INTERNAL
+from tinykraft.metadata.topic_names import INTERNAL, TRANSACTION_STATE
 from tinykraft.replication.fetchers import Fetchers
 from tinykraft.replication.figures import PartitionFigures
 from tinykraft.replication.hosting import Hosting, Key
@@ -69,6 +69,15 @@ class LocalPartitions:
 
         The first one is all that was agreed on before this node started: what else is on its disk is set aside.
         """
+        if self._begun:
+            self._follow(before, after)
+            return
+        with self._logs.first_opening(cluster_has_transactions=TRANSACTION_STATE in after.topics):
+            self._follow(before, after)
+        self._begun = True
+        self._logs.set_strays_aside({(topic.name, index) for topic in after.topics.values() for index in topic.partitions})
+
+    def _follow(self, before: MetadataImage, after: MetadataImage) -> None:
         self.image = after
         dynamic = dynamic_broker_settings(after, self._config.node_id)
         for name, topic in before.topics.items():
@@ -81,9 +90,6 @@ class LocalPartitions:
                 self._update(topic, after, dynamic)
         self._dynamic = dynamic
         self._fetchers.update(self.partitions.values(), after)
-        if not self._begun:
-            self._begun = True
-            self._logs.set_strays_aside({(topic.name, index) for topic in after.topics.values() for index in topic.partitions})
 
     def _update(self, topic: TopicImage, image: MetadataImage, dynamic: Mapping[str, str]) -> None:
         config = TopicConfig.from_overrides(self._config, image.config(TOPIC_RESOURCE, topic.name), dynamic)

@@ -73,6 +73,7 @@ TABLE = (
     Api(ApiKey.ADD_PARTITIONS_TO_TXN, 0, 5, 3),
     Api(ApiKey.ADD_OFFSETS_TO_TXN, 0, 4, 3),
     Api(ApiKey.END_TXN, 0, 5, 3),
+    Api(ApiKey.WRITE_TXN_MARKERS, 1, 2, 1),
     Api(ApiKey.TXN_OFFSET_COMMIT, 0, 5, 3),
     Api(ApiKey.DESCRIBE_CONFIGS, 1, 4, 4, BOTH),
     Api(ApiKey.ALTER_CONFIGS, 0, 2, 2, BOTH),
