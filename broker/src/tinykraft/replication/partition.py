@@ -277,13 +277,17 @@ class Partition:
         """How far a consumer with read_committed may read."""
         return self.log.last_stable_offset(self.high_watermark)
 
-    def read(self, offset: int, max_bytes: int, *, at_least_one: bool, read_committed: bool = False) -> Batches | None:
+    def read(self, offset: int, max_bytes: int, *, at_least_one: bool) -> Batches | None:
         """What a consumer may see from `offset` on. KafkaError(OFFSET_OUT_OF_RANGE) outside the log."""
+        self._check_range(offset)
+        return self.log.slice(offset, max_bytes, self.high_watermark, at_least_one=at_least_one, skip_empty=True)
+
+    def read_stable(self, offset: int, max_bytes: int, *, at_least_one: bool) -> Batches | None:
+        """The same for a consumer with read_committed. Aborted records are among them: see `PartitionLog.aborted_in_slice`."""
         self._check_range(offset)
         if offset >= self.high_watermark:
             return None
-        upper_offset = self.last_stable_offset if read_committed else self.high_watermark
-        return self.log.slice(offset, max_bytes, upper_offset, at_least_one=at_least_one, skip_empty=True)
+        return self.log.slice(offset, max_bytes, self.last_stable_offset, at_least_one=at_least_one, skip_empty=True)
 
     def read_as_follower(self, fetch: FollowerFetch, max_bytes: int, *, at_least_one: bool) -> Batches | DivergingEpoch | None:
         """The records that a follower lacks, committed or not; or where its log diverges. KafkaError(OFFSET_OUT_OF_RANGE)."""

@@ -89,7 +89,8 @@ class ConsumerReader:
 
     def read(self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Batches | None:
         partition.leading(wanted.current_leader_epoch)
-        return partition.read(wanted.fetch_offset, max_bytes, at_least_one=at_least_one, read_committed=self.read_committed)
+        read = partition.read_stable if self.read_committed else partition.read
+        return read(wanted.fetch_offset, max_bytes, at_least_one=at_least_one)
 
     def arrived(self, found: Sequence[Found], now_ms: int) -> None:
         """Nothing depends on a consumer's position."""
