@@ -5,6 +5,8 @@ compared by date, and a broker first looks for expired offsets ten minutes after
 """
 
 import json
+import re
+import subprocess
 import sys
 import tarfile
 from pathlib import Path
@@ -12,6 +14,7 @@ from typing import Any
 
 import pytest
 import requests
+from demo.installation import tinykraft
 from peers.postgresql import PostgresMissing, binaries, postgresql
 from promises import stored
 from promises.stored import TESTDATA, Services
@@ -48,6 +51,10 @@ def test_a_data_directory_opens(name: str, tmp_path: Path) -> None:
             assert stored.records(consumer).items() >= story["records"].items()
         with Redis("127.0.0.1", board.layout.valkey_port, socket_timeout=TIMEOUT_SECONDS) as valkey:
             assert valkey.get(stored.VALKEY_KEY) == story["post"].encode()
+        levels = subprocess.check_output(
+            [tinykraft(), "features", "--bootstrap-server", board.bootstrap_servers, "describe"], text=True
+        )
+        assert re.search(r"transaction\.version .* FinalizedVersionLevel: 2 ", levels), "the board raises it"
         check_the_board_shows(board, story)
         check_answers(board, story)
         if story["account"]:
@@ -103,10 +110,18 @@ def as_before(today: Any, before: Any) -> Any:
     return today
 
 
+def any_last_event(answer: Any) -> Any:
+    """A projection that is rebuilt takes its topics in any order, so only whether an article has a last event is stored data."""
+    if isinstance(answer, dict):
+        return {name: value is not None if name == "event" else any_last_event(value) for name, value in answer.items()}
+    return list(map(any_last_event, answer)) if isinstance(answer, list) else answer
+
+
 def check_answers(board: RunningBoard, story: Json) -> None:
     for service, answers in story["answers"].items():
         for path, before in answers.items():
-            assert as_before(board.made(service, "GET", path), before) == before, f"{service} {path}"
+            today = as_before(board.made(service, "GET", path), before)
+            assert any_last_event(today) == any_last_event(before), f"{service} {path}"
 
 
 def check_boards(board: RunningBoard, story: Json) -> None:
