@@ -1,0 +1,83 @@
+"""kafka-features.sh and `tinykraft features` say the same, to our broker and to Apache Kafka, while the levels change."""
+
+import re
+from collections.abc import Iterator
+
+import pytest
+from peers.apache_kafka import ApacheKafka
+from repeats import soak_after
+from tinykraft.testing import BrokerProcess
+from waiting import wait_until
+
+from .conftest import Target
+from .test_cli import lines, ours, output, theirs
+
+pytestmark = [pytest.mark.usefixtures("kafka_jars"), pytest.mark.timeout(300)]
+ELR = "eligible.leader.replicas.version"
+FAILED = "The update failed for all features since the following feature had an error: "
+
+
+@pytest.fixture(scope="module", params=soak_after(1, ["ours", "apache-kafka"]))
+def own(request: pytest.FixtureRequest, kafka_jars: str) -> Iterator[Target]:
+    """A broker that no other test has."""
+    with BrokerProcess() if request.param == "ours" else ApacheKafka() as broker:
+        yield Target(request.param, broker.bootstrap_servers)
+
+
+def said(target: Target, arguments: str, status: int = 0) -> list[str]:
+    """By both tools, but for the epoch."""
+    found = []
+    for run in (theirs, ours):
+        done = run("features", target, *arguments.split())
+        assert done.returncode == status, done.stdout + done.stderr
+        found.append(re.sub(r"Epoch: \d+", "Epoch:", done.stdout))
+    assert found[0] == found[1]
+    return lines(found[0])
+
+
+def wait_for(target: Target, feature: str, level: int) -> None:
+    row = re.compile(rf"Feature: {feature} .* FinalizedVersionLevel: {level} ")
+    wait_until(lambda: any(map(row.match, output(ours("features", target, "describe")))), f"{feature} {level}")
+
+
+def test_levels_go_down_and_up(own: Target) -> None:
+    row = "Feature: transaction.version SupportedMinVersion: 0 SupportedMaxVersion: 2 FinalizedVersionLevel: 2 Epoch:"
+    assert row in said(own, "describe")
+    assert said(own, "downgrade --feature transaction.version=1") == ["transaction.version was downgraded to 1."]
+    wait_for(own, "transaction.version", 1)
+    assert said(own, f"disable --feature {ELR} --feature transaction.version") == [
+        f"{ELR} was disabled.",
+        "transaction.version was disabled.",
+    ]
+    wait_for(own, ELR, 0)
+    assert said(own, "upgrade --feature transaction.version=2 --dry-run") == ["transaction.version can be upgraded to 2."]
+    assert said(own, f"upgrade --metadata 4.3 --feature {ELR}=1 --feature transaction.version=2")[1:] == [
+        f"{ELR} was upgraded to 1.",
+        "metadata.version was upgraded to 30.",
+        "transaction.version was upgraded to 2.",
+    ]
+    wait_for(own, "transaction.version", 2)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "reason"),
+    [
+        ("upgrade --feature transaction.version=3", "Local controller 1 only supports versions 0-2"),
+        ("upgrade --feature other=1 --dry-run", "Local controller 1 does not support this feature."),
+        ("disable --feature other", "Feature other not found."),
+        ("upgrade --feature transaction.version=1", "without setting the upgrade type to either safe or unsafe downgrade."),
+        ("downgrade --feature metadata.version=29", "because it might delete metadata information."),
+        ("downgrade --feature metadata.version=29 --unsafe", "Unsafe metadata downgrade is not supported in this version."),
+    ],
+)
+def test_refusals(own: Target, arguments: str, reason: str) -> None:
+    (line,) = said(own, arguments, 1)
+    assert FAILED in line
+    assert line.endswith(reason)
+
+
+def test_releases_and_dependencies(own: Target) -> None:
+    for release in ("3.3-IV3", "3.7", "3.9.1", "4.0-IV0", "4.0-IV2", "4.1", "4.2-IV0", "4.3"):
+        assert said(own, f"version-mapping --release-version {release}")[0].endswith(f" ({release})")
+    assert said(own, "version-mapping")[0] == "metadata.version=30 (4.3-IV0)"
+    assert len(said(own, f"feature-dependencies --feature {ELR}=1 --feature metadata.version=7 --feature kraft.version=1")) == 4
