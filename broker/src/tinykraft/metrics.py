@@ -95,8 +95,8 @@ class RequestFigures(dict[str, ApiFigures]):
 class Page:
     """Text in the format of Prometheus, one metric after the other.
 
-    Samples are one number, or numbers by the value of `label`. Those are names of APIs, listeners and nodes: nothing in them
-    has to be escaped.
+    Samples are one number, or numbers by the value of `label`. Those are names of APIs, listeners, nodes and topics: nothing in
+    them has to be escaped.
     """
 
     def __init__(self) -> None:
@@ -107,6 +107,14 @@ class Page:
 
     def gauge(self, name: str, meaning: str, samples: float | Mapping[str, float], label: str = "") -> None:
         self._add("gauge", name, meaning, samples, label)
+
+    def gauge_by_partition(self, name: str, meaning: str, samples: Mapping[tuple[str, int], float]) -> None:
+        """By topic and partition. Without any it is a plain 0, so that a dashboard finds the name."""
+        self._begin("gauge", name, meaning)
+        for (topic, index), number in samples.items():
+            self._sample(name, f'topic="{topic}",partition="{index}"', number)
+        if not samples:
+            self._sample(name, "", 0)
 
     def summary(self, name: str, meaning: str, summaries: Summary | Mapping[str, Summary], label: str = "") -> None:
         self._begin("summary", name, meaning)

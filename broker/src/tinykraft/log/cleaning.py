@@ -18,6 +18,7 @@ from typing import NamedTuple
 from tinykraft_wire.record.batch import BatchHeader, Buffer, CorruptBatch, check_crc, iter_batches, peek_size, read_header
 
 from tinykraft.log.compaction import AbortedLookup, Compaction, NewestOffsets
+from tinykraft.log.decoding import RECORDS_PER_STEP
 from tinykraft.log.file_names import CLEANED
 from tinykraft.log.index import RELATIVE_OFFSET_MAX
 from tinykraft.log.log_config import compacts
@@ -31,6 +32,8 @@ from tinykraft.storage.port import File, FsyncError, OnDone
 WINDOW_BYTES = 1 << 20
 # They are exchanged for one in a single turn of the event loop.
 SEGMENTS_AT_ONCE = 20
+# What a batch costs beside its records, counted in records; and how many batches are written with one system call.
+RECORDS_PER_BATCH, BATCHES_PER_WRITE = 3, 256
 # Begins what the disk does, and is told whom to call when it is done.
 Wait = Callable[[Callable[[], None]], None]
 DiskSteps = Generator[Wait | None, None, None]
@@ -144,12 +147,11 @@ class Cleaning:
         log.first_dirty_offset = newest.end_offset
 
     def _take_keys(self, newest: NewestOffsets, header: BatchHeader, batch: Buffer) -> Iterator[None]:
-        yield from newest.add(header, batch, is_aborted=self._aborted.find(header) is not None)
-        yield
+        return newest.add(header, batch, is_aborted=self._aborted.find(header) is not None)
 
     def _read(self, segment: Segment, take: Callable[[BatchHeader, Buffer], Iterator[None]]) -> DiskSteps:
         """Hand all batches of a segment to `take`."""
-        position, length = 0, WINDOW_BYTES
+        position, length, cost = 0, WINDOW_BYTES, 0
         while position < segment.size:
             yield from _waited(partial(self._files.storage.read_soon, segment.log.get(), length, position))
             window = segment.log.pread(length, position)
@@ -158,6 +160,11 @@ class Cleaning:
                 check_crc(batch, header)
                 yield from take(header, batch)
                 position += header.size
+                # Nobody knows beforehand how much a compressed batch holds.
+                cost += RECORDS_PER_STEP if header.codec else RECORDS_PER_BATCH + header.records_count
+                if cost >= RECORDS_PER_STEP:
+                    cost = 0
+                    yield
             length = WINDOW_BYTES
             if position == start:
                 length = peek_size(window) or 0
@@ -176,13 +183,15 @@ class Cleaning:
             suffix=CLEANED,
         )
         cleaned.create()
-        gone: list[BatchHeader] = []
+        output = _Output(cleaned)
         group: list[Segment] = []
         while due and (not group or (len(group) < SEGMENTS_AT_ONCE and self._has_room(cleaned, due[0]))):
             group.append(due.popleft())
-            yield from self._read(group[-1], partial(self._write, cleaned, compaction, gone))
-        for header in gone:
-            _append(cleaned, compaction.emptied(header))
+            yield from self._read(group[-1], partial(self._write, output, compaction))
+            output.flush()
+        if output.gone is not None:
+            output.add(compaction.emptied(output.gone))
+            output.flush()
         cleaned.seal()
         files = [cleaned.log, cleaned.offset_index.file, cleaned.time_index.file]
         files += [cleaned.aborted.file] if cleaned.aborted is not None else []
@@ -208,18 +217,15 @@ class Cleaning:
             and end_offset - cleaned.base_offset <= RELATIVE_OFFSET_MAX
         )
 
-    def _write(
-        self, cleaned: Segment, compaction: Compaction, gone: list[BatchHeader], header: BatchHeader, batch: Buffer
-    ) -> Iterator[None]:
-        """Write what remains of a batch. `gone` has the last one when nothing remains of it."""
+    def _write(self, output: "_Output", compaction: Compaction, header: BatchHeader, batch: Buffer) -> Iterator[None]:
+        """Write what remains of a batch."""
         aborted = self._aborted.find(header)
         if aborted is not None and header.is_control and compaction.has_remains(header.producer_id):
-            cleaned.add_aborted(aborted)
+            output.segment.add_aborted(aborted)
         remains = yield from compaction.compact(header, batch, is_aborted=aborted is not None)
-        gone[:] = [header] if remains is None else []
+        output.gone = header if remains is None else None
         if remains is not None:
-            _append(cleaned, remains)
-        yield
+            output.add(remains)
 
     def _fsync(self, files: Iterable[File], done: OnDone) -> None:
         """Of new files: when that fails for lack of room, nothing else is lost."""
@@ -230,8 +236,26 @@ class Cleaning:
         self._files.storage.fsync_soon(files, synced)
 
 
-def _append(segment: Segment, batch: Buffer) -> None:
-    segment.append([read_header(batch)], [batch])
+class _Output:
+    """The batches for a cleaned segment; small ones are written together. `gone`: the last one, when nothing remains of it."""
+
+    def __init__(self, segment: Segment) -> None:
+        self.segment = segment
+        self.gone: BatchHeader | None = None
+        self._batches: list[Buffer] = []
+        self._size = 0
+
+    def add(self, batch: Buffer) -> None:
+        # A view would keep its whole window in memory.
+        self._batches.append(bytes(batch))
+        self._size += len(batch)
+        if len(self._batches) >= BATCHES_PER_WRITE or self._size >= WINDOW_BYTES:
+            self.flush()
+
+    def flush(self) -> None:
+        if self._batches:
+            self.segment.append([read_header(batch) for batch in self._batches], self._batches)
+            self._batches, self._size = [], 0
 
 
 def _waited(begin: Callable[[OnDone], None]) -> DiskSteps:

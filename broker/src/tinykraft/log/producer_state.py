@@ -112,6 +112,12 @@ class ProducerState:
     def has_ongoing_transaction(self, producer_id: int, epoch: int) -> bool:
         return producer_id in self.transactions.open and self.producers[producer_id].epoch == epoch
 
+    def has_late_transaction(self, before_ms: int) -> bool:
+        """Whether the oldest open transaction got its last record before this wall time."""
+        first_offsets = self.transactions.open
+        oldest = min(first_offsets, key=first_offsets.__getitem__, default=None)
+        return oldest is not None and 0 < self.producers[oldest].last_timestamp < before_ms
+
     def add(self, producer_id: int, entry: ProducerEntry) -> None:
         """Take over a producer from a snapshot."""
         self.producers[producer_id] = entry

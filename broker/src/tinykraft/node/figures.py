@@ -16,6 +16,9 @@ from tinykraft.server.acceptor import Acceptor
 from tinykraft.storage.port import Lane, Storage
 from tinykraft.storage.real import descriptor_limit
 
+# A transaction is late when it is silent for this much longer than transaction.max.timeout.ms.
+LATE_TRANSACTION_BUFFER_MS = 5 * 60_000
+
 
 def page_of(broker: Broker, loop_delay: Summary, started_ms: int) -> Page:
     """All figures. `loop_delay`: see `node.monitor`; `started_ms`: when the process began, by its wall clock."""
@@ -24,6 +27,7 @@ def page_of(broker: Broker, loop_delay: Summary, started_ms: int) -> Page:
     _traffic(page, broker.services.replicas)
     others = broker.metadata.image.brokers.keys() - {broker.config.node_id}
     _partitions(page, broker.services.replicas, sorted(others), broker.world.clock.monotonic_ms())
+    _stable_offsets(page, broker)
     _cluster(page, broker)
     _disk(page, broker.world.storage)
     page.summary("tinykraft_loop_delay_ms", "How late the event loop runs what is due.", loop_delay)
@@ -97,6 +101,17 @@ def _partitions(page: Page, replicas: ReplicaManager, others: Iterable[int], now
     page.gauge(name, "Committed records that this node lacks, in its worst partition.", {"Replica": max_lag}, "clientId")
     lag_ms = {str(replica): lag for replica, lag in behind.items()}
     page.gauge("tinykraft_follower_lag_ms", "For how long a follower has lacked records of this leader.", lag_ms, "follower")
+
+
+def _stable_offsets(page: Page, broker: Broker) -> None:
+    """Of the partitions led here that have had a transaction."""
+    led = {key: one for key, one in broker.services.replicas.partitions.items() if one.is_leader and one.log.has_transactions}
+    lags = {key: one.high_watermark - one.last_stable_offset for key, one in led.items()}
+    page.gauge_by_partition("kafka_cluster_partition_laststableoffsetlag", "Offsets that open transactions hold back.", lags)
+    late_ms = broker.world.clock.wall_ms() - broker.config.transaction_max_timeout_ms - LATE_TRANSACTION_BUFFER_MS
+    late = sum(one.log.producers.has_late_transaction(late_ms) for one in led.values())
+    name = "kafka_server_replicamanager_partitionswithlatetransactionscount"
+    page.gauge(name, "Partitions led here with a transaction that no coordinator has ended in time.", late)
 
 
 def _cluster(page: Page, broker: Broker) -> None:
