@@ -1,0 +1,160 @@
+"""The logs of coordinators stay short on every replica, and a new coordinator finds in them what the old one knew."""
+
+import pytest
+from tinykraft.coordinator.journal import NO_PRODUCER, Producer
+from tinykraft.group.manager import Coordinator
+from tinykraft.group.records import offset_record
+from tinykraft.log.partition_log import PartitionLog
+from tinykraft.log.transactions import TxnMarker
+from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
+from tinykraft.node.broker import Broker
+from tinykraft.node.internal_logs import MARKER_FLUSH_MS
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.group_records import OffsetCommitValue
+
+from .conftest import Machine, Three
+
+LIMIT = 10_000
+SETTINGS = {"offsets_topic_num_partitions": "1", "offsets_load_buffer_size": str(LIMIT)}
+# Each commit has more than 100 bytes, and each marker 78.
+COMMITS = 400
+BETWEEN_COMMITS_MS = 500
+
+
+def coordinator(broker: Broker) -> Coordinator:
+    return broker.services.groups.runtime.machine_at(0)
+
+
+def log_of(broker: Broker) -> PartitionLog:
+    return broker.logs.logs[CONSUMER_OFFSETS, 0]
+
+
+def offsets(broker: Broker) -> dict[int, int]:
+    return {index: value.offset for (_, index), value in coordinator(broker).shard.committed_offsets("g").items()}
+
+
+def commit(broker: Broker, index: int, offset: int | None, producer: Producer = NO_PRODUCER, metadata: str = "") -> None:
+    value = (
+        None
+        if offset is None
+        else OffsetCommitValue(offset=offset, metadata=metadata, commit_timestamp=broker.world.clock.wall_ms())
+    )
+    assert coordinator(broker).shard.journal.write([offset_record("g", "t", index, value)], producer=producer) is ErrorCode.NONE
+
+
+def end(broker: Broker, producer_id: int, *, committed: bool) -> None:
+    replicas = broker.services.replicas
+    broker.services.groups.complete_transaction(
+        0,
+        producer_id,
+        committed=committed,
+        append=lambda: replicas.append_marker(replicas.find(CONSUMER_OFFSETS, 0), TxnMarker(producer_id, 0, 0, committed)),
+        done=lambda code: None,
+    )
+
+
+def transaction(broker: Broker, number: int) -> None:
+    """Those with an odd number are aborted."""
+    commit(broker, 0, number, Producer(7, 0))
+    end(broker, 7, committed=number % 2 == 0)
+
+
+def started(machine: Machine, **settings: str) -> Broker:
+    broker = machine.start(**SETTINGS | settings)
+    broker.services.groups.ensure_topic()
+    machine.run()
+    return broker
+
+
+def test_plain_commits_are_compacted_without_waiting_for_the_cleaners_turn(machine: Machine) -> None:
+    broker = started(machine, log_cleaner_backoff_ms="3600000")
+    commit(broker, 1, 5)
+    commit(broker, 2, 6)
+    commit(broker, 2, None)
+    for number in range(COMMITS):
+        commit(broker, 0, number)
+        machine.run(BETWEEN_COMMITS_MS)
+        assert log_of(broker).size_bytes < LIMIT
+    machine.kill()
+    assert offsets(started(machine)) == {0: COMMITS - 1, 1: 5}
+
+
+def test_markers_and_aborted_offsets_go_too(machine: Machine) -> None:
+    broker = started(machine)
+    for number in range(COMMITS):
+        transaction(broker, number)
+        machine.run(BETWEEN_COMMITS_MS)
+        assert log_of(broker).size_bytes < LIMIT
+    machine.kill()
+    assert offsets(started(machine)) == {0: COMMITS - 2}
+
+
+@pytest.mark.parametrize("committed", [True, False])
+def test_an_open_transaction_outlives_any_number_of_commits(machine: Machine, *, committed: bool) -> None:
+    broker = started(machine)
+    commit(broker, 1, 5)
+    commit(broker, 1, 6, Producer(8, 0))
+    for number in range(COMMITS):
+        if number == COMMITS // 4:
+            machine.kill()
+            broker = started(machine)
+            assert list(coordinator(broker).shard.pending.of("g")) == [("t", 1)]
+            end(broker, 8, committed=committed)
+        commit(broker, 0, number)
+        machine.run(BETWEEN_COMMITS_MS)
+    assert log_of(broker).size_bytes < LIMIT
+    machine.kill()
+    assert offsets(started(machine)) == {0: COMMITS - 1, 1: 6 if committed else 5}
+
+
+def test_a_log_with_one_large_segment_becomes_short(machine: Machine) -> None:
+    """As Apache Kafka leaves it."""
+    broker = started(machine, offsets_load_buffer_size=str(2**30))
+    for number in range(COMMITS):
+        commit(broker, 0, number)
+    assert (len(log_of(broker).segments), log_of(broker).size_bytes > 4 * LIMIT) == (1, True)
+    machine.stop(broker)
+    broker = started(machine)
+    commit(broker, 1, 5, metadata="larger than a segment" * 100)
+    machine.run()
+    assert log_of(broker).size_bytes < LIMIT
+    machine.kill()
+    assert offsets(started(machine)) == {0: COMMITS - 1, 1: 5}
+
+
+def test_a_marker_is_fsynced_within_seconds(machine: Machine) -> None:
+    broker = started(machine)
+    transaction(broker, 0)
+    assert log_of(broker).persisted_end_offset == 0
+    machine.run(MARKER_FLUSH_MS + 1000)
+    assert log_of(broker).persisted_end_offset == 2
+
+
+@pytest.mark.full
+def test_followers_compact_and_one_that_was_away_finds_its_marker() -> None:
+    three = Three(offsets_topic_replication_factor="3", **SETTINGS)
+    three.nodes[1].services.groups.ensure_topic()
+
+    def coordinating() -> list[int]:
+        return [number for number, node in three.nodes.items() if node.services.groups.runtime.machines]
+
+    def work(broker: Broker) -> None:
+        for number in range(COMMITS // 2):
+            transaction(broker, number)
+            three.time.run_until(three.time.now_ms + BETWEEN_COMMITS_MS)
+
+    three.wait(coordinating)
+    (first,) = coordinating()
+    away, leader = first % 3 + 1, three.nodes[first]
+    commit(leader, 1, 6, Producer(7, 0))
+    three.wait(lambda: all(log_of(node).log_end_offset for node in three.nodes.values()))
+    three.kill(away)
+    end(leader, 7, committed=False)
+    work(leader)
+    three.start(away)
+    work(leader)
+    assert [log_of(node).size_bytes < LIMIT for node in three.nodes.values()] == [True] * 3
+    three.kill(first)
+    three.wait(coordinating)
+    assert coordinating() == [away]
+    assert offsets(three.nodes[away]) == {0: COMMITS // 2 - 2}
