@@ -1,0 +1,90 @@
+"""Patterns in RE2's syntax: what they match, what is refused, and that none of them holds the loop."""
+
+import itertools
+import random
+import re
+
+import pytest
+from tinykraft.clock.slices import finish
+from tinykraft.patterns import matcher
+from tinykraft.patterns.matcher import Pattern
+from tinykraft.patterns.syntax import PatternError
+
+
+def matches(pattern: str, text: str) -> bool:
+    return finish(Pattern(pattern).matches(text))
+
+
+@pytest.mark.parametrize(
+    ("pattern", "matching", "others"),
+    [
+        ("orders-.*", ["orders-", "orders-7"], ["order", "my-orders-7", "orders-\n"]),
+        ("a|", ["a", ""], ["aa"]),
+        ("(?s)a.", ["a\n"], ["a"]),
+        ("(?i)ab(?-i)c", ["ABc"], ["abC"]),
+        ("((?i)a)a(?i:[^b])", ["Aac"], ["aAc", "aaB"]),
+        (r"(?P<first>\d{2,3})(?<second>\W)", ["12-", "123 "], ["1-", "1234-", "12a", "١٢-"]),
+        ("[]a-c-]+[^]]", ["]-bx"], ["d-", "a]"]),
+        ("[[:upper:][:^ascii:]_]+", ["A_é"], ["a"]),
+        (r"\pL\p{Nd}\PL\p{^Lu}\p{Any}", ["한1-a\n"], ["11-aa", "a1-Aa"]),
+        (r"\x41\x{D55C}\101\0\t\.", ["A한A\0\t."], ["A한A\0\tx"]),
+        (r"\Qa.*\E+\Q(", ["a.**("], ["ab("]),
+        ("a{,2}{x}a{01}", ["a{,2}{x}a{01}"], ["aa{x}a"]),
+        ("^a$\n?", ["a"], ["a\n"]),
+        ("(?m)^a$\n^b\\z", ["a\nb"], ["ab"]),
+    ],
+)
+def test_a_pattern_matches_whole_texts(pattern: str, matching: list[str], others: list[str]) -> None:
+    assert [text for text in matching + others if matches(pattern, text)] == matching
+
+
+def random_pattern(rng: random.Random, depth: int) -> str:
+    if depth == 0:
+        return rng.choice(["a", "b", "-", ".", "[ab]", "[^a]", r"\w", r"\b", "^", "$", ""])
+    left, right = random_pattern(rng, depth - 1), random_pattern(rng, rng.randrange(depth))
+    repetition = rng.choice(["*", "+", "?", "*?", "{2}", "{0}", "{0,}", "{2,}", "{1,3}"])
+    return rng.choice([left + right, f"{left}|{right}", f"({left}|{right})", f"(?:{left}){repetition}{right}"])
+
+
+def test_it_agrees_with_re_where_their_syntax_is_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(matcher, "REMEMBERED_MAX", 50)
+    rng = random.Random(1)
+    texts = ["".join(letters) for length in range(5) for letters in itertools.product("ab-", repeat=length)]
+    for _ in range(300):
+        text = random_pattern(rng, 3)
+        ours, theirs = Pattern(text), re.compile(text)
+        assert [one for one in texts if finish(ours.matches(one))] == list(filter(theirs.fullmatch, texts)), text
+
+
+@pytest.mark.parametrize(
+    ("pattern", "why"),
+    [
+        ("(a", "a ) is missing"),
+        ("a)", "closes no group"),
+        ("[a", "ends too early"),
+        ("a\\", "ends too early"),
+        ("*a", "nothing to repeat"),
+        ("a*+", "nothing to repeat"),
+        ("a{3,2}", "no count"),
+        ("a{1001}", "no count"),
+        ("a{1001,}", "no count"),
+        ("[b-a]", "no range"),
+        ("[[:vowel:]]", "no class"),
+        (r"(a)\1", r"has no \1"),
+        ("(?=a)", "no such group"),
+        (r"\p{Greek}", "no general category"),
+        (r"\x{110000}", "no character"),
+        ("(a{1000}){1000}", "more than 5000"),
+        pytest.param("a" * 5001, "more than 5000", id="long"),
+        pytest.param("(" * 101 + ")" * 101, "nested", id="deep"),
+    ],
+)
+def test_what_is_no_pattern_is_refused_with_the_reason(pattern: str, why: str) -> None:
+    with pytest.raises(PatternError, match=re.escape(why)):
+        Pattern(pattern)
+
+
+def test_a_pattern_that_backtracks_for_ever_takes_steps_in_proportion_to_the_text() -> None:
+    steps = [sum(1 for _ in Pattern("(a+)+b").matches("a" * length)) for length in (20_000, 40_000)]
+    assert steps == [10, 20]
+    assert not matches("(a+)+b", "a" * 20_000)

@@ -1,0 +1,97 @@
+"""Markers reach every partition that exists, whatever fails on the way, and only then is a transaction complete."""
+
+import pytest
+from tinykraft.transaction.markers import RETRY_MS_MAX, RETRY_MS_MIN
+from tinykraft.transaction.metadata import State
+from tinykraft_wire.client.exchange import RequestFailed
+from tinykraft_wire.protocol.errors import ErrorCode
+
+from .stage import Stage
+
+
+@pytest.fixture
+def stage() -> Stage:
+    """Broker 1 leads t-0, broker 2 leads t-1 and t-2, and a transaction on all three has just been committed."""
+    stage = Stage()
+    stage.end(stage.begin(0, 1, 2), 2)
+    return stage
+
+
+def routes(stage: Stage) -> list[tuple[int, list[int]]]:
+    return [(one.leader, one.indexes) for one in stage.sent]
+
+
+def test_each_leader_gets_one_request(stage: Stage) -> None:
+    assert routes(stage) == [(1, [0]), (2, [1, 2])]
+    first, second = stage.take()
+    marker = first.marker
+    assert (marker.producer_id, marker.producer_epoch, marker.transaction_result, marker.coordinator_epoch) == (100, 1, True, 1)
+    first.answer()
+    assert stage.current.state is State.PREPARE_COMMIT
+    second.answer()
+    assert stage.written == ["EMPTY", "ONGOING", "PREPARE_COMMIT", "COMPLETE_COMMIT"]
+
+
+@pytest.mark.parametrize(
+    "error",
+    [
+        ErrorCode.NOT_LEADER_OR_FOLLOWER,
+        ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+        ErrorCode.NOT_ENOUGH_REPLICAS,
+        ErrorCode.REQUEST_TIMED_OUT,
+        ErrorCode.TRANSACTION_COORDINATOR_FENCED,
+        ErrorCode.UNKNOWN_SERVER_ERROR,
+    ],
+)
+def test_only_the_partition_that_failed_is_tried_again(stage: Stage, error: ErrorCode) -> None:
+    first, second = stage.take()
+    second.answer(ErrorCode.NONE, error)
+    stage.run(RETRY_MS_MIN)
+    assert routes(stage) == [(2, [2])]
+    first.answer()
+    assert stage.current.state is State.PREPARE_COMMIT
+    stage.write_markers()
+    assert stage.written[-1] == "COMPLETE_COMMIT"
+
+
+def test_the_wait_grows_to_its_bound_and_ends_with_a_new_leader(stage: Stage) -> None:
+    first, second = stage.take()
+    first.answer()
+    waits = []
+    for _ in range(9):
+        second.on_done(RequestFailed("no connection"))
+        began_ms = stage.clock.now_ms
+        while not stage.sent:
+            stage.clock.step()
+        waits.append(stage.clock.now_ms - began_ms)
+        (second,) = stage.take()
+    assert waits == [5, 10, 20, 40, 80, 160, 320, RETRY_MS_MAX, RETRY_MS_MAX]
+    second.on_done(RequestFailed("no connection"))
+    stage.lead(1, 3, -1)
+    assert routes(stage) == [(3, [1])]
+    stage.lead(1, 1, 1)
+    assert routes(stage) == [(3, [1]), (1, [2])], "t-1 is still on its way"
+
+
+def test_a_deleted_topic_needs_no_marker(stage: Stage) -> None:
+    for one in stage.take():
+        one.on_done(RequestFailed("no connection"))
+    stage.lead()
+    assert (stage.sent, stage.current.state) == ([], State.COMPLETE_COMMIT)
+
+
+def test_a_partition_that_knows_a_later_epoch_does_not_block_the_id(stage: Stage, caplog: pytest.LogCaptureFixture) -> None:
+    stage.sent.pop(0).answer(ErrorCode.INVALID_PRODUCER_EPOCH)
+    stage.write_markers()
+    assert stage.current.state is State.COMPLETE_COMMIT
+    assert caplog.messages == ["t-0 takes no marker of producer 100, and is left out: INVALID_PRODUCER_EPOCH"]
+
+
+def test_a_new_coordinator_begins_again_and_the_old_one_stops(stage: Stage) -> None:
+    first, second = stage.take()
+    first.answer(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+    stage.elect()
+    second.answer()
+    stage.run(RETRY_MS_MAX)
+    assert [(one.indexes, one.marker.coordinator_epoch) for one in stage.write_markers()] == [([0], 2), ([1, 2], 2)]
+    assert stage.written[2:] == ["PREPARE_COMMIT", "COMPLETE_COMMIT"]

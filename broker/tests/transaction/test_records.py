@@ -1,0 +1,39 @@
+"""The bytes of `__transaction_state`, spelled out from Kafka's schemas."""
+
+import pytest
+from tinykraft.transaction import records
+from tinykraft.transaction.metadata import State, TransactionMetadata
+from tinykraft_wire.protocol.codec import MalformedMessage
+
+KEY = bytes.fromhex("0000 0003 617070")
+PREPARED = TransactionMetadata(7, 32767, 1000, State.PREPARE_COMMIT, frozenset({("t", 2), ("t", 0)}), 16, 32, 2, 7, 9)
+# Version, producer id, epoch, time-out and state; the partitions; the times of the update and the start; then the tags.
+PLAIN = "0000 0000000000000007 7fff 000003e8 02  00000001 0001 74 00000002 00000000 00000002  0000000000000020 0000000000000010"
+FLEXIBLE = "0001 0000000000000007 7fff 000003e8 02  02 02 74 03 00000000 00000002 00  0000000000000020 0000000000000010"
+TAGS = "00 08 0000000000000007  01 08 0000000000000009  02 02 0002"
+
+
+def test_level_0_has_no_tags() -> None:
+    assert (records.encode_key("app"), records.encode_value(PREPARED, 0)) == (KEY, bytes.fromhex(PLAIN))
+    without = PREPARED._replace(client_version=0, previous_producer_id=-1, next_producer_id=-1)
+    assert records.decode(KEY, bytes.fromhex(PLAIN)) == ("app", without)
+
+
+@pytest.mark.parametrize("level", [1, 2])
+def test_higher_levels_keep_what_version_2_needs(level: int) -> None:
+    assert records.encode_value(PREPARED, level) == bytes.fromhex(f"{FLEXIBLE} 03 {TAGS}")
+
+
+def test_tags_of_later_releases_are_passed_over() -> None:
+    assert records.decode(KEY, bytes.fromhex(f"{FLEXIBLE} 05 {TAGS} 03 02 0000  09 01 ff")) == ("app", PREPARED)
+
+
+def test_an_empty_id_has_null_for_its_partitions() -> None:
+    empty = TransactionMetadata(7, 0, 1000)
+    value = records.encode_value(empty, 0)
+    assert (value[16:21], records.decode(KEY, value)[1]) == (bytes.fromhex("00 ffffffff"), empty)
+
+
+def test_a_state_that_is_never_written_is_malformed() -> None:
+    with pytest.raises(MalformedMessage, match="'app' has state 6"):
+        records.decode(KEY, records.encode_value(PREPARED._replace(state=State.DEAD), 0))
