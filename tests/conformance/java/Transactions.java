@@ -53,7 +53,8 @@ public class Transactions {
             while (consumer.assignment().isEmpty()) {
                 consumer.poll(Duration.ofMillis(20));
             }
-            long offset = 0;
+            // This also takes the answer to the consumer's first OffsetFetch, which `committed` would else return.
+            long offset = consumer.position(input);
             for (String value : List.of("kept", "dropped", "kept too")) {
                 write(producer, value);
                 producer.sendOffsetsToTransaction(Map.of(input, new OffsetAndMetadata(++offset)), consumer.groupMetadata());

@@ -1,0 +1,200 @@
+"""An exactly-once application on a real cluster: its input, its workers, and the reader that judges its output.
+
+The n-th record of a key has the value n. So a worker that copies and a worker that counts have the same output, in each of two
+topics: 1, 2, 3, … for every key. Anything else is a loss, a duplicate or an aborted record. The workers are in `workers/`.
+"""
+
+import signal
+import subprocess
+import threading
+from collections import Counter
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from crash.chaos_load import QUIET
+from tinykraft.cli.cluster import Cluster as Connections
+from tinykraft.testing.cluster import Cluster
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.list_transactions import ListTransactionsRequest, ListTransactionsResponse
+from waiting import TIMEOUT_SECONDS, wait_until
+
+INPUT, OUTPUTS, GROUP = "in", ("out-a", "out-b"), "workers"
+PARTITIONS, WORKERS, KEYS = 3, 2, 12
+RECORDS_PER_SECOND = 100
+OPEN = ("Ongoing", "PrepareCommit", "PrepareAbort")
+
+
+class Feeder(threading.Thread):
+    """Writes the input at a steady rate."""
+
+    def __init__(self, bootstrap_servers: str) -> None:
+        super().__init__(daemon=True)
+        self.sent: Counter[bytes] = Counter()
+        self._failures: list[KafkaError] = []
+        self._producer = Producer({"bootstrap.servers": bootstrap_servers, "enable.idempotence": True, **QUIET})
+        self._ended = threading.Event()
+
+    def run(self) -> None:
+        while not self._ended.wait(1 / RECORDS_PER_SECOND):
+            number = self.sent.total() % KEYS
+            key = b"key-%d" % number
+            self.sent[key] += 1
+            self._producer.produce(INPUT, b"%d" % self.sent[key], key, partition=number % PARTITIONS, on_delivery=self._delivered)
+            self._producer.poll(0)
+
+    def _delivered(self, error: KafkaError | None, _: object) -> None:
+        if error is not None:
+            self._failures.append(error)
+
+    def stop(self) -> None:
+        self._ended.set()
+        self.join()
+
+    def finish(self) -> None:
+        self.stop()
+        assert self._producer.flush(TIMEOUT_SECONDS) == 0, "the input was not acknowledged"
+        assert not self._failures, self._failures[:3]
+
+
+class Reader:
+    """Reads the committed output while it is written, and fails at the first record that is not the next of its key."""
+
+    def __init__(self, bootstrap_servers: str) -> None:
+        self.last: dict[str, Counter[bytes]] = {topic: Counter() for topic in OUTPUTS}
+        self._partitions = [TopicPartition(topic, index, 0) for topic in OUTPUTS for index in range(PARTITIONS)]
+        self._settings = {"bootstrap.servers": bootstrap_servers, "group.id": GROUP, "enable.auto.commit": False, **QUIET}
+        self._consumer = Consumer({**self._settings, "isolation.level": "read_committed", "enable.partition.eof": True})
+        self._consumer.assign(self._partitions)
+        self._reached: dict[tuple[str, int], int] = {}
+
+    def read(self) -> int:
+        """How many records it has read in all."""
+        for message in self._consumer.consume(10_000, 0.02):
+            topic, error = message.topic(), message.error()
+            if error is None:
+                expected = self.last[topic][message.key()] + 1
+                where = f"{topic}-{message.partition()} at {message.offset()}"
+                assert int(message.value()) == expected, f"{where}: {message.key()} has {message.value()}, not {expected}"
+                self.last[topic][message.key()] = expected
+            elif error.code() == KafkaError._PARTITION_EOF:
+                self._reached[topic, message.partition()] = message.offset()
+        return sum(counts.total() for counts in self.last.values())
+
+    def read_to_the_high_watermarks(self) -> None:
+        """A transaction that hangs in a partition would keep it from there."""
+        uncommitted = Consumer({**self._settings, "isolation.level": "read_uncommitted"})
+        ends = {
+            (one.topic, one.partition): uncommitted.get_watermark_offsets(one, TIMEOUT_SECONDS)[1] for one in self._partitions
+        }
+        uncommitted.close()
+        wait_until(lambda: self.read() and self._reached == ends, f"the reader is at {ends}")
+
+    def committed_input(self) -> int:
+        """The sum of the workers' offsets."""
+        offsets = self._consumer.committed([TopicPartition(INPUT, index) for index in range(PARTITIONS)], TIMEOUT_SECONDS)
+        return sum(one.offset for one in offsets)
+
+    def close(self) -> None:
+        self._consumer.close()
+
+
+class Workers:
+    """The processes of the application. One that has ended is started again, as a supervisor would do."""
+
+    def __init__(self, command: Sequence[str], bootstrap_servers: str, directory: Path) -> None:
+        self._command = [*command, bootstrap_servers]
+        self._directory = directory
+        self._processes: dict[int, subprocess.Popen[bytes]] = {}
+
+    def supervise(self) -> None:
+        for number in range(WORKERS):
+            process = self._processes.get(number)
+            if process is None or process.poll() is not None:
+                if process is not None and process.returncode != -signal.SIGKILL:
+                    print(f"worker {number} has ended with {process.returncode}: {self.log_tail(number)}", flush=True)
+                with self._log(number).open("ab") as log:
+                    command = [*self._command, str(number), str(self._directory / f"state-{number}")]
+                    self._processes[number] = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+
+    def _log(self, number: int) -> Path:
+        return self._directory / f"worker-{number}.log"
+
+    def log_tail(self, number: int) -> str:
+        return self._log(number).read_text(errors="replace")[-1500:]
+
+    def signal(self, number: signal.Signals, workers: Sequence[int] = range(WORKERS)) -> None:
+        for worker in workers:
+            self._processes[worker].send_signal(number)
+
+    def kill(self) -> None:
+        for process in self._processes.values():
+            process.kill()
+            process.wait()
+
+
+def coordinators_of(cluster: Cluster, states: Sequence[str]) -> list[int] | None:
+    """The coordinator of each transaction in one of these states; None while a coordinator loads."""
+    request = ListTransactionsRequest(state_filters=list(states))
+    answers = {}
+    for node_id in cluster.ids:
+        with Connections(cluster.brokers[node_id].bootstrap_servers, "exactly-once") as connections:
+            answers[node_id] = connections.any().ask(request, ListTransactionsResponse)
+    if any(answer.error_code != ErrorCode.NONE for answer in answers.values()):
+        return None
+    return [node_id for node_id, answer in answers.items() for _ in answer.transaction_states]
+
+
+class Application:
+    """All three together."""
+
+    def __init__(self, cluster: Cluster, command: Sequence[str], directory: Path) -> None:
+        self._cluster = cluster
+        self.feeder, self.reader = Feeder(cluster.bootstrap_servers), Reader(cluster.bootstrap_servers)
+        self.workers = Workers(command, cluster.bootstrap_servers, directory)
+        self.feeder.start()
+
+    def run_until(self, condition: Callable[[], object], what: str) -> None:
+        def step() -> object:
+            self.workers.supervise()
+            self.reader.read()
+            return condition()
+
+        wait_until(step, what)
+
+    def catch_up(self) -> None:
+        """Until the output has, for every key, a record that was not sent yet at the call."""
+        sent = self.feeder.sent.total() // KEYS + 1
+        keys = [b"key-%d" % number for number in range(KEYS)]
+        self.run_until(lambda: all(last[key] > sent for last in self.reader.last.values() for key in keys), f"count {sent + 1}")
+
+    def freeze_in_a_transaction(self) -> int:
+        """Stop the workers (SIGSTOP) at a moment when a transaction is open; its coordinator."""
+        found: list[int] = []
+
+        def is_caught() -> bool:
+            self.workers.signal(signal.SIGSTOP)
+            found.extend(coordinators_of(self._cluster, ["Ongoing"]) or ())
+            if not found:
+                self.workers.signal(signal.SIGCONT)
+            return bool(found)
+
+        self.run_until(is_caught, "a transaction is open")
+        return found[0]
+
+    def finish(self) -> None:
+        """The whole input is in the output and in the offsets, nothing follows it, and no transaction stays open."""
+        self.feeder.finish()
+        sent = self.feeder.sent
+        self.run_until(lambda: all(last == sent for last in self.reader.last.values()), f"all {sent.total()} records are there")
+        self.workers.kill()
+        wait_until(lambda: coordinators_of(self._cluster, OPEN) == [], "no transaction is open")
+        self.reader.read_to_the_high_watermarks()
+        assert self.reader.last == dict.fromkeys(OUTPUTS, sent), f"{self.reader.last} of {sent}"
+        committed = self.reader.committed_input()
+        assert committed == sent.total(), f"the offsets have passed {committed} of {sent.total()} records"
+
+    def close(self) -> None:
+        self.workers.kill()
+        self.feeder.stop()
+        self.reader.close()

@@ -1,0 +1,173 @@
+"""Applications on three real brokers copy and count exactly once, while workers, coordinators and leaders are killed.
+
+Each fault meets an open transaction, and the application must catch up before the next. At the end the replicas agree, with their
+indexes of aborted transactions, and Kafka's dump-log finds nothing in their files.
+"""
+
+import signal
+import sys
+import time
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+import wheels
+from confluent_kafka.admin import AdminClient, NewTopic
+from conformance.dump_log import dump_log_problems
+from crash.chaos_check import directory_problems
+from crash.chaos_load import QUIET
+from crash.exactly_once import GROUP, INPUT, OUTPUTS, PARTITIONS, WORKERS, Application
+from peers.java import PROGRAM_FLAGS, compiled, jars, java, streams_jars
+from tinykraft.cli.cluster import Cluster as Connections
+from tinykraft.testing.cluster import Cluster
+
+PROGRAMS = Path(__file__).with_name("workers")
+OVERRIDES = {
+    "offsets.topic.num.partitions": "3",
+    "transaction.state.log.num.partitions": "3",
+    "transaction.abort.timed.out.transaction.cleanup.interval.ms": "500",
+    "group.initial.rebalance.delay.ms": "0",
+}
+# Longer than the workers' sessions and their transactions may last.
+ZOMBIE_SECONDS = 12
+Fault = Callable[[Cluster, Application, int], None]
+
+
+# A fault begins with all workers stopped, and gets the coordinator of a transaction that is open.
+
+
+def kill_the_workers(cluster: Cluster, application: Application, coordinator: int) -> None:
+    application.workers.kill()
+
+
+def kill_the_coordinator(cluster: Cluster, application: Application, coordinator: int) -> None:
+    _kill_broker(cluster, application, coordinator)
+
+
+def kill_the_coordinator_and_the_workers(cluster: Cluster, application: Application, coordinator: int) -> None:
+    application.workers.kill()
+    _kill_broker(cluster, application, coordinator)
+
+
+def kill_the_group_coordinator(cluster: Cluster, application: Application, coordinator: int) -> None:
+    with Connections(cluster.bootstrap_servers, "exactly-once") as connections:
+        _kill_broker(cluster, application, connections.coordinator_node(GROUP).node_id)
+
+
+def kill_a_leader(cluster: Cluster, application: Application, coordinator: int) -> None:
+    _kill_broker(cluster, application, cluster.leader_of(OUTPUTS[0], 0))
+
+
+def kill_all_brokers(cluster: Cluster, application: Application, coordinator: int) -> None:
+    cluster.kill(*cluster.ids)
+    application.workers.signal(signal.SIGCONT)
+
+
+def stop_the_coordinator_in_order(cluster: Cluster, application: Application, coordinator: int) -> None:
+    application.workers.signal(signal.SIGCONT)
+    cluster.stop(coordinator)
+
+
+def make_zombies(cluster: Cluster, application: Application, coordinator: int) -> None:
+    """Each worker in turn stands still until it has lost its partitions and its transaction, and then continues."""
+    for zombie in range(WORKERS):
+        application.workers.signal(signal.SIGCONT, [one for one in range(WORKERS) if one != zombie])
+        end = time.monotonic() + ZOMBIE_SECONDS
+        application.run_until(lambda end=end: time.monotonic() > end, "the zombie's time is over")
+        application.workers.signal(signal.SIGCONT)
+        application.catch_up()
+        application.freeze_in_a_transaction()
+    application.workers.signal(signal.SIGCONT)
+
+
+def _kill_broker(cluster: Cluster, application: Application, node_id: int) -> None:
+    """The application must get on without it."""
+    cluster.kill(node_id)
+    application.workers.signal(signal.SIGCONT)
+    application.catch_up()
+
+
+ALL_FAULTS = (
+    kill_the_workers,
+    kill_the_coordinator,
+    kill_the_group_coordinator,
+    kill_a_leader,
+    kill_the_coordinator_and_the_workers,
+    stop_the_coordinator_in_order,
+    kill_all_brokers,
+    make_zombies,
+)
+
+
+def survive(command: Sequence[str], faults: Sequence[Fault], directory: Path) -> Cluster:
+    """The cluster, stopped."""
+    with Cluster(3, OVERRIDES, directory) as cluster:
+        admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers, **QUIET})
+        for future in admin.create_topics([NewTopic(name, PARTITIONS, 3) for name in (INPUT, *OUTPUTS)]).values():
+            future.result(60)
+        with closing(Application(cluster, command, directory)) as application:
+            try:
+                application.catch_up()
+                for fault in faults:
+                    began = time.monotonic()
+                    fault(cluster, application, application.freeze_in_a_transaction())
+                    cluster.mend()
+                    application.catch_up()
+                    print(f"{fault.__name__}: {time.monotonic() - began:.1f} s, {application.reader.read()} read", flush=True)
+                application.finish()
+            except AssertionError:
+                print(*(f"worker {number}: {application.workers.log_tail(number)}" for number in range(WORKERS)), sep="\n")
+                raise
+        cluster.wait_until_in_sync()
+    assert directory_problems(cluster) == []
+    indexes = [aborted_transactions(cluster.brokers[one].data) for one in cluster.ids]
+    assert indexes == [indexes[0]] * len(indexes)
+    return cluster
+
+
+def aborted_transactions(data: Path) -> dict[str, bytes]:
+    """The entries of `.txnindex` in each partition of the output."""
+    return {one.name: b"".join(path.read_bytes() for path in sorted(one.glob("*.txnindex"))) for one in data.glob("out-*")}
+
+
+def python_worker(name: str) -> list[str]:
+    return [sys.executable, str(PROGRAMS / name)]
+
+
+def java_worker(name: str, classpath: list[Path]) -> list[str]:
+    return java([*PROGRAM_FLAGS, name], classpath=[compiled(PROGRAMS / f"{name}.java", classpath), *classpath])
+
+
+def quix_worker(directory: Path) -> list[str]:
+    wheels.must(directory, sys.executable, "-m", "venv", "--without-pip", "venv")
+    python = directory / "venv/bin/python"
+    wheels.must(
+        directory, *wheels.pip(python), "install", "-q", "--no-compile", "--no-deps", "-r", PROGRAMS / "quix-requirements.txt"
+    )
+    return [str(python), str(PROGRAMS / "count_quix.py")]
+
+
+COMMANDS: dict[str, Callable[[Path], list[str]]] = {
+    "librdkafka": lambda _: python_worker("copy_librdkafka.py"),
+    "aiokafka": lambda _: python_worker("copy_aiokafka.py"),
+    "java": lambda _: java_worker("Copy", jars()),
+    "kafka-streams": lambda _: java_worker("Count", streams_jars()),
+    "quix-streams": quix_worker,
+}
+
+
+@pytest.mark.timeout(600)
+def test_a_copy_is_exact_after_its_workers_and_its_coordinator_were_killed(tmp_path: Path) -> None:
+    survive(COMMANDS["librdkafka"](tmp_path), [kill_the_workers, kill_the_coordinator], tmp_path)
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("application", COMMANDS)
+def test_it_is_exact_after_every_fault(kafka_jars: str, tmp_path: Path, application: str) -> None:
+    cluster = survive(COMMANDS[application](tmp_path), ALL_FAULTS, tmp_path)
+    directories = [cluster.brokers[one].data for one in cluster.ids]
+    assert any(aborted_transactions(directories[0]).values())
+    compacted = {path.name.rpartition("-")[0] for path in directories[0].iterdir()} - {INPUT, *OUTPUTS}
+    assert dump_log_problems(*directories, compacted=compacted) == []

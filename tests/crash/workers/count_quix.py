@@ -1,0 +1,36 @@
+"""Counts the records of each key of `in` with Quix Streams, and writes every new count to `out-a` and `out-b`.
+
+Arguments: bootstrap servers, the worker's number, a directory for its state.
+"""
+
+import sys
+
+from quixstreams import Application, State
+
+
+def count(_: bytes, state: State) -> bytes:
+    counted = state.get("count", 0) + 1
+    state.set("count", counted)
+    return b"%d" % counted
+
+
+def main(bootstrap_servers: str, number: str, directory: str) -> None:
+    application = Application(
+        broker_address=bootstrap_servers,
+        consumer_group="workers",
+        processing_guarantee="exactly-once",
+        auto_offset_reset="earliest",
+        commit_interval=0.2,
+        state_dir=directory,
+        consumer_extra_config={"group.instance.id": number, "session.timeout.ms": 6000, "heartbeat.interval.ms": 500},
+        producer_extra_config={"transaction.timeout.ms": 10_000},
+        loglevel="WARNING",
+    )
+    counts = application.dataframe(application.topic("in", value_deserializer="bytes")).apply(count, stateful=True)
+    for name in ("out-a", "out-b"):
+        counts.to_topic(application.topic(name, value_serializer="bytes"))
+    application.run()
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:4])
