@@ -1,0 +1,169 @@
+"""Random histories of a log with transactions, faults included, against a naive scan of all that was written."""
+
+import contextlib
+import random
+from collections.abc import Iterable
+from typing import NamedTuple
+
+import pytest
+from tinykraft.storage.simulated import NodeDied
+from tinykraft_wire.record.batch import BatchHeader, Buffer
+from tinykraft_wire.record.markers import read_marker
+from tinykraft_wire.record.records import iter_records
+
+from .disk import Config
+from .transactional import KEY, Node, batches, read_committed
+
+PRODUCERS = (1, 2, 3)
+
+
+class Written(NamedTuple):
+    """A batch. `committed` is None unless it is a marker, `key` None unless it has a record."""
+
+    offset: int
+    producer_id: int
+    committed: bool | None
+    key: bytes | None
+
+
+def scanned(found: Iterable[tuple[BatchHeader, Buffer]]) -> list[Written]:
+    history = []
+    for header, batch in found:
+        if marker := read_marker(batch, header):
+            history.append(Written(header.base_offset, header.producer_id, marker.committed, None))
+        elif not header.is_control:
+            key = next((record.key for record in iter_records(batch, header)), None)
+            history.append(Written(header.base_offset, header.producer_id, None, key))
+    return history
+
+
+def stable_offset(history: list[Written], high_watermark: int, start_offset: int) -> int:
+    began: dict[int, int] = {}
+    for one in history:
+        if one.offset < high_watermark and one.committed is not None:
+            began.pop(one.producer_id, None)
+        elif one.offset < high_watermark and one.producer_id >= 0:
+            began.setdefault(one.producer_id, one.offset)
+    return min(high_watermark, max(start_offset, min(began.values(), default=high_watermark)))
+
+
+def committed_records(history: list[Written]) -> dict[int, bytes]:
+    """Keys by offset."""
+    outcome, found = {-1: True}, {}
+    for one in reversed(history):
+        if one.committed is not None:
+            outcome[one.producer_id] = one.committed
+        elif one.key is not None and outcome.get(one.producer_id):
+            found[one.offset] = one.key
+    return dict(sorted(found.items()))
+
+
+class Run:
+    """One history."""
+
+    def __init__(self, seed: int) -> None:
+        self.rng = random.Random(seed)
+        self.compacts = seed % 2 == 1
+        policy = "compact" if self.compacts else "delete"
+        self.node = Node(
+            Config(segment_bytes=500, cleanup_policy=policy, delete_retention_ms=500, min_cleanable_dirty_ratio=0.01)
+        )
+        self.history: list[Written] = []
+        self.high_watermark = 0
+
+    def write(self) -> None:
+        producer_id, key = self.rng.choice((-1, *PRODUCERS)), b"%d" % self.rng.randrange(6)
+        self.history.append(Written(self.node.write(producer_id, key=key), producer_id, None, key))
+
+    def end(self) -> None:
+        producer_id, committed = self.rng.choice(PRODUCERS), self.rng.random() < 0.5
+        self.history.append(Written(self.node.end(producer_id, committed=committed), producer_id, committed, None))
+
+    def replicate(self) -> None:
+        self.high_watermark = self.rng.randint(self.high_watermark, self.node.log.log_end_offset)
+
+    def truncate(self) -> None:
+        log = self.node.log
+        offset = self.rng.randint(self.high_watermark, log.log_end_offset)
+        if offset > log.log_start_offset:
+            log.truncate_to(offset)
+            self.history = [one for one in self.history if one.offset < offset]
+
+    def flush(self) -> None:
+        self.node.logs.write_high_watermarks({KEY: self.high_watermark})
+        self.node.flush()
+
+    def shorten(self) -> None:
+        """By compaction, in the middle of which the node may die; or at the start."""
+        node = self.node
+        self.flush()
+        if not self.compacts:
+            node.log.advance_start(self.rng.randint(0, self.high_watermark))
+            return
+        dies = self.rng.random() < 0.3
+        if dies:
+            node.storage.die_after(self.rng.randrange(30), self.rng)
+        with contextlib.suppress(NodeDied):
+            node.cleaner.clean(lambda key: self.high_watermark)
+            node.settle()
+        if dies:
+            self.crash()
+
+    def crash(self) -> None:
+        node, durable = self.node, self.node.log.persisted_end_offset
+        node.die("torn" if self.rng.random() < 0.7 else "process", self.rng.randrange(1000))
+        node.open()
+        # What was not durable may be gone, and what was cut off may be back.
+        self.history = [one for one in self.history if one.offset < durable]
+        self.history += [one for one in scanned(batches(node.log)) if one.offset >= durable]
+        self.high_watermark = min(max(self.high_watermark, node.log.log_start_offset), node.log.log_end_offset)
+
+    def restart(self) -> None:
+        """Cleanly; meanwhile an index may come to harm."""
+        node = self.node
+        node.stop(self.high_watermark)
+        if indexes := node.files(".txnindex"):
+            path = self.rng.choice(indexes)
+            data = node.storage.read(path)
+            harmed = self.rng.choice((data, None, data[:-34], data[:-5], bytes(len(data)), data + data))
+            if harmed is None:
+                node.storage.remove(path)
+            elif harmed != data:
+                node.storage.write_atomically(path, harmed)
+        node.open()
+
+    def check(self) -> None:
+        log, high_watermark = self.node.log, self.high_watermark
+        present, start = scanned(batches(log)), log.log_start_offset
+        stable = log.last_stable_offset(high_watermark)
+        # The two differ only for a transaction whose first records are gone.
+        assert stable_offset(self.history, high_watermark, start) <= stable <= stable_offset(present, high_watermark, start)
+        committed = {offset: key for offset, key in committed_records(self.history).items() if start <= offset < stable}
+        offset = self.rng.randint(start, max(start, stable))
+        read = [record.offset for record in read_committed(log, offset, stable, self.rng.choice((1, 200, 10_000)))]
+        assert read == [one.offset for one in present if one.offset >= offset and one.key and one.offset in committed]
+        newest = {key: offset for offset, key in committed.items()}
+        needed = set(newest.values()) if self.compacts else set(committed)
+        assert needed <= {one.offset for one in present if one.key}
+
+
+def play(seed: int) -> None:
+    run = Run(seed)
+    weights = {run.write: 30, run.end: 20, run.replicate: 10, run.truncate: 2, run.flush: 2, run.shorten: 3}
+    weights |= {run.crash: 2, run.restart: 2}
+    for act in run.rng.choices(list(weights), list(weights.values()), k=200):
+        act()
+        if act not in (run.write, run.end):
+            run.check()
+    assert run.node.failures == []
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_a_consumer_sees_what_a_scan_finds(seed: int) -> None:
+    play(seed)
+
+
+@pytest.mark.soak
+def test_with_more_seeds() -> None:
+    for seed in range(12, 400):
+        play(seed)

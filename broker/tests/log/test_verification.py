@@ -1,0 +1,91 @@
+"""The guard of a transaction's first write: what takes it away, and the sequence numbers that it allows."""
+
+import pytest
+from tinykraft.log.verification import GUARDS_MAX, ONGOING, VerificationGuard, Verifications
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.record.builder import build_batch
+
+from .test_transactions import outcome
+from .transactional import Node
+
+
+def start(node: Node, epoch: int = 0, sequence: int = 0, *, version: int = 0) -> VerificationGuard:
+    return node.log.producers.start_verification(7, epoch, sequence, supports_epoch_bump=version == 2, now_ms=0)
+
+
+def write(node: Node, guard: VerificationGuard, epoch: int = 0, sequence: int = 0) -> ErrorCode:
+    batch = build_batch([(b"k", b"v")], 5, producer_id=7, producer_epoch=epoch, base_sequence=sequence, transactional=True)
+    return outcome(lambda: node.log.append_as_leader(batch, 0, 5, guard))
+
+
+def test_only_the_first_write_has_to_ask() -> None:
+    node = Node()
+    first, second = start(node), start(node, sequence=1)
+    assert first is second is not ONGOING
+    assert [write(node, first), write(node, second, sequence=1)] == [ErrorCode.NONE] * 2
+    assert start(node, sequence=2) is ONGOING
+    assert start(node, epoch=1) is not ONGOING
+
+
+def test_a_marker_takes_the_guard_away_and_a_new_one_is_another() -> None:
+    node = Node()
+    guard = start(node)
+    node.end(7, committed=False)
+    fresh = start(node)
+    assert [write(node, guard), write(node, fresh)] == [ErrorCode.INVALID_TXN_STATE, ErrorCode.NONE]
+
+
+def test_a_transaction_that_was_open_must_still_be_at_the_append() -> None:
+    node = Node()
+    write(node, start(node))
+    guard = start(node, sequence=1)
+    node.end(7, committed=True)
+    assert write(node, guard, sequence=1) is ErrorCode.INVALID_TXN_STATE
+    assert write(node, guard) is ErrorCode.NONE, "a duplicate is answered, and not written"
+    assert node.log.log_end_offset == 2
+
+
+@pytest.mark.parametrize(("marker_epoch", "expected"), [(1, ErrorCode.NONE), (2, ErrorCode.INVALID_PRODUCER_EPOCH)])
+def test_in_version_2_the_marker_of_the_transaction_before_leaves_the_guard(marker_epoch: int, expected: ErrorCode) -> None:
+    node = Node()
+    node.write(7)
+    guard = start(node, epoch=1, version=2)
+    node.end(7, committed=True, epoch=marker_epoch, version=2)
+    assert write(node, guard, epoch=1) is expected
+
+
+def test_a_stale_epoch_is_refused_before_anybody_is_asked() -> None:
+    node = Node()
+    node.write(7, epoch=3)
+    with pytest.raises(KafkaError, match="stale epoch 2, the current one is 3"):
+        start(node, epoch=2)
+
+
+def test_a_later_batch_does_not_overtake_one_that_is_retried() -> None:
+    node = Node()
+    start(node, sequence=6)
+    start(node, sequence=5)
+    guard = start(node, sequence=6)
+    found = [write(node, guard, sequence=sequence) for sequence in (6, 5, 6)]
+    assert found == [ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.NONE, ErrorCode.NONE]
+
+
+def test_a_new_epoch_has_its_own_lowest_sequence_number() -> None:
+    node = Node()
+    start(node, sequence=0)
+    assert write(node, start(node, epoch=1, sequence=4), epoch=1, sequence=4) is ErrorCode.NONE
+
+
+def test_in_version_2_an_unknown_producer_begins_at_0() -> None:
+    node = Node()
+    assert write(node, start(node, sequence=4, version=2), sequence=4) is ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
+    assert write(node, start(node, version=2)) is ErrorCode.NONE
+
+
+def test_guards_that_nobody_uses_expire_and_are_bounded() -> None:
+    verifications = Verifications()
+    for number in range(GUARDS_MAX + 2):
+        verifications.start(number, 0, 0, supports_epoch_bump=False, now_ms=number)
+    assert list(verifications.guards) == list(range(2, GUARDS_MAX + 2))
+    verifications.expire(GUARDS_MAX)
+    assert list(verifications.guards) == [GUARDS_MAX + 1]
