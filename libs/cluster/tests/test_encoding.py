@@ -5,22 +5,29 @@ import json
 import pytest
 from tinykraft_cluster.changes import BrokerStopped, Change, IsrChanged, LeaderChanged, MemberJoined
 from tinykraft_cluster.encoding import change_of, cluster_of, plain
-from tinykraft_cluster.values import Broker, Cluster, Group, Member, Partition, Position, Quorum, Voter
+from tinykraft_cluster.values import Broker, Cluster, Group, Member, Partition, Position, Quorum, Transaction, Voter
 
 MEMBER = Member("reader-1", "reader", "/127.0.0.1", (("orders", 0), ("orders", 1)))
 CLUSTER = Cluster(
     "id",
     {1: Broker(1, "localhost", 9092, fenced=False, answers=True), 2: Broker(2, "localhost", 9093, fenced=True, hangs=True)},
     Quorum(1, 3, (Voter(1, 70, 0), Voter(2, 60, 10))),
-    {("orders", 0): Partition("orders", 0, None, 5, (1, 2), (1,), (2,), 0, 12)},
-    {"readers": Group("readers", "Stable", 1, (MEMBER,), (Position("readers", "orders", 0, 3, 12, "reader-1", None, 1.5),))},
+    {("orders", 0): Partition("orders", 0, None, 5, (1, 2), (1,), (2,), 0, 12, "id", 9)},
+    {"readers": Group("readers", "Stable", 1, (MEMBER,), (Position("readers", "orders", 0, 3, 12, "reader-1", None, 1.5, 1),))},
     groups_complete=True,
+    transactions={"writer": Transaction("writer", "Ongoing", 1, 7, 2, 1000, 60_000, (("orders", 0),))},
+    transactions_complete=True,
 )
 
 
 @pytest.mark.parametrize("cluster", [CLUSTER, Cluster()])
 def test_a_cluster(cluster: Cluster) -> None:
     assert cluster_of(json.loads(json.dumps(cluster, default=plain))) == cluster
+
+
+def test_a_cluster_that_was_written_without_transactions() -> None:
+    found = cluster_of(["id", None, True, [], [["orders", 0, 1, 5, [1], [1], [], 0, 12, "id"]], []])
+    assert (found.transactions, found.transactions_complete, found.partitions["orders", 0].last_stable) == ({}, False, None)
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ from typing import Any
 
 from tinykraft_cluster import changes
 from tinykraft_cluster.changes import Change
-from tinykraft_cluster.values import Broker, Cluster, Group, Member, Partition, Position, Quorum, Voter
+from tinykraft_cluster.values import Broker, Cluster, Group, Member, Partition, Position, Quorum, Transaction, Voter
 
 Json = Any
 # Most of a look is as it was in the last one, and need not be made again.
@@ -23,15 +23,17 @@ KINDS: dict[str, type[Change]] = {kind.__name__: kind for kind in Change.__args_
 def plain(value: object) -> Json:
     """The fields in order; JSON has no keys that are pairs, and a change says what it is."""
     if isinstance(value, Cluster):
-        maps = (tuple(one.values()) for one in (value.brokers, value.partitions, value.groups))
-        return (value.cluster_id, value.quorum, value.groups_complete, *maps)
+        maps = (tuple(one.values()) for one in (value.brokers, value.partitions, value.groups, value.transactions))
+        return (value.cluster_id, value.quorum, value.groups_complete, *maps, value.transactions_complete)
     fields = tuple(vars(value).values())
     return (type(value).__name__, *fields) if type(value).__name__ in KINDS else fields
 
 
 def cluster_of(found: Json) -> Cluster:
     try:
-        cluster_id, quorum, groups_complete, brokers, partitions, groups = found
+        cluster_id, quorum, groups_complete, brokers, partitions, groups, *later = found
+        # An earlier release has written nothing about transactions.
+        transactions, transactions_complete = later or ([], False)
         return Cluster(
             cluster_id,
             {one[0]: Broker(*one) for one in brokers},
@@ -42,6 +44,8 @@ def cluster_of(found: Json) -> Cluster:
             },
             {one[0]: _group(*one) for one in groups},
             groups_complete,
+            {one[0]: Transaction(*one) for one in _frozen(transactions)},
+            transactions_complete,
         )
     except (TypeError, ValueError, LookupError) as error:
         raise ValueError(f"this is no cluster: {error}") from error

@@ -4,6 +4,9 @@
 decoded again. A broker that does not answer within ANSWER_SECONDS is shown as such, and leaves a gap where only it knows
 something. A watch does not wait for it: until then the last answer counts.
 
+A cluster without `__transaction_state` is asked nothing about transactions. In another one, the last stable offsets are asked for
+when a log has grown or is held back, and a coordinator's transactions when its log has grown or one is open.
+
 The lag in seconds is the age of the first uncommitted record, read from the partition's leader. Ends that are remembered from
 earlier looks would cost no request, but a first look would have none, and a console that was restarted would show too little.
 """
@@ -25,12 +28,14 @@ from tinykraft_cluster import picture, questions
 from tinykraft_cluster.connection import Connection
 from tinykraft_cluster.conversation import Address, Conversation, Newest, NoAnswer, Question
 from tinykraft_cluster.memory import Memory
-from tinykraft_cluster.picture import OFFSETS_TOPIC, Report
-from tinykraft_cluster.questions import EARLIEST, LATEST, NO_NAMES, Coordinated, Names, Overview
+from tinykraft_cluster.picture import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, Report
+from tinykraft_cluster.questions import EARLIEST, LATEST, NO_NAMES, READ_COMMITTED, Coordinated, Names, Overview
 from tinykraft_cluster.record_times import Place, record_times
-from tinykraft_cluster.values import METADATA_LAG_MAX, Broker, Cluster, Quorum, TopicPartition
+from tinykraft_cluster.skips import Skips
+from tinykraft_cluster.transactions import NONE_OPEN, Opened, open_transactions
+from tinykraft_cluster.values import METADATA_LAG_MAX, Broker, Cluster, Partition, Quorum, TopicPartition
 
-__all__ = ["ANSWER_SECONDS", "OFFSETS_TOPIC", "NoAnswer", "Watch", "address_of", "look"]
+__all__ = ["ANSWER_SECONDS", "OFFSETS_TOPIC", "TRANSACTIONS_TOPIC", "NoAnswer", "Watch", "address_of", "look"]
 
 # What is shown of a broker that hangs is as old as this.
 ANSWER_SECONDS = 1.0
@@ -79,6 +84,7 @@ class Watch:
         # When records were written, in ms; None for those that cannot be read.
         self._times: dict[int, Newest[dict[Place, int | None]]] = defaultdict(Newest)
         self._written: dict[Place, int | None] = {}
+        self._skips = Skips()
         self._memory = Memory()
         self._looked_at = -math.inf
         # When everything was last asked for, and the metadata of that time.
@@ -93,6 +99,7 @@ class Watch:
         questions_asked: tuple[Newest[Any], ...] = (self._quorum, *self._reports.values(), *self._times.values())
         for one in questions_asked:
             one.close()
+        self._skips.close()
         for conversation in (*self._conversations.values(), self._quorum_guide):
             if conversation is not None:
                 conversation.close()
@@ -106,7 +113,11 @@ class Watch:
         reports = await self._ask_each(seen)
         partitions = self._memory.of(picture.with_offsets, seen, *reports)
         behind = self._memory.of(picture.next_records, partitions, *reports)
-        ages = await self._ages(seen, behind) if behind and self._with_seconds else NO_AGES
+        if picture.knows_transactions(seen):
+            await self._wait(self._skips.ask(behind, partitions, lambda node_id: self._to(seen.brokers[node_id])))
+        skips = self._skips.known()
+        ages = await self._ages(seen, partitions, behind, skips) if behind and self._with_seconds else NO_AGES
+        groups = self._memory.of(picture.with_groups, partitions, ages, *reports)
         self._looked_at = time.monotonic()
         answered = {report.node_id for report in reports}
         return Cluster(
@@ -117,8 +128,10 @@ class Watch:
             },
             self._quorum.answer,
             partitions,
-            self._memory.of(picture.with_groups, partitions, ages, *reports),
+            picture.with_skips(groups, partitions, skips) if skips else groups,
             self._memory.of(picture.has_all_groups, partitions, *reports),
+            self._memory.of(picture.with_transactions, partitions, *reports),
+            self._memory.of(picture.has_all_transactions, partitions, *reports),
         )
 
     # Asking.
@@ -187,7 +200,8 @@ class Watch:
             asked = []
         for node_id, broker in seen.brokers.items():
             newest = self._reports[node_id]
-            question = _report(node_id, self._memory.of(picture.led_by, node_id, seen), newest.answer, with_starts=asks_all)
+            led = self._memory.of(picture.led_by, node_id, seen)
+            question = _report(node_id, led, newest.answer, asks_all=asks_all, with_transactions=picture.knows_transactions(seen))
             task = newest.ask(partial(self._to(broker).ask, question))
             # One that is known to hang is asked again, but only a first look waits for it.
             if not newest.hangs or self._patience is None:
@@ -216,8 +230,17 @@ class Watch:
         if asked:
             await asyncio.wait(asked, timeout=self._patience)
 
-    async def _ages(self, seen: Overview, wanted: dict[int, list[Place]]) -> dict[Place, float]:
-        """How many seconds ago records were written. What is known already is not read again."""
+    async def _ages(
+        self,
+        seen: Overview,
+        partitions: Mapping[TopicPartition, Partition],
+        behind: dict[int, list[Place]],
+        skips: Mapping[Place, int],
+    ) -> dict[Place, float]:
+        """How many seconds ago the next record at each place was written. What is known already is not read again."""
+        after_skips = {place: (place[0], skips.get(place, place[1])) for places in behind.values() for place in places}
+        records = {place: record for place, record in after_skips.items() if record[1] < (partitions[record[0]].log_end or 0)}
+        wanted = {leader: [records[place] for place in places if place in records] for leader, places in behind.items()}
         asked = []
         for leader, places in wanted.items():
             new = [place for place in places if place not in self._written]
@@ -230,16 +253,30 @@ class Watch:
             place: self._written.get(place) for places in wanted.values() for place in places if place in self._written
         }
         now_ms = time.time() * 1000
-        return {place: max(0.0, (now_ms - at) / 1000) for place, at in self._written.items() if at is not None}
+        times = {place: self._written.get(record) for place, record in records.items()}
+        return {place: max(0.0, (now_ms - at) / 1000) for place, at in times.items() if at is not None}
 
 
-def _report(node_id: int, led: tuple[TopicPartition, ...], last: Report | None, *, with_starts: bool) -> Question[Report]:
-    """Without `with_starts` those of the last report are used again, if it has all of them."""
+def _report(
+    node_id: int, led: tuple[TopicPartition, ...], last: Report | None, *, asks_all: bool, with_transactions: bool
+) -> Question[Report]:
+    """Without `asks_all`, what can hardly have changed is taken from the last report."""
+    known = None if asks_all else last
 
     async def log_starts(connection: Connection) -> Mapping[TopicPartition, int]:
-        if not with_starts and last is not None and last.starts.keys() == set(led):
-            return last.starts
+        if known is not None and known.starts.keys() == set(led):
+            return known.starts
         return await questions.offsets(connection, led, EARLIEST)
+
+    async def last_stable(connection: Connection, ends: Mapping[TopicPartition, int]) -> Mapping[TopicPartition, int] | None:
+        if known is not None and known.stable == ends:
+            return known.stable
+        return await questions.offsets(connection, led, LATEST, READ_COMMITTED)
+
+    async def opened(connection: Connection, ends: Mapping[TopicPartition, int]) -> Opened:
+        logs = [key for key in led if key[0] == TRANSACTIONS_TOPIC]
+        is_quiet = known is not None and known.opened is NONE_OPEN and all(known.ends.get(one) == ends.get(one) for one in logs)
+        return NONE_OPEN if is_quiet or not logs else await open_transactions(connection, node_id)
 
     async def ask(connection: Connection) -> Report:
         starts, ends, (names, groups) = await asyncio.gather(
@@ -247,7 +284,9 @@ def _report(node_id: int, led: tuple[TopicPartition, ...], last: Report | None, 
             questions.offsets(connection, led, LATEST),
             _groups(connection, NO_NAMES if last is None else last.names),
         )
-        return connection.memory.of(Report, node_id, starts, ends, names, groups)
+        # After the ends: a last stable offset from before them would seem to be held back in every log that grows.
+        more = await asyncio.gather(last_stable(connection, ends), opened(connection, ends)) if with_transactions else ()
+        return connection.memory.of(Report, node_id, starts, ends, names, groups, *more)
 
     return ask
 

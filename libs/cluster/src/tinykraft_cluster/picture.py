@@ -6,21 +6,30 @@ from functools import lru_cache
 
 from tinykraft_cluster.questions import Coordinated, Names, Overview
 from tinykraft_cluster.record_times import Place
-from tinykraft_cluster.values import Group, Partition, Position, TopicPartition
+from tinykraft_cluster.transactions import NONE_OPEN, Opened
+from tinykraft_cluster.values import Group, Partition, Position, TopicPartition, Transaction
 
 OFFSETS_TOPIC = "__consumer_offsets"
+TRANSACTIONS_TOPIC = "__transaction_state"
 PARTITIONS_REMEMBERED = 4096
 
 
 @dataclass(frozen=True)
 class Report:
-    """What only one broker knows. `groups` is None while it loads them."""
+    """What only one broker knows. `groups` is None while it loads them. `stable` is None where it is the same as `ends`."""
 
     node_id: int
     starts: Mapping[TopicPartition, int]
     ends: Mapping[TopicPartition, int]
     names: Names
     groups: tuple[Coordinated, ...] | None
+    stable: Mapping[TopicPartition, int] | None = None
+    opened: Opened = NONE_OPEN
+
+
+def knows_transactions(seen: Overview) -> bool:
+    """Whether there can be any: the first transactional producer makes a cluster create this topic."""
+    return (TRANSACTIONS_TOPIC, 0) in seen.partitions
 
 
 def led_by(node_id: int, seen: Overview) -> tuple[TopicPartition, ...]:
@@ -33,21 +42,43 @@ def with_offsets(seen: Overview, *reports: Report) -> dict[TopicPartition, Parti
     found = {}
     for key, one in sorted(seen.partitions.items()):
         report = by_node.get(one.leader)
-        found[key] = one if report is None else _with_range(one, report.starts.get(key), report.ends.get(key))
+        if report is None:
+            found[key] = one
+        else:
+            stable = report.ends if report.stable is None else report.stable
+            found[key] = _with_range(one, report.starts.get(key), report.ends.get(key), stable.get(key))
     return found
 
 
 @lru_cache(PARTITIONS_REMEMBERED)
-def _with_range(partition: Partition, log_start: int | None, log_end: int | None) -> Partition:
+def _with_range(partition: Partition, log_start: int | None, log_end: int | None, last_stable: int | None) -> Partition:
     """Most partitions are as they were in the last look. They stay the same objects, which are quick to compare."""
-    return replace(partition, log_start=log_start, log_end=log_end)
+    # The last stable offset was read after the end, and may have passed it since.
+    last_stable = None if last_stable is None or log_end is None else min(last_stable, log_end)
+    return replace(partition, log_start=log_start, log_end=log_end, last_stable=last_stable)
 
 
 def has_all_groups(partitions: Mapping[TopicPartition, Partition], *reports: Report) -> bool:
     """Whether every coordinator has told its groups, and knew that it is one: it had an end for its partition."""
-    ends = {report.node_id: report.ends for report in reports if report.groups is not None}
-    coordinated = {key: one.leader for key, one in partitions.items() if one.topic == OFFSETS_TOPIC}
+    return _is_covered(partitions, OFFSETS_TOPIC, [report for report in reports if report.groups is not None])
+
+
+def has_all_transactions(partitions: Mapping[TopicPartition, Partition], *reports: Report) -> bool:
+    """The same for the coordinators of transactions."""
+    return _is_covered(partitions, TRANSACTIONS_TOPIC, [report for report in reports if report.opened.is_complete])
+
+
+def _is_covered(partitions: Mapping[TopicPartition, Partition], topic: str, reports: list[Report]) -> bool:
+    ends = {report.node_id: report.ends for report in reports}
+    coordinated = {key: one.leader for key, one in partitions.items() if one.topic == topic}
     return all(leader in ends and key in ends[leader] for key, leader in coordinated.items())
+
+
+def with_transactions(partitions: Mapping[TopicPartition, Partition], *reports: Report) -> dict[str, Transaction]:
+    """Without those of a broker that has hung, and does not know yet that it coordinates nothing."""
+    coordinators = {one.leader for one in partitions.values() if one.topic == TRANSACTIONS_TOPIC}
+    found = [one for report in reports if report.node_id in coordinators for one in report.opened.transactions]
+    return {one.transactional_id: one for one in sorted(found, key=lambda one: one.transactional_id)}
 
 
 def next_records(partitions: Mapping[TopicPartition, Partition], *reports: Report) -> dict[int, list[Place]]:
@@ -78,6 +109,21 @@ def with_groups(
         group.group_id: _group(group, report.node_id, partitions, ages) for report in ordered for group in report.groups or ()
     }
     return dict(sorted(found.items()))
+
+
+def with_skips(
+    groups: Mapping[str, Group], partitions: Mapping[TopicPartition, Partition], skips: Mapping[Place, int]
+) -> dict[str, Group]:
+    """`skips`: for places of `next_records` with markers or aborted records, the offset after these."""
+
+    def skipping(one: Position) -> Position:
+        partition = partitions.get((one.topic, one.partition))
+        if partition is None or one.committed is None or (place := _next_record(partition, one.committed)) not in skips:
+            return one
+        one = replace(one, skipped=skips[place] - place[1])
+        return replace(one, seconds_behind=0.0) if one.lag == 0 else one
+
+    return {name: replace(group, positions=tuple(map(skipping, group.positions))) for name, group in groups.items()}
 
 
 def _group(

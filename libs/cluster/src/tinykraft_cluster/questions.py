@@ -48,6 +48,7 @@ from tinykraft_cluster.values import Broker, Member, Partition, Quorum, TopicPar
 METADATA_TOPIC = "__cluster_metadata"
 LATEST, EARLIEST = -1, -2
 CONSUMER = -1
+READ_UNCOMMITTED, READ_COMMITTED = 0, 1
 # The newest version that names topics, not their ids.
 OFFSET_FETCH_VERSION = 9
 NEWER_PROTOCOL = "consumer"
@@ -167,20 +168,25 @@ async def quorum(connection: Connection) -> Quorum:
     return Quorum(found.leader_id, found.leader_epoch, tuple(sorted(voters, key=lambda voter: voter.node_id)))
 
 
-async def offsets(connection: Connection, partitions: Sequence[TopicPartition], timestamp: int) -> dict[TopicPartition, int]:
-    """The first offset (EARLIEST) or the high watermark (LATEST) of partitions that this broker leads."""
+async def offsets(
+    connection: Connection, partitions: Sequence[TopicPartition], timestamp: int, isolation: int = READ_UNCOMMITTED
+) -> dict[TopicPartition, int]:
+    """The first offset (EARLIEST) or the high watermark (LATEST) of partitions that this broker leads.
+
+    With READ_COMMITTED the latest one is the last stable offset.
+    """
     if not partitions:
         return {}
-    request = connection.memory.of(_offsets_request, partitions, timestamp)
+    request = connection.memory.of(_offsets_request, partitions, timestamp, isolation)
     return connection.memory.of(_offsets, await connection.ask(request, ListOffsetsResponse))
 
 
-def _offsets_request(partitions: Sequence[TopicPartition], timestamp: int) -> ListOffsetsRequest:
+def _offsets_request(partitions: Sequence[TopicPartition], timestamp: int, isolation: int) -> ListOffsetsRequest:
     asked: Mapping[str, list[ListOffsetsPartition]] = defaultdict(list)
     for name, index in partitions:
         asked[name].append(ListOffsetsPartition(partition_index=index, timestamp=timestamp))
     topics = [ListOffsetsTopic(name=name, partitions=parts) for name, parts in asked.items()]
-    return ListOffsetsRequest(replica_id=CONSUMER, topics=topics)
+    return ListOffsetsRequest(replica_id=CONSUMER, isolation_level=isolation, topics=topics)
 
 
 def _offsets(response: ListOffsetsResponse) -> dict[TopicPartition, int]:

@@ -2,22 +2,24 @@
 
 These are questions to the partition's leader. What one question reads is bounded: by READ_BYTES_MAX on the wire, and for each
 batch by BATCH_BYTES_MAX when decompressed and BATCH_RECORDS_MAX. A batch beyond that, or a damaged one, becomes `Unreadable`.
-Markers of transactions are left out, as consumers do; compaction leaves gaps as well.
+Markers of transactions are left out unless they are asked for; compaction leaves gaps as well.
 """
 
 from collections import deque
-from collections.abc import AsyncIterator, Iterator
-from dataclasses import dataclass
+from collections.abc import AsyncIterator, Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from enum import StrEnum
 
 from tinykraft_wire.client.retriable import error_of
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
-from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
+from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData
 from tinykraft_wire.record.batch import BatchHeader, iter_batches
+from tinykraft_wire.record.markers import read_marker
 from tinykraft_wire.record.records import Record, iter_records
 
 from tinykraft_cluster.connection import Connection
-from tinykraft_cluster.questions import EARLIEST, LATEST, offsets
-from tinykraft_cluster.record_times import FETCH_VERSION
+from tinykraft_cluster.questions import EARLIEST, LATEST, READ_COMMITTED, READ_UNCOMMITTED, offsets
+from tinykraft_cluster.record_times import FETCH_VERSION, batches_of, bytes_of
 from tinykraft_cluster.values import TopicPartition
 
 FETCH_BYTES = 1 << 20
@@ -39,30 +41,72 @@ class Unreadable:
 
 
 @dataclass(frozen=True)
+class Marker:
+    """The end of a producer's transaction in this partition."""
+
+    offset: int
+    timestamp: int
+    producer_id: int
+    committed: bool
+
+
+class Outcome(StrEnum):
+    """Of a record's transaction. UNKNOWN: it is after the last stable offset, and more than READ_BYTES_MAX before its marker."""
+
+    COMMITTED = "committed"
+    ABORTED = "aborted"
+    OPEN = "open"
+    UNKNOWN = "unknown"
+
+
+@dataclass(frozen=True)
 class Excerpt:
-    """Records in the order of the log, and the range of offsets that the partition has."""
+    """Records in the order of the log, and the range of offsets that the partition has.
+
+    The other fields, and markers among the records, come only with `with_transactions`. `producers` and `outcomes` are by offset,
+    for the records of transactions.
+    """
 
     log_start: int
     log_end: int
-    records: tuple[Record | Unreadable, ...]
+    records: tuple[Record | Unreadable | Marker, ...]
+    last_stable: int | None = None
+    producers: Mapping[int, int] = field(default_factory=dict)
+    outcomes: Mapping[int, Outcome] = field(default_factory=dict)
 
 
-async def before(connection: Connection, partition: TopicPartition, offset: int | None, count: int) -> Excerpt:
+_Found = deque[tuple[Record | Unreadable | Marker, BatchHeader]]
+
+
+async def before(
+    connection: Connection, partition: TopicPartition, offset: int | None, count: int, *, with_transactions: bool = False
+) -> Excerpt:
     """The last `count` records before this offset, or before the end of the log. Fewer when they are large. KafkaError."""
     log_start, log_end = await _range(connection, partition)
     end = log_end if offset is None else max(log_start, min(offset, log_end))
     size, is_narrowed = count, False
-    found: deque[Record | Unreadable] = deque(maxlen=count)
+    found: _Found = deque(maxlen=count)
     for _ in range(RANGES_MAX):
         start = max(log_start, end - size)
         found.clear()
-        if not await _collect(connection, partition, range(start, end), found):
+        if not await _collect(connection, partition, range(start, end), found, with_markers=with_transactions):
             size, is_narrowed = max(1, size // NARROWER), True
         elif len(found) >= count or start == log_start or is_narrowed:
             break
         else:
             size *= WIDER
-    return Excerpt(log_start, log_end, tuple(found))
+    excerpt = Excerpt(log_start, log_end, tuple(one for one, _ in found))
+    if not with_transactions:
+        return excerpt
+    last_stable = min(log_end, await _offset(connection, partition, LATEST, READ_COMMITTED))
+    batches = {one.offset: header for one, header in found if header.is_transactional and not header.is_control}
+    outcomes = await _outcomes(connection, partition, set(batches.values()), range(last_stable, log_end))
+    return replace(
+        excerpt,
+        last_stable=last_stable,
+        producers={at: header.producer_id for at, header in batches.items()},
+        outcomes={at: outcomes[header] for at, header in batches.items()},
+    )
 
 
 async def offset_at(connection: Connection, partition: TopicPartition, timestamp_ms: int) -> int | None:
@@ -84,25 +128,54 @@ async def _range(connection: Connection, partition: TopicPartition) -> tuple[int
     return await _offset(connection, partition, EARLIEST), await _offset(connection, partition, LATEST)
 
 
-async def _offset(connection: Connection, partition: TopicPartition, timestamp: int) -> int:
+async def _offset(connection: Connection, partition: TopicPartition, timestamp: int, isolation: int = READ_UNCOMMITTED) -> int:
     """KafkaError when this broker does not lead the partition."""
-    found = await offsets(connection, [partition], timestamp)
+    found = await offsets(connection, [partition], timestamp, isolation)
     if partition not in found:
         raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
     return found[partition]
 
 
-async def _collect(connection: Connection, partition: TopicPartition, wanted: range, found: deque[Record | Unreadable]) -> bool:
+async def _collect(
+    connection: Connection, partition: TopicPartition, wanted: range, found: _Found, *, with_markers: bool
+) -> bool:
     """Whether all of the range was read."""
     reached = wanted.start
     async for header, batch in _batches(connection, partition, wanted):
-        if header.base_offset < wanted.stop:
-            found.extend(one for one in _open(header, batch) if wanted.start <= _last(one) and one.offset < wanted.stop)
+        if header.base_offset < wanted.stop and (with_markers or not header.is_control):
+            found.extend((one, header) for one in _open(header, batch) if wanted.start <= _last(one) and one.offset < wanted.stop)
         reached = header.next_offset
     return reached >= wanted.stop
 
 
-def _last(one: Record | Unreadable) -> int:
+async def _outcomes(
+    connection: Connection, partition: TopicPartition, batches: set[BatchHeader], unstable: range
+) -> dict[BatchHeader, Outcome]:
+    """Before the last stable offset the leader names the aborted transactions. After it only their markers tell."""
+    found: dict[BatchHeader, Outcome] = {}
+    for wanted in sorted(batches):
+        if wanted.base_offset < unstable.start and wanted not in found:
+            for header, is_aborted in batches_of(await _fetch(connection, partition, wanted.base_offset, READ_COMMITTED)):
+                if header in batches:
+                    found[header] = Outcome.ABORTED if is_aborted else Outcome.COMMITTED
+    left = {header for header in batches if header.base_offset in unstable}
+    reached = min((header.base_offset for header in left), default=unstable.stop)
+    async for header, batch in _batches(connection, partition, range(reached, unstable.stop)):
+        reached = header.next_offset
+        if (marker := read_marker(batch, header)) is not None:
+            ended = {one for one in left if one.producer_id == header.producer_id and one.base_offset < header.base_offset}
+            found |= dict.fromkeys(ended, Outcome.COMMITTED if marker.committed else Outcome.ABORTED)
+            left -= ended
+        if not left:
+            break
+    for header in left:
+        # The transaction that holds the last stable offset is open, however far the log goes on.
+        if reached >= unstable.stop or header.base_offset == unstable.start:
+            found[header] = Outcome.OPEN
+    return dict.fromkeys(batches, Outcome.UNKNOWN) | found
+
+
+def _last(one: Record | Unreadable | Marker) -> int:
     return one.last if isinstance(one, Unreadable) else one.offset
 
 
@@ -112,7 +185,7 @@ async def _batches(
     """The batches with these offsets, until READ_BYTES_MAX are read. Where the last offsets are missing, the batch after them."""
     position, left = wanted.start, READ_BYTES_MAX
     while position < wanted.stop and left > 0:
-        records = await _fetch(connection, partition, position)
+        records = bytes_of(await _fetch(connection, partition, position))
         before_this = position
         for header, batch in iter_batches(records):
             yield header, batch
@@ -124,23 +197,27 @@ async def _batches(
         left -= len(records)
 
 
-async def _fetch(connection: Connection, partition: TopicPartition, offset: int) -> bytes | bytearray | memoryview:
+async def _fetch(
+    connection: Connection, partition: TopicPartition, offset: int, isolation: int = READ_UNCOMMITTED
+) -> PartitionData:
     asked = FetchPartition(partition=partition[1], fetch_offset=offset, partition_max_bytes=FETCH_BYTES)
-    request = FetchRequest(max_bytes=FETCH_BYTES, topics=[FetchTopic(topic=partition[0], partitions=[asked])])
+    topics = [FetchTopic(topic=partition[0], partitions=[asked])]
+    request = FetchRequest(max_bytes=FETCH_BYTES, isolation_level=isolation, topics=topics)
     response = await connection.ask(request, FetchResponse, version_max=FETCH_VERSION)
     answer = response.responses[0].partitions[0]
     if answer.error_code != ErrorCode.NONE:
         raise KafkaError(error_of(answer.error_code))
-    return answer.records if isinstance(answer.records, bytes | bytearray | memoryview) else b""
+    return answer
 
 
-def _open(header: BatchHeader, batch: memoryview) -> Iterator[Record | Unreadable]:
-    if header.is_control:
-        return
+def _open(header: BatchHeader, batch: memoryview) -> Iterator[Record | Unreadable | Marker]:
     if header.records_count > BATCH_RECORDS_MAX:
         yield Unreadable(header.base_offset, header.last_offset, f"{header.records_count} records in one batch")
         return
     try:
-        yield from list(iter_records(batch, header, BATCH_BYTES_MAX))
+        if not header.is_control:
+            yield from list(iter_records(batch, header, BATCH_BYTES_MAX))
+        elif (marker := read_marker(batch, header)) is not None:
+            yield Marker(header.base_offset, header.max_timestamp, header.producer_id, marker.committed)
     except KafkaError as error:
         yield Unreadable(header.base_offset, header.last_offset, str(error))

@@ -1,4 +1,4 @@
-"""A cluster at a moment: brokers, quorum, partitions, groups. Immutable, and without a word on how it was read.
+"""A cluster at a moment: brokers, quorum, partitions, groups, transactions. Immutable, and without a word on how it was read.
 
 None stands for what could not be read, such as the offsets of a partition whose leader did not answer.
 """
@@ -54,7 +54,8 @@ class Quorum:
 class Partition:
     """`log_end` is the high watermark: the end of what consumers can read. `elr` are the eligible leader replicas (KIP-966).
 
-    `topic_id` is another one when a topic was deleted and created again.
+    `topic_id` is another one when a topic was deleted and created again. `last_stable` is the last stable offset: the end for
+    consumers with read_committed.
     """
 
     topic: str
@@ -67,6 +68,12 @@ class Partition:
     log_start: int | None = None
     log_end: int | None = None
     topic_id: str = ""
+    last_stable: int | None = None
+
+    @property
+    def held_back(self) -> int:
+        """How many offsets wait for the end of an open transaction."""
+        return 0 if self.last_stable is None or self.log_end is None else self.log_end - self.last_stable
 
     @property
     def in_sync(self) -> bool:
@@ -88,7 +95,8 @@ class Member:
 class Position:
     """How far a group is in one partition. `committed` is None before the first commit, `member` when nobody is assigned.
 
-    `seconds_behind` is the age of the first uncommitted record.
+    `seconds_behind` is the age of the first uncommitted record. `skipped` counts the markers and aborted records between the
+    committed offset and that record: they are no lag.
     """
 
     group: str
@@ -99,11 +107,12 @@ class Position:
     member: str | None = None
     host: str | None = None
     seconds_behind: float | None = None
+    skipped: int = 0
 
     @property
     def lag(self) -> int | None:
         """None when one of the two is not known. The group may have committed since the end was read."""
-        return None if self.committed is None or self.log_end is None else max(0, self.log_end - self.committed)
+        return None if self.committed is None or self.log_end is None else max(0, self.log_end - self.committed - self.skipped)
 
 
 def total_lag(positions: Iterable[Position]) -> int | None:
@@ -129,8 +138,29 @@ class Group:
 
 
 @dataclass(frozen=True)
+class Transaction:
+    """An open transaction: Ongoing, or about to end. `began_ms` is in milliseconds since the epoch, by its coordinator's clock.
+
+    Once its markers are being written, `partitions` has only those that still lack theirs.
+    """
+
+    transactional_id: str
+    state: str
+    coordinator: int
+    producer_id: int
+    producer_epoch: int
+    began_ms: int | None
+    timeout_ms: int
+    partitions: tuple[TopicPartition, ...] = ()
+
+
+@dataclass(frozen=True)
 class Cluster:
-    """One look. `groups_complete` is False while a coordinator does not answer or loads: groups may be missing then."""
+    """One look. `groups_complete` is False while a coordinator does not answer or loads: groups may be missing then.
+
+    `transactions` are the open ones. `transactions_complete` is False for the same reasons, and when a coordinator cannot list
+    them or has too many.
+    """
 
     cluster_id: str = ""
     brokers: Mapping[int, Broker] = field(default_factory=dict)
@@ -138,6 +168,8 @@ class Cluster:
     partitions: Mapping[TopicPartition, Partition] = field(default_factory=dict)
     groups: Mapping[str, Group] = field(default_factory=dict)
     groups_complete: bool = False
+    transactions: Mapping[str, Transaction] = field(default_factory=dict)
+    transactions_complete: bool = False
 
     @property
     def alive(self) -> tuple[int, ...]:

@@ -1,0 +1,107 @@
+"""What a watch asks about transactions, and coordinators that cannot tell. `tests/conformance` has what it sees."""
+
+import asyncio
+import math
+from collections import Counter
+from collections.abc import Awaitable
+from typing import Any
+
+import pytest
+from tinykraft.testing import BrokerThread
+from tinykraft_cluster import look, transactions
+from tinykraft_cluster.connection import Connection
+from tinykraft_cluster.look import TRANSACTIONS_TOPIC, Watch
+from tinykraft_cluster.memory import Memory
+from tinykraft_cluster.picture import Report, has_all_transactions, with_offsets, with_transactions
+from tinykraft_cluster.questions import NO_NAMES, Overview
+from tinykraft_cluster.transactions import NOT_TOLD, Opened, open_transactions
+from tinykraft_cluster.values import Partition, Transaction
+from tinykraft_wire.client.exchange import RequestUnsupported
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.message import Request, Response
+from tinykraft_wire.protocol.messages import describe_transactions as describing
+from tinykraft_wire.protocol.messages import list_transactions as listing
+from transacting import Transacting
+from waiting import TIMEOUT_SECONDS
+
+
+class Coordinator:
+    """Lists these ids as open, and describes each with its state here; None is an id that has moved to another broker."""
+
+    def __init__(self, states: dict[str, str | None], error: ErrorCode = ErrorCode.NONE) -> None:
+        self.memory, self._states, self._error = Memory(), states, error
+
+    async def ask(self, request: Request, response: type[Response]) -> Response:
+        if self._error == ErrorCode.UNSUPPORTED_VERSION:
+            raise RequestUnsupported("the broker does not support ListTransactions")
+        if isinstance(request, describing.DescribeTransactionsRequest):
+            return describing.DescribeTransactionsResponse(transaction_states=list(map(self._state, request.transactional_ids)))
+        listed = [listing.TransactionState(transactional_id=one, transaction_state="Ongoing") for one in self._states]
+        return listing.ListTransactionsResponse(error_code=self._error, transaction_states=listed)
+
+    def _state(self, name: str) -> describing.TransactionState:
+        state = self._states[name]
+        error = ErrorCode.NONE if state else ErrorCode.NOT_COORDINATOR
+        return describing.TransactionState(error_code=error, transactional_id=name, transaction_state=state or "")
+
+
+def asked(coordinator: Any) -> tuple[list[str], bool]:
+    found = asyncio.run(open_transactions(coordinator, 1))
+    return [one.transactional_id for one in found.transactions], found.is_complete
+
+
+@pytest.mark.parametrize("error", [ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.UNSUPPORTED_VERSION])
+def test_a_broker_that_loads_or_lacks_the_api_is_no_error(error: ErrorCode) -> None:
+    assert asked(Coordinator({"a": "Ongoing"}, error)) == ([], False)
+
+
+def test_transactions_that_end_or_move_after_they_were_listed() -> None:
+    assert asked(Coordinator({"a": "CompleteCommit", "b": "PrepareAbort"})) == (["b"], True)
+    assert asked(Coordinator({"a": None, "b": "Ongoing"})) == (["b"], False)
+
+
+def test_only_so_many_are_described(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(transactions, "TRANSACTIONS_MAX", 2)
+    assert asked(Coordinator(dict.fromkeys("cba", "Ongoing"))) == (["a", "b"], False)
+
+
+def test_only_the_present_coordinator_counts() -> None:
+    key = TRANSACTIONS_TOPIC, 0
+    seen = Overview("id", {}, {key: Partition(*key, 1, 2, (1, 2), (1,))})
+    hung = Report(2, {}, {key: 4}, NO_NAMES, (), None, Opened((Transaction("a", "Ongoing", 2, 7, 0, 0, 1000),)))
+    loading, loaded = (Report(1, {}, {key: 9}, NO_NAMES, (), {key: 12}, opened) for opened in (NOT_TOLD, Opened()))
+    partitions = with_offsets(seen, loaded, hung)
+    assert partitions[key].last_stable == 9
+    assert with_transactions(partitions, loaded, hung) == {}
+    assert [has_all_transactions(partitions, one, hung) for one in (loading, loaded)] == [False, True]
+
+
+def test_nothing_is_asked_about_transactions_while_there_are_none(monkeypatch: pytest.MonkeyPatch) -> None:
+    requests, ask = Counter[str](), Connection.ask
+
+    def counted(self: Connection, request: Request, *arguments: Any, **options: Any) -> Awaitable[Any]:
+        if "Transactions" in type(request).__name__ or getattr(request, "isolation_level", 0):
+            requests[type(request).__name__] += 1
+        return ask(self, request, *arguments, **options)
+
+    async def next_look_asks(watch: Watch) -> set[str]:
+        requests.clear()
+        await watch.look()
+        return set(requests)
+
+    async def scenario(servers: str) -> None:
+        async with Watch(servers, TIMEOUT_SECONDS) as watch, asyncio.timeout(TIMEOUT_SECONDS):
+            assert await next_look_asks(watch) == set()
+            assert (await watch.look()).transactions_complete
+            writer = Transacting(servers).write("orders", b"a")
+            assert (await watch.look()).transactions.keys() == {writer.transactional_id}
+            assert await next_look_asks(watch) == {"ListOffsetsRequest", "ListTransactionsRequest", "DescribeTransactionsRequest"}
+            writer.commit()
+            while (await watch.look()).transactions or await next_look_asks(watch):
+                pass
+
+    monkeypatch.setattr(Connection, "ask", counted)
+    monkeypatch.setattr(look, "SELDOM_SECONDS", math.inf)
+    monkeypatch.setattr(look, "PATIENCE_SECONDS", TIMEOUT_SECONDS)
+    with BrokerThread({"transaction.state.log.num.partitions": "2"}) as broker:
+        asyncio.run(scenario(broker.bootstrap_servers))

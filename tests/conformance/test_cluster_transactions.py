@@ -1,0 +1,125 @@
+"""`tinykraft_cluster` sees the same of transactions on our broker and on Apache Kafka."""
+
+import asyncio
+import time
+from collections.abc import Callable
+from contextlib import closing
+
+import pytest
+from confluent_kafka import Consumer, Producer, TopicPartition
+from tinykraft_cluster import records
+from tinykraft_cluster.conversation import ask_once
+from tinykraft_cluster.look import Watch, address_of
+from tinykraft_cluster.records import Excerpt, Marker, Outcome, before
+from tinykraft_cluster.values import Cluster, Position
+from transacting import TRANSACTION_TIMEOUT_MS, Transacting
+from waiting import TIMEOUT_SECONDS
+
+from .conftest import Target
+
+
+async def until(watch: Watch, holds: Callable[[Cluster], object]) -> Cluster:
+    async with asyncio.timeout(TIMEOUT_SECONDS):
+        while not holds(found := await watch.look()):
+            await asyncio.sleep(0.02)
+    return found
+
+
+def excerpt(target: Target, topic: str, offset: int | None = None, count: int = 25, *, with_transactions: bool = True) -> Excerpt:
+    return asyncio.run(
+        ask_once(
+            address_of(target.bootstrap_servers),
+            lambda connection: before(connection, (topic, 0), offset, count, with_transactions=with_transactions),
+            TIMEOUT_SECONDS,
+        )
+    )
+
+
+def told(found: Excerpt) -> list[str]:
+    return [
+        ("commit" if one.committed else "abort") if isinstance(one, Marker) else found.outcomes.get(one.offset, "plain")
+        for one in found.records
+    ]
+
+
+def test_an_open_transaction_holds_the_last_stable_offset(target: Target, make_topic: Callable[..., str]) -> None:
+    topic, writer = make_topic(3), Transacting(target.bootstrap_servers)
+    writer.write(topic, b"a").commit()
+    began_ms = time.time() * 1000
+    writer.write(topic, b"b", b"c").write(topic, b"d", partition=1)
+
+    def offsets(found: Cluster) -> list[tuple[int | None, int | None]]:
+        return [(one.last_stable, one.log_end) for one in found.partitions.values() if one.topic == topic]
+
+    async def scenario() -> None:
+        async with Watch(target.bootstrap_servers, TIMEOUT_SECONDS) as watch:
+            found = await until(watch, lambda found: found.transactions_complete)
+            one = found.transactions[writer.transactional_id]
+            assert (one.state, one.coordinator, one.timeout_ms) == ("Ongoing", found.alive[0], TRANSACTION_TIMEOUT_MS)
+            assert one.partitions == ((topic, 0), (topic, 1))
+            assert one.began_ms == pytest.approx(began_ms, abs=TIMEOUT_SECONDS * 1000)
+            assert offsets(found) == [(2, 4), (0, 1), (0, 0)]
+            writer.abort()
+            await until(watch, lambda found: offsets(found) == [(5, 5), (2, 2), (0, 0)])
+            await until(watch, lambda found: found.transactions_complete and writer.transactional_id not in found.transactions)
+
+    asyncio.run(scenario())
+
+
+def test_each_record_has_the_outcome_of_its_transaction(
+    target: Target, make_topic: Callable[..., str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    topic, first, second = make_topic(), Transacting(target.bootstrap_servers), Transacting(target.bootstrap_servers)
+    first.write(topic, b"0")
+    second.write(topic, b"1").commit()
+    first.abort().write(topic, b"4").commit().write(topic, b"6")
+    second.write(topic, b"7").abort().write(topic, b"9").commit().write(topic, b"11")
+    plain = Producer({"bootstrap.servers": target.bootstrap_servers})
+    plain.produce(topic, b"12")
+    assert plain.flush(TIMEOUT_SECONDS) == 0
+
+    found = excerpt(target, topic)
+    stable = ["aborted", "committed", "commit", "abort", "committed", "commit"]
+    assert told(found) == [*stable, "open", "aborted", "abort", "committed", "commit", "open", "plain"]
+    assert (found.last_stable, found.log_end) == (6, 13)
+    assert found.producers[0] == found.producers[6] != found.producers[1]
+    # Also when the marker is not in the excerpt.
+    assert [told(excerpt(target, topic, offset + 1, 1)) for offset in range(13)] == [[one] for one in told(found)]
+    assert [one.offset for one in excerpt(target, topic, with_transactions=False).records] == [0, 1, 4, 6, 7, 9, 11, 12]
+
+    monkeypatch.setattr(records, "FETCH_BYTES", 1)
+    monkeypatch.setattr(records, "READ_BYTES_MAX", 1)
+    far_from_markers = [excerpt(target, topic, offset + 1, 1).outcomes[offset] for offset in (0, 6, 7)]
+    assert far_from_markers == [Outcome.ABORTED, Outcome.OPEN, Outcome.UNKNOWN]
+    first.abort()
+    second.abort()
+
+
+def test_markers_and_aborted_records_are_no_lag(target: Target, make_topic: Callable[..., str]) -> None:
+    topic, group, writer = make_topic(), target.fresh("seen"), Transacting(target.bootstrap_servers)
+    writer.write(topic, b"a").commit()
+    with closing(Consumer({"bootstrap.servers": target.bootstrap_servers, "group.id": group})) as consumer:
+        consumer.commit(offsets=[TopicPartition(topic, 0, 1)], asynchronous=False)
+
+    def position(found: Cluster) -> Position:
+        return found.groups[group].positions[0]
+
+    async def becomes(watch: Watch, log_end: int, lag: int) -> Position:
+        def holds(found: Cluster) -> bool:
+            one = position(found)
+            return (one.log_end, one.lag) == (log_end, lag) and one.seconds_behind is not None
+
+        return position(await until(watch, holds))
+
+    async def scenario() -> None:
+        async with Watch(target.bootstrap_servers, TIMEOUT_SECONDS) as watch:
+            first = position(await watch.look())
+            assert (first.committed, first.log_end, first.lag, first.seconds_behind) == (1, 2, 0, 0.0)
+            writer.write(topic, b"b", b"c")
+            assert (await becomes(watch, 4, 2)).seconds_behind
+            writer.abort()
+            assert (await becomes(watch, 5, 0)).seconds_behind == 0.0
+            writer.write(topic, b"d").commit()
+            assert (await becomes(watch, 7, 2)).skipped == 4
+
+    asyncio.run(scenario())
