@@ -9,10 +9,12 @@ from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient
 from demo.errors import DemoError
 from demo.prepare import create_topics
+from demo.purging.reading import records
 from demo.services import TOPICS
 from demo.verification import log_view
 from demo.verification.log_view import LogView, read_log
 from tinykraft.testing import BrokerThread
+from transacting import Transacting
 
 DAY = date(2026, 3, 1)
 # 23:59:59 and 00:00:00 in Seoul.
@@ -99,6 +101,15 @@ def test_the_topics_are_read_from_the_beginning_to_their_end() -> None:
         # Looking leaves no group behind.
         groups = AdminClient({"bootstrap.servers": broker.bootstrap_servers}).list_consumer_groups().result()
         assert groups.valid == []
+
+
+def test_verify_and_purge_come_to_an_end_that_is_a_marker() -> None:
+    with BrokerThread({"transaction.state.log.num.partitions": "1"}) as broker:
+        create_topics(broker.bootstrap_servers, lambda: None)
+        Transacting(broker.bootstrap_servers).write(TOPICS[0], created("1")).commit().write(TOPICS[0], created("2")).abort()
+        view = read_log(broker.bootstrap_servers)
+        assert (view.events, view.articles.keys()) == (1, {"1"})
+        assert [one.value() for one in records(broker.bootstrap_servers, {(TOPICS[0], 0): range(4)})] == [created("1")]
 
 
 def test_a_broker_that_is_gone_is_said(monkeypatch: pytest.MonkeyPatch) -> None:

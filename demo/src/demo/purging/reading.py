@@ -5,7 +5,7 @@ import time
 from collections.abc import Iterator, Mapping
 from contextlib import closing
 
-from confluent_kafka import Consumer, KafkaException, Message, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
 from demo.errors import DemoError
 from demo.purging.cluster import Offsets
@@ -29,7 +29,10 @@ def records(bootstrap_servers: str, ranges: Ranges) -> Iterator[Message]:
     # group.id is required by the client; nothing is committed, so no group appears.
     settings = {"group.id": "board-purge", "enable.auto.commit": False, "auto.offset.reset": "error", "log_level": 0}
     limits = {"queued.max.messages.kbytes": QUEUE_KILOBYTES, "fetch.queue.backoff.ms": 10}
-    with closing(Consumer({"bootstrap.servers": bootstrap_servers, **settings, **limits})) as consumer:
+    # The last record does not tell the end where markers of transactions follow it.
+    with closing(
+        Consumer({"bootstrap.servers": bootstrap_servers, "enable.partition.eof": True, **settings, **limits})
+    ) as consumer:
         consumer.assign([TopicPartition(*key, offsets.start) for key, offsets in left.items()])
         heard_at = time.monotonic()
         while left:
@@ -37,14 +40,14 @@ def records(bootstrap_servers: str, ranges: Ranges) -> Iterator[Message]:
                 raise DemoError(f"the log could not be read to its end; still missing: {sorted(left)}")
             if (message := consumer.poll(POLL_SECONDS)) is None:
                 continue
-            if message.error() is not None:
-                raise KafkaException(message.error())
+            if (error := message.error()) is not None and error.code() != KafkaError._PARTITION_EOF:
+                raise KafkaException(error)
             key, offset = (str(message.topic()), message.partition() or 0), message.offset() or 0
-            if offset in left.get(key, ()):
+            if error is None and offset in left.get(key, ()):
                 yield message
             if key in left:
                 heard_at = time.monotonic()
-                if offset + 1 >= left[key].stop:
+                if (offset + 1 if error is None else offset) >= left[key].stop:
                     del left[key]
 
 

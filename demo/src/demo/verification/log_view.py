@@ -8,7 +8,7 @@ from datetime import date, datetime
 from typing import Any
 from zoneinfo import ZoneInfo
 
-from confluent_kafka import Consumer, KafkaException, Message, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
 from demo.errors import DemoError
 from demo.installation import PROGRAM
@@ -149,7 +149,8 @@ def read_log(bootstrap_servers: str) -> LogView:
     view = LogView()
     # group.id is required by the client; nothing is committed, so no group appears.
     settings = {"bootstrap.servers": bootstrap_servers, "group.id": "board-verify", "enable.auto.commit": False, "log_level": 0}
-    consumer = Consumer(settings | {"auto.offset.reset": "earliest"})
+    # The last record does not tell the end where markers of transactions follow it.
+    consumer = Consumer(settings | {"auto.offset.reset": "earliest", "enable.partition.eof": True})
     try:
         metadata = consumer.list_topics(timeout=TIMEOUT_SECONDS)
         ends: dict[tuple[str, int], int] = {}
@@ -177,9 +178,10 @@ def read_log(bootstrap_servers: str) -> LogView:
 def _apply(view: LogView, message: Message, ends: dict[tuple[str, int], int]) -> None:
     error, value = message.error(), message.value()
     topic, partition, offset = message.topic(), message.partition(), message.offset()
-    if error is not None:
+    if error is not None and error.code() != KafkaError._PARTITION_EOF:
         raise KafkaException(error)
     assert topic is not None and partition is not None and offset is not None
-    view.add(value, (topic, partition))
-    if offset + 1 >= ends.get((topic, partition), 0):
+    if error is None:
+        view.add(value, (topic, partition))
+    if (offset + 1 if error is None else offset) >= ends.get((topic, partition), 0):
         ends.pop((topic, partition), None)

@@ -66,7 +66,7 @@ class Continuity:
             topic_id = topics[partition[0]].id
             if not stored_id:
                 # A position of an earlier release stays. A new one has lost nothing, wherever the log begins.
-                start = position or _offsets(consumer, partition).start
+                start = position or offsets_of(consumer, partition).start
                 self._store.bind(Step(*partition, position, start), topic_id)
                 has_moved |= start != position
             elif stored_id != topic_id:
@@ -84,7 +84,7 @@ class Continuity:
 
         A gap within the log is no loss: compaction and transactions leave them.
         """
-        offsets = _offsets(consumer, partition)
+        offsets = offsets_of(consumer, partition)
         if offsets.start <= position <= offsets.stop:
             return
         self._store.skip(Step(*partition, position, offsets.start))
@@ -100,7 +100,8 @@ class Continuity:
         raise PositionMoved(f"{partition[0]}-{partition[1]} begins at {offsets.start}")
 
 
-def _offsets(consumer: Consumer, partition: Partition) -> range:
+def offsets_of(consumer: Consumer, partition: Partition) -> range:
+    """From the start of a log to its end. DependencyDown."""
     try:
         return range(*consumer.get_watermark_offsets(TopicPartition(*partition), timeout=TIMEOUT_SECONDS))
     except KafkaException as error:

@@ -3,7 +3,7 @@
 import time
 from collections.abc import Sequence
 
-from confluent_kafka import Consumer, KafkaException, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
 from servicekit.consuming.positions import Partition
 from servicekit.consuming.store import ProjectionStore
@@ -41,6 +41,12 @@ def reader(bootstrap_servers: str, name: str, *, tells_end: bool = False, is_qui
             **({"log_level": 0} if is_quiet else {}),
         }
     )
+
+
+def is_end(message: Message) -> bool:
+    """Whether it tells the end of a partition. The last record does not: markers of transactions may follow it."""
+    error = message.error()
+    return error is not None and error.code() == KafkaError._PARTITION_EOF
 
 
 def log_ranges(consumer: Consumer, topics: Sequence[str], timeout_seconds: float) -> dict[Partition, range]:

@@ -17,7 +17,7 @@ from django.conf import settings
 from redis.exceptions import LockError
 from redis.lock import Lock
 
-from servicekit.consuming.log_ends import TopicMissing, log_ranges, reader
+from servicekit.consuming.log_ends import TopicMissing, is_end, log_ranges, reader
 from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Step
 from servicekit.consuming.projecting import DocumentProjection, configured_projection, live_store
 from servicekit.consuming.records import open_record
@@ -115,7 +115,7 @@ class _Filling:
         self._failed_in_a_row = 0
 
     def run(self, bootstrap_servers: str, topics: Sequence[str]) -> Rebuilt:
-        consumer = reader(bootstrap_servers, "rebuild")
+        consumer = reader(bootstrap_servers, "rebuild", tells_end=True)
         try:
             ranges = log_ranges(consumer, topics, TIMEOUT_SECONDS)
             positions = self._projection.store.begin(ranges)
@@ -137,13 +137,17 @@ class _Filling:
                 self._lock.reacquire()
                 for message in messages:
                     error, topic, number, offset = message.error(), message.topic(), message.partition(), message.offset()
-                    if error is not None:
+                    if error is not None and not is_end(message):
                         raise KafkaException(error)
                     assert topic is not None and number is not None and offset is not None
                     partition = (topic, number)
-                    self._take(message, Step(topic, number, positions[partition], offset + 1))
-                    positions[partition] = offset + 1
-                    if offset + 1 >= ranges[partition].stop:
+                    step = Step(topic, number, positions[partition], offset if is_end(message) else offset + 1)
+                    if not is_end(message):
+                        self._take(message, step)
+                    elif step.next != step.expected:
+                        self._projection.store.skip(step)
+                    positions[partition] = step.next
+                    if step.next >= ranges[partition].stop:
                         left.discard(partition)
                 self._progress(self._found.records, sum(map(len, ranges.values())))
             self._projection.store.mark_ends(ranges)

@@ -18,8 +18,9 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Topic
 from django.conf import settings
 
 from servicekit import crash_points
-from servicekit.consuming.continuity import Continuity, PositionsWithIds, TopicChanged
+from servicekit.consuming.continuity import Continuity, PositionsWithIds, TopicChanged, offsets_of
 from servicekit.consuming.dead_letters import DeadLetterFailed, DeadLetters
+from servicekit.consuming.log_ends import is_end
 from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Positions, Step
 from servicekit.consuming.projecting import configured_projection, live_store
 from servicekit.consuming.records import open_record
@@ -222,6 +223,7 @@ class GroupConsumer:
                 if stop.is_set():
                     break
                 self._check_range(consumer, message)
+                self._pass_markers(consumer, message)
                 self._take(message)
             self._notice_ends(consumer, messages)
             self._look(consumer, is_idle=not messages)
@@ -268,6 +270,19 @@ class GroupConsumer:
         has_offset = error is None or error.code() == KafkaError._PARTITION_EOF
         if self._continuity is not None and has_offset and self._next.get(partition) not in (None, message.offset()):
             self._continuity.check_range(consumer, partition, self._next[partition])
+
+    def _pass_markers(self, consumer: Consumer, message: Message) -> None:
+        """At the end of a log: go past markers and aborted records, or the position would never reach it."""
+        if not is_end(message):
+            return
+        partition, end = (str(message.topic()), int(message.partition() or 0)), int(message.offset() or 0)
+        position = self._next.get(partition, end)
+        if position < end and offsets_of(consumer, partition).start <= position:
+            self._check_gap(partition, end)
+            del self._gaps[partition]
+            self._projection.store.skip(Step(*partition, position, end))
+            self._next[partition] = end
+            self._uncommitted.add(partition)
 
     def _take(self, message: Message) -> None:
         topic, number, offset = message.topic(), message.partition(), message.offset()

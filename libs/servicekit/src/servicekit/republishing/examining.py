@@ -42,7 +42,7 @@ class Examiner:
     def __init__(self, publisher: Publisher) -> None:
         self._publisher = publisher
         self._topics = Topics(bootstrap_servers(), f"{service_name()}-log-watch")
-        self._consumer: Consumer = reader(bootstrap_servers(), f"{service_name()}-log-watch", is_quiet=True)
+        self._consumer: Consumer = reader(bootstrap_servers(), f"{service_name()}-log-watch", tells_end=True, is_quiet=True)
         # The end of each partition and the relay's position when the last event was found in its place.
         self._confirmed: dict[Partition, tuple[int, int]] = {}
         # The id of each partition's topic at the last examination.

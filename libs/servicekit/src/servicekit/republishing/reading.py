@@ -5,6 +5,7 @@ from collections.abc import Generator, Mapping
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
+from servicekit.consuming.log_ends import is_end
 from servicekit.consuming.positions import Partition
 
 TIMEOUT_SECONDS = 30.0
@@ -13,7 +14,10 @@ Records = Generator[tuple[Partition, Message], None, None]
 
 
 def records(consumer: Consumer, ranges: Mapping[Partition, range], timeout_seconds: float = TIMEOUT_SECONDS) -> Records:
-    """The records at these offsets, those of a partition in order. KafkaException, also when nothing comes in time."""
+    """The records at these offsets, those of a partition in order. KafkaException, also when nothing comes in time.
+
+    Only a consumer that tells the end of a partition gets through one that ends in markers.
+    """
     left = {partition: offsets.stop for partition, offsets in ranges.items() if offsets}
     consumer.assign([TopicPartition(*partition, ranges[partition].start) for partition in left])
     try:
@@ -24,13 +28,13 @@ def records(consumer: Consumer, ranges: Mapping[Partition, range], timeout_secon
                 if time.monotonic() - heard_at > timeout_seconds:
                     raise KafkaException(KafkaError(KafkaError._TIMED_OUT, f"nothing came from {sorted(left)}"))
                 continue
-            if (error := message.error()) is not None:
+            if (error := message.error()) is not None and not is_end(message):
                 raise KafkaException(error)
             partition, offset = (str(message.topic()), int(message.partition() or 0)), int(message.offset() or 0)
-            if offset < left.get(partition, 0):
+            if error is None and offset < left.get(partition, 0):
                 yield partition, message
                 heard_at = time.monotonic()
-            if offset + 1 >= left.get(partition, 0):
+            if (offset + 1 if error is None else offset) >= left.get(partition, 0):
                 left.pop(partition, None)
     finally:
         consumer.unassign()

@@ -126,7 +126,7 @@ class _Run:
         self._progress(min(self._done, self._total), self._total)
 
     def _read_log(self) -> None:
-        with closing(reader(bootstrap_servers(), "republish", is_quiet=True)) as consumer:
+        with closing(reader(bootstrap_servers(), "republish", tells_end=True, is_quiet=True)) as consumer:
             ranges = log_ranges(consumer, self._publisher.topics, TIMEOUT_SECONDS)
             # A new leader may tell an end before the mark.
             ranges = {one: range(ranges[one].start, max(ranges[one].stop, begin)) for one, begin in self._result.begins.items()}

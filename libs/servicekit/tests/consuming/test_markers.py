@@ -1,0 +1,32 @@
+"""Partitions that end in markers of transactions, as those of a mirrored log do: every reader comes to their end."""
+
+from contextlib import closing
+
+from board_events import posts
+from servicekit.consuming.log_ends import is_read, reader
+from servicekit.consuming.rebuild import rebuild
+from servicekit.consuming.runner import GroupConsumer
+from servicekit.envelope import encode
+from servicekit.republishing.reading import records
+from transacting import Transacting
+from waiting import wait_until
+
+
+def test_every_reader_comes_to_the_end(kafka, topic, name, diary, store, running) -> None:
+    kept, aborted, *_ = posts(2)
+    writer = Transacting(kafka.bootstrap_servers)
+    writer.write(topic, encode(kept), key=kept.subject).commit()
+    writer.write(topic, encode(aborted), key=aborted.subject).write(topic, b"all that is here", partition=1).abort()
+    ends = {(topic, 0): 4, (topic, 1): 2, (topic, 2): 0}
+
+    with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)):
+        wait_until(lambda: kafka.committed(name) == ends, "offsets after the markers")
+    assert diary.events(kept.subject) == [kept.id] and aborted.id not in diary.events(aborted.subject)
+    wait_until(lambda: is_read(kafka.bootstrap_servers, [topic], store), "a projection that has read everything")
+
+    assert rebuild(kafka.bootstrap_servers, [topic], store, type(diary)).records == 1
+    assert store.positions(list(ends)) == ends
+
+    with closing(reader(kafka.bootstrap_servers, "test", tells_end=True)) as consumer:
+        found = records(consumer, {partition: range(end) for partition, end in ends.items()})
+        assert [message.value() for _, message in found] == [encode(kept)]
