@@ -14,7 +14,7 @@ from lessons.drills import DRILLS
 from lessons.facts import FACTS
 from lessons.text import LANGUAGES
 from running_board import EmbeddedBoard, embedded_board, given_board
-from tinykraft_cluster.look import NoAnswer, look
+from tinykraft_cluster.look import TRANSACTIONS_TOPIC, NoAnswer, look
 from tinykraft_cluster.values import Cluster
 from waiting import wait_until
 
@@ -31,6 +31,12 @@ EXACT = {
     "four-consumers": {"consumers": 4, "records": 30, "read_twice": 0, "unread": 0},
     "three-copies": {"copies": 3, "brokers": "1, 2, 3"},
     "no-majority": {"minimum_2": "OK", "minimum_3": "NOT_ENOUGH_REPLICAS"},
+    "worker-dies": {
+        "uncommitted_while_open": "A B C x",
+        "committed_while_open": "–",
+        "uncommitted_in_the_end": "A B C x A B C",
+        "committed_in_the_end": "x A B C",
+    },
 }
 # What is measured with one replica.
 SINGLE = {"three-copies": 0, "leader-dies": 0, "acks": 0}
@@ -97,7 +103,8 @@ def drill(board: EmbeddedBoard, name: str, *options: str) -> Run:
     after = see(board)
     assert after.in_sync and after.alive == before.alive
     assert after.groups.keys() == before.groups.keys()
-    assert {topic for topic, _ in after.partitions.keys() - before.partitions.keys()} <= set(playground.TOPICS)
+    assert {topic for topic, _ in after.partitions.keys() - before.partitions.keys()} <= {*playground.TOPICS, TRANSACTIONS_TOPIC}
+    assert not after.transactions
     return run
 
 
@@ -110,7 +117,7 @@ def see(board: EmbeddedBoard) -> Cluster:
             found.append(asyncio.run(look(board.bootstrap_servers, ANSWER_SECONDS)))
         except NoAnswer:
             return False
-        return found[-1].lag_is_known and len(found[-1].alive) == len(board.layout.broker_ids)
+        return found[-1].lag_is_known and found[-1].transactions_complete and len(found[-1].alive) == len(board.layout.broker_ids)
 
     wait_until(is_whole, "an answer of every broker")
     return found[-1]

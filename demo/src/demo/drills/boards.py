@@ -9,7 +9,7 @@ from demo.layout import BROKERS, Layout
 ON_ANY_BOARD = frozenset(
     {
         *("one-post", "one-comment", "six-posts", "likes-in-turn", "deleted-post"),
-        *("popular-stops", "popular-is-killed", "one-group-stops", "four-consumers"),
+        *("popular-stops", "popular-is-killed", "one-group-stops", "four-consumers", "worker-dies"),
     }
 )
 

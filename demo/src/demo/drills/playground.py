@@ -1,4 +1,5 @@
-"""Topics for what would hurt the board: `playground`, `playground-single` with one replica, `playground-strict` that needs three.
+"""Topics for what would hurt the board: `playground`, `playground-single` with one replica, `playground-strict` that needs three,
+`playground-orders` for transactions.
 
 They are created by the first drill that needs them, and keep their records for a day.
 """
@@ -7,7 +8,7 @@ import time
 
 from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient, NewTopic
-from lessons.drill import SINGLE, STRICT
+from lessons.drill import ORDERS, SINGLE, STRICT
 
 from demo.errors import DemoError
 from demo.installation import PROGRAM
@@ -15,7 +16,7 @@ from demo.layout import BROKERS
 from demo.prepare import PARTITIONS
 
 NAME = "playground"
-TOPICS = (NAME, SINGLE, STRICT)
+TOPICS = (NAME, SINGLE, STRICT, ORDERS)
 RETENTION_MS = 24 * 3600 * 1000
 TIMEOUT_SECONDS = 20.0
 POLL_SECONDS = 0.1
@@ -30,6 +31,11 @@ def ensure(bootstrap_servers: str, replicas: int) -> str:
 def ensure_strict(bootstrap_servers: str) -> str:
     """The name of the topic that is below its min.insync.replicas as soon as one broker is away. DemoError."""
     return _create(bootstrap_servers, STRICT, 1, BROKERS, {"min.insync.replicas": str(BROKERS)})
+
+
+def ensure_orders(bootstrap_servers: str) -> str:
+    """The name of the topic with one partition for transactions. DemoError."""
+    return _create(bootstrap_servers, ORDERS, 1, -1, {})
 
 
 def _create(bootstrap_servers: str, name: str, partitions: int, factor: int, settings: dict[str, str]) -> str:

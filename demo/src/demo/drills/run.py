@@ -7,7 +7,7 @@ from dataclasses import replace
 from confluent_kafka import KafkaException
 
 from demo.api import NoAnswer, Refused
-from demo.drills import brokers, consumers, members, migration, producers, records, texts
+from demo.drills import brokers, consumers, members, migration, producers, records, texts, transactions
 from demo.drills.drill import BACK_SECONDS, Drill, Outcome
 from demo.errors import DemoError
 
@@ -28,6 +28,7 @@ SCRIPTS: dict[str, Callable[[Drill], Outcome]] = {
     "no-majority": brokers.no_majority,
     "controller-dies": brokers.controller_dies,
     "busy-and-broken": brokers.busy_and_broken,
+    "worker-dies": transactions.worker_dies,
     "follower-falls-behind": brokers.follower_falls_behind,
     "coordinator-dies": brokers.coordinator_dies,
     "rolling-restart": brokers.rolling_restart,

@@ -41,7 +41,9 @@ class Record:
 class Tail:
     """A context manager. All records that were read are kept, in the order in which they arrived. KafkaException."""
 
-    def __init__(self, bootstrap_servers: str, starts: Mapping[Place, int], group: str = "board-drill") -> None:
+    def __init__(
+        self, bootstrap_servers: str, starts: Mapping[Place, int], group: str = "board-drill", isolation: str = "read_committed"
+    ) -> None:
         """A start of OFFSET_STORED is the offset that `group` has committed."""
         self.records: list[Record] = []
         settings = {
@@ -51,6 +53,7 @@ class Tail:
             "enable.auto.commit": False,
             "enable.partition.eof": True,
             "auto.offset.reset": "error",
+            "isolation.level": isolation,
             "log_level": 0,
         }
         self._consumer = Consumer(settings)

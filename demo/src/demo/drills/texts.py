@@ -106,3 +106,19 @@ THREE_WRITES = Text(
 NOT_WAITED = Text("acks=0: 응답을 기다리지 않음", "acks=0: does not wait for an answer")
 ACKNOWLEDGED = Text("acks={acks}: {seconds:.3f}초 만에 응답", "acks={acks}: answered after {seconds:.3f} s")
 NOT_ACKNOWLEDGED = Text("acks={acks}: {seconds:.0f}초가 지나도 응답이 없습니다", "acks={acks}: no answer after {seconds:.0f} s")
+
+# Transactions.
+ORDERS_WRITTEN = Text(
+    "워커: 트랜잭션으로 주문 {orders} 쓰기, 아직 커밋하지 않았습니다",
+    "a worker has written the orders {orders} in a transaction, and has not committed",
+)
+PLAIN_WRITTEN = Text("다른 프로듀서: 트랜잭션 없이 {value} 쓰기", "another producer writes {value} without a transaction")
+WORKER_REPLACED = Text(
+    "같은 transactional.id로 새 워커가 시작합니다. 열려 있던 트랜잭션은 중단됩니다",
+    "a new worker begins with the same transactional.id, which aborts the open transaction",
+)
+ORDERS_COMMITTED = Text(
+    "새 워커: 주문 {orders} 다시 쓰고 커밋했습니다", "the new worker has written {orders} again, and committed"
+)
+STABLE = Text("마지막 안정 오프셋(LSO) {stable}, 끝 오프셋 {end}", "last stable offset {stable}, end offset {end}")
+READER_SAW = Text("{isolation} 컨슈머가 읽은 것: {values}", "the reader with {isolation} saw: {values}")

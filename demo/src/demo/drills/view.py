@@ -19,7 +19,7 @@ from tinykraft_cluster.changes import (
     LeaderChanged,
     changes,
 )
-from tinykraft_cluster.look import OFFSETS_TOPIC, NoAnswer, look
+from tinykraft_cluster.look import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, NoAnswer, look
 from tinykraft_cluster.values import Cluster
 
 from demo.drills import playground, texts
@@ -28,7 +28,7 @@ from demo.installation import PROGRAM
 from demo.services import GROUPS, TOPICS
 
 POLL_SECONDS = 0.1
-SHOWN = frozenset({*TOPICS, *playground.TOPICS, OFFSETS_TOPIC})
+SHOWN = frozenset({*TOPICS, *playground.TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC})
 KNOWN_SECONDS = 20.0
 Place = tuple[str, int]
 T = TypeVar("T")
@@ -46,7 +46,7 @@ class ClusterView:
         self._silent = False
 
     def look(self) -> Cluster:
-        """With the partitions of the board, the playgrounds and the groups' offsets; without any broker when none answers."""
+        """With the partitions of the board, the playgrounds and the coordinators; without any broker when none answers."""
         return self._look_at(self._bootstrap_servers)
 
     def all_say(self, so: Callable[[Cluster], bool]) -> bool:

@@ -8,6 +8,8 @@ from lessons.text import Text
 SINGLE = "playground-single"
 # The topic whose min.insync.replicas is all of its three replicas.
 STRICT = "playground-strict"
+# The topic of transactions. One that is left open holds up the readers of its partition, so no other drill uses it.
+ORDERS = "playground-orders"
 
 
 @dataclass(frozen=True)

@@ -56,6 +56,15 @@ FACTS = {
     "after": Text("지금은 브로커 {value}", "now: broker {value}"),
     "epoch_before": Text("이전 에포크 {value}", "epoch before {value}"),
     "epoch_after": Text("현재 에포크 {value}", "epoch now {value}"),
+    "stable_while_open": Text(
+        "트랜잭션이 열려 있는 동안 LSO는 {value}", "while the transaction was open: last stable offset {value}"
+    ),
+    "end_while_open": Text("그때 끝 오프셋은 {value}", "end offset then: {value}"),
+    "uncommitted_while_open": Text("그때 read_uncommitted가 읽은 것: {value}", "read_uncommitted saw then: {value}"),
+    "committed_while_open": Text("그때 read_committed가 읽은 것: {value}", "read_committed saw then: {value}"),
+    "stable_in_the_end": Text("커밋한 뒤 LSO는 {value}", "after the commit: last stable offset {value}"),
+    "uncommitted_in_the_end": Text("read_uncommitted가 끝까지 읽은 것: {value}", "read_uncommitted saw in all: {value}"),
+    "committed_in_the_end": Text("read_committed가 끝까지 읽은 것: {value}", "read_committed saw in all: {value}"),
     "deleted_posts": Text(
         "뒷정리로 지운 실습용 글 {value}개 (쓸 때와 지울 때마다 article-topic의 끝 오프셋이 늘어납니다)",
         "practice posts deleted to clean up: {value} (both writing and deleting one add a record to article-topic)",

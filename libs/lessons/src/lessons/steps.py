@@ -1,4 +1,4 @@
-"""The sixteen sentences: notes on Kafka as somebody took them, each with the drill that shows it on the running cluster."""
+"""The seventeen sentences: notes on Kafka as somebody took them, each with the drill that shows it on the running cluster."""
 
 from lessons.drill import Lesson
 from lessons.text import Text
@@ -67,6 +67,10 @@ _SENTENCES = {
     "busy-and-broken": Text(
         "Kafka는 고성능, 확장성, 내구성, 가용성을 함께 갖춘 시스템이다.",
         "Kafka is fast, scalable, durable and available at the same time.",
+    ),
+    "worker-dies": Text(
+        "read_committed 컨슈머는 트랜잭션(Transaction)으로 쓴 레코드를 모두 읽거나 하나도 읽지 않는다.",
+        "A consumer with read_committed reads all records of a transaction, or none of them.",
     ),
 }
 
