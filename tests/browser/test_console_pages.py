@@ -24,6 +24,7 @@ PATHS = (
     "/console/topics/article-topic/0?offset=999999",
     "/console/groups",
     "/console/groups/read-view",
+    "/console/transactions",
     "/console/quorum",
     "/console/outbox",
     "/console/dead-letters",

@@ -5,7 +5,7 @@ from dataclasses import replace
 from board_web.console.chronicle import GAP_MS, HAPPENINGS_MS, is_news, next_look
 from board_web.console.looks import LAG_SECONDS, LAGS_MAX, Happening, Look, decode, encode
 from tinykraft_cluster.changes import BrokerStopped, ControllerChanged, IsrChanged, LeaderChanged
-from tinykraft_cluster.values import Broker, Cluster, Group, Partition, Position, Quorum, Voter
+from tinykraft_cluster.values import Broker, Cluster, Group, Partition, Position, Quorum, Transaction, Voter
 
 
 def cluster(alive: tuple[int, ...] = (1, 2, 3), lag: int = 0, log_end: int = 50, partitions: int = 9) -> Cluster:
@@ -133,3 +133,10 @@ def test_a_broker_that_has_hung_is_not_down_before_it_is_back() -> None:
     assert resumed.cluster.brokers[3].hangs
     assert not next_look(resumed, 2000, cluster()).cluster.brokers[3].hangs
     assert not next_look(hung, 1500, with_broker(fenced=True)).cluster.brokers[3].hangs
+
+
+def test_a_transaction_that_begins_is_news() -> None:
+    before = next_look(None, 1000, cluster())
+    opened = replace(cluster(), transactions={"writer": Transaction("writer", "Ongoing", 1, 7, 0, 1200, 60_000)})
+    after = next_look(before, 1500, opened)
+    assert is_news(before, after) and not is_news(after, next_look(after, 2000, opened))

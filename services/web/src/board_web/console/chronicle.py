@@ -45,13 +45,19 @@ def is_news(before: Look, after: Look) -> bool:
 def _told(cluster: Cluster) -> tuple[object, ...]:
     quorum = cluster.quorum
     voters = None if quorum is None else (quorum.leader, quorum.epoch, following(quorum, cluster))
-    return voters, cluster.brokers, cluster.partitions, cluster.groups_complete
+    transactions = cluster.transactions, cluster.transactions_complete
+    return voters, cluster.brokers, cluster.partitions, cluster.groups_complete, transactions
 
 
 def _positions(cluster: Cluster) -> list[tuple[object, ...]]:
     """Groups without ages."""
     return [
-        (name, group.state, group.members, [(one.topic, one.partition, one.committed, one.log_end) for one in group.positions])
+        (
+            name,
+            group.state,
+            group.members,
+            [(one.topic, one.partition, one.committed, one.log_end, one.lag) for one in group.positions],
+        )
         for name, group in cluster.groups.items()
     ]
 

@@ -16,7 +16,7 @@ from events import article as article_types
 from events import comment as comment_types
 from servicekit.envelope import KINDS, BadEvent, Envelope, NewerVersion, UnknownType, decode, format_time
 from servicekit.fields import parse_id
-from tinykraft_cluster.records import Unreadable
+from tinykraft_cluster.records import Marker, Outcome, Unreadable
 from tinykraft_wire.record.records import Record
 
 from board_web.pages import board
@@ -53,7 +53,8 @@ WRITTEN = ("title", "content")
 @dataclass(frozen=True)
 class Entry:
     """A record as a page shows it. `key`, `type` and `value` are None where this reader may not see them; `type` also for other
-    records than events. `last` is the end of a batch that cannot be read, and `problem` why."""
+    records than events. `last` is the end of a batch that cannot be read, and `problem` why. `outcome` and `producer_id` are
+    those of a record in a transaction, or of a marker."""
 
     offset: int
     timestamp_ms: int | None = None
@@ -65,6 +66,9 @@ class Entry:
     comment_id: str | None = None
     last: int | None = None
     problem: str | None = None
+    outcome: Outcome | None = None
+    producer_id: int | None = None
+    is_marker: bool = False
 
 
 @dataclass(frozen=True)
@@ -82,16 +86,21 @@ class Readable:
         return found if found is not None and event is not None and found["article_id"] == event.subject else None
 
 
-def entries(topic: str, records: Sequence[Record | Unreadable], *, for_staff: bool) -> list[Entry]:
+def entries(topic: str, records: Sequence[Record | Unreadable | Marker], *, for_staff: bool) -> list[Entry]:
     """The records of a topic in their order, as this reader may see them."""
     events = {one.offset: _event(topic, one) for one in records if isinstance(one, Record)}
     readable = _readable([event for event in events.values() if event is not None])
     return [
-        Entry(one.offset, last=one.last, problem=one.problem)
-        if isinstance(one, Unreadable)
-        else _entry(one, events[one.offset], readable, for_staff=for_staff)
+        _entry(one, events[one.offset], readable, for_staff=for_staff) if isinstance(one, Record) else _without_contents(one)
         for one in records
     ]
+
+
+def _without_contents(one: Unreadable | Marker) -> Entry:
+    if isinstance(one, Unreadable):
+        return Entry(one.offset, last=one.last, problem=one.problem)
+    outcome = Outcome.COMMITTED if one.committed else Outcome.ABORTED
+    return Entry(one.offset, one.timestamp, outcome=outcome, producer_id=one.producer_id, is_marker=True)
 
 
 def _event(topic: str, record: Record) -> Envelope | None:

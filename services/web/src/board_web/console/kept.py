@@ -23,7 +23,7 @@ WORKING_MS = 2500
 # What a page waits for the first look when nobody has looked for a while.
 WAIT_MS = 1500
 # The number changes with the shape of looks: another release cannot read them.
-PREFIX = "board_web:looks:1:"
+PREFIX = "board_web:looks:2:"
 _LOOKS, _WANTED, _WORKING, _BELL = (f"{PREFIX}{name}" for name in ("kept", "wanted", "working", "bell"))
 
 

@@ -49,13 +49,17 @@ class Reader:
 
 @dataclass(frozen=True)
 class Row:
-    """A partition. There is None for a broker without a replica, and for a group that does not read it."""
+    """A partition. There is None for a broker without a replica, and for a group that does not read it.
+
+    `held_at` is the last stable offset while it is not the end.
+    """
 
     topic: str
     index: int
     tiles: tuple[Tile | None, ...]
     end: int | None
     readers: tuple[Reader | None, ...]
+    held_at: int | None = None
 
 
 @dataclass(frozen=True)
@@ -162,6 +166,7 @@ def _row(
         tuple(_tile(cluster.brokers[node_id], place % 3, partition) for node_id, place in places.items()),
         partition.log_end,
         tuple(None if one is None else Reader(one.committed, one.lag) for one in read),
+        partition.last_stable if partition.held_back else None,
     )
 
 

@@ -1,11 +1,12 @@
-"""`/console/topics/<topic>/<partition>`: the records of a partition, newest first.
+"""`/console/topics/<topic>/<partition>`: the records of a partition and the markers of its transactions, newest first.
 
 All state is in the address: `offset` names the record on top, `time` the first one since then, and with `live` the newest ones
 are shown as they come. What is live is the same for all its viewers, so it has only what everybody may read.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
+from functools import partial
 
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
@@ -53,9 +54,16 @@ def show(request: HttpRequest, topic: str, partition: int) -> HttpResponse:
     if read is not None:
         excerpt, nearest = read
         for_staff = is_staff(request) and not is_live
-        entries = contents.entries(topic, excerpt.records, for_staff=for_staff)
+        entries = [_with_outcome(one, excerpt) for one in contents.entries(topic, excerpt.records, for_staff=for_staff)]
+        context["held_at"] = excerpt.last_stable if excerpt.last_stable != excerpt.log_end else None
         context |= {"for_staff": for_staff, "nearest": nearest, "entries": entries[::-1], **_ways(excerpt)}
     return render(request, "console/records.html", context)
+
+
+def _with_outcome(entry: contents.Entry, excerpt: Excerpt) -> contents.Entry:
+    if entry.offset not in excerpt.outcomes:
+        return entry
+    return replace(entry, outcome=excerpt.outcomes[entry.offset], producer_id=excerpt.producers[entry.offset])
 
 
 def _neighbours(cluster: Cluster, partition: Partition) -> list[int]:
@@ -84,12 +92,13 @@ def _wanted(request: HttpRequest) -> Wanted:
 async def _read(connection: Connection, partition: TopicPartition, wanted: Wanted) -> tuple[Excerpt, int | None]:
     """The records, and the offset of the one that comes nearest to what is wanted."""
     offset = wanted.offset if wanted.time_ms is None else await offset_at(connection, partition, wanted.time_ms)
+    page_before = partial(before, connection, partition, count=RECORDS, with_transactions=True)
     if offset is None:
-        return await before(connection, partition, None, RECORDS), None
-    found = await before(connection, partition, offset + 1, RECORDS)
+        return await page_before(None), None
+    found = await page_before(offset + 1)
     if offset < found.log_start:
         # Those from the beginning on, so that there is more than one.
-        found = await before(connection, partition, found.log_start + RECORDS, RECORDS)
+        found = await page_before(found.log_start + RECORDS)
         return found, found.records[0].offset if found.records else None
     return found, found.records[-1].offset if found.records else None
 

@@ -2,7 +2,7 @@
 
 from django.urls import path
 
-from board_web.console import group_pages, journey_pages, letter_pages, record_pages, topic_pages, views
+from board_web.console import group_pages, journey_pages, letter_pages, record_pages, topic_pages, transaction_pages, views
 
 urlpatterns = [
     path("console", views.show_map),
@@ -12,6 +12,7 @@ urlpatterns = [
     path("console/groups", group_pages.show_all),
     # The name of a group may contain any character.
     path("console/groups/<path:group>", group_pages.show),
+    path("console/transactions", transaction_pages.show),
     path("console/quorum", group_pages.show_quorum),
     path("console/journey/<id:article_id>", journey_pages.show),
     path("console/outbox", letter_pages.show_outbox),

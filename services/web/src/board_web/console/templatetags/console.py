@@ -122,10 +122,11 @@ def _row(row: maps.Row, language: str) -> str:
     """`language` is that of the words on the tiles. The name of the topic is the only text that comes from outside."""
     topic = escape(row.topic)
     name = f'{topic.removesuffix(SUFFIX)}<span class="long">{SUFFIX}</span>' if topic.endswith(SUFFIX) else topic
+    held = "" if row.held_at is None else f' <a class="lag" href="/console/transactions">LSO&nbsp;{number(row.held_at)}</a>'
     cells = (
         f'<th scope="row"><a href="/console/topics/{topic}/{row.index}">{name}·{row.index}</a></th>',
         *(_tile(tile, _words(language)) for tile in row.tiles),
-        f'<td class="end">{"–" if row.end is None else number(row.end)}</td>',
+        f'<td class="end">{"–" if row.end is None else number(row.end)}{held}</td>',
         *map(_reader, row.readers),
     )
     return "\n".join((f'<tr data-key="{topic}·{row.index}">', *cells, "</tr>"))

@@ -1,0 +1,55 @@
+"""`/console/transactions`: the open transactions, and the partitions in which consumers with read_committed wait for them."""
+
+from dataclasses import dataclass
+
+from django.http import HttpRequest, HttpResponse
+from django.shortcuts import render
+from tinykraft_cluster.values import TopicPartition, Transaction
+
+from board_web.console import looks
+from board_web.console.access import readable
+
+# The oldest transactions, the first partitions of each, and the partitions in which most is held back.
+ROWS_MAX, PARTITIONS_MAX = 100, 10
+
+
+@dataclass(frozen=True)
+class Row:
+    """A transaction at the moment of a look."""
+
+    transaction: Transaction
+    seen_ms: int
+
+    @property
+    def age_seconds(self) -> float | None:
+        began_ms = self.transaction.began_ms
+        # The coordinator has another clock.
+        return None if began_ms is None else max(0, self.seen_ms - began_ms) // 1000
+
+    @property
+    def timeout_seconds(self) -> float:
+        return self.transaction.timeout_ms / 1000
+
+    @property
+    def partitions(self) -> tuple[TopicPartition, ...]:
+        return self.transaction.partitions[:PARTITIONS_MAX]
+
+    @property
+    def left_out(self) -> int:
+        return len(self.transaction.partitions) - len(self.partitions)
+
+
+@readable
+def show(request: HttpRequest) -> HttpResponse:
+    look = looks.shown(request)
+    cluster = look.cluster
+    oldest = sorted(cluster.transactions.values(), key=lambda one: one.began_ms or look.seen_ms)[:ROWS_MAX]
+    held = sorted((one for one in cluster.partitions.values() if one.held_back), key=lambda one: -one.held_back)
+    context = {
+        "look": look,
+        "rows": [Row(one, look.seen_ms) for one in oldest],
+        "left_out": len(cluster.transactions) - len(oldest),
+        "held": sorted(held[:ROWS_MAX], key=lambda one: (one.topic, one.index)),
+        "held_left_out": len(held[ROWS_MAX:]),
+    }
+    return render(request, "console/transactions.html", context)

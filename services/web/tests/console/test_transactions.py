@@ -1,0 +1,58 @@
+"""What the console says about transactions, on a real broker."""
+
+import re
+from dataclasses import replace
+from typing import Any
+
+import pytest
+from board_web.console import looks, transaction_pages
+from page_visitor import Visitor
+from tinykraft_cluster.values import Cluster, Partition, Transaction
+from transacting import Transacting
+
+TOPIC = "read_view-jobs"
+PAGE = "/console/transactions"
+
+
+def test_a_transaction_from_its_first_record_to_its_marker(log: Any, guest: Visitor) -> None:
+    assert "열린 트랜잭션이 없습니다" in guest.get(PAGE).text
+    writer = Transacting(log.bootstrap_servers)
+    writer.write(TOPIC, b"secret").commit().write(TOPIC, b"secret").abort().write(TOPIC, b"secret")
+    log.write(TOPIC, b"secret")
+
+    page = guest.get(PAGE)
+    assert f"{writer.transactional_id} Ongoing" in page.text and f"{TOPIC}·0 4 6 2" in page.text
+    records = guest.get(f"/console/topics/{TOPIC}/0")
+    shown = re.findall(r'<span class="outcome [^"]*">([^<]*)', records.html)
+    assert shown == ["열린 트랜잭션", "중단 마커", "중단된 트랜잭션", "커밋 마커", "커밋된 트랜잭션"]
+    assert "마지막 안정 오프셋은 4입니다" in records.text and "secret" not in records.html
+    assert '<td data-label="LSO" class="late">4</td>' in guest.get(f"/console/topics/{TOPIC}").html
+    assert "LSO&nbsp;4" in guest.get(f"/console?topic={TOPIC}").html
+
+    writer.commit()
+    log.commit("a-reader", TOPIC, 6)
+    assert "마지막 안정 오프셋은" not in guest.get(f"/console/topics/{TOPIC}/0").text
+    assert "LSO" not in guest.get(f"/console?topic={TOPIC}").text
+    assert f"{TOPIC}·0 6 7 0" in guest.get("/console/groups/a-reader").text
+    assert "Kafka가" in guest.get("/console/topics/__transaction_state").text
+
+
+def show(monkeypatch: pytest.MonkeyPatch, cluster: Cluster) -> None:
+    monkeypatch.setattr(looks, "shown", lambda request: looks.Look(100_000, cluster, 100_000))
+
+
+def test_coordinators_that_do_not_tell_are_not_taken_for_idle(guest: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
+    show(monkeypatch, Cluster(partitions={("orders", 0): Partition("orders", 0, None, 1, (1,), ())}))
+    page = guest.get(PAGE)
+    assert "빠진 것이 있을 수 있습니다" in page.text and "열린 트랜잭션이 없습니다" not in page.text
+
+
+def test_the_oldest_of_many_are_shown(guest: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(transaction_pages, "ROWS_MAX", 2)
+    old = Transaction("<b>old", "Ongoing", 1, 1234, 5, 88_000, 60_000, tuple(("orders", index) for index in range(13)))
+    others = [replace(old, transactional_id=name, began_ms=at_ms) for name, at_ms in (("later", 101_000), ("new", 99_000))]
+    show(monkeypatch, Cluster(transactions={one.transactional_id: one for one in (*others, old)}, transactions_complete=True))
+    page = guest.get(PAGE)
+    assert "&lt;b&gt;old" in page.html and "Ongoing 12초 1분 1234 5 1 orders·0" in page.text
+    assert "orders·9" in page.text and "orders·10" not in page.text
+    assert "new Ongoing" in page.text and "later" not in page.text and "그 밖의 트랜잭션 1개" in page.text
