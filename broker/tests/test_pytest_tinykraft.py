@@ -76,9 +76,20 @@ def test_sessions_at_the_same_time_have_brokers_of_their_own(pytester: pytest.Py
 def test_a_cluster_is_whole_again_for_the_next_test(pytester: pytest.Pytester) -> None:
     pytester.makepyfile(
         """
+        from confluent_kafka import Producer
+
+        def begin(cluster, topic):
+            producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "transactional.id": "the same"})
+            producer.init_transactions(60)
+            producer.begin_transaction()
+            producer.produce(topic, b"x")
+            assert producer.flush(60) == 0
+            return producer
+
         def test_it_is_broken(kafka_cluster, kafka_topic):
             topic = kafka_topic()
             assert kafka_cluster.isr_of(topic, 0) == [1, 2, 3]
+            begin(kafka_cluster, topic)
             kafka_cluster.kill(1)
             kafka_cluster.pause(2)
             kafka_cluster.fill_disk(3)
@@ -87,6 +98,7 @@ def test_a_cluster_is_whole_again_for_the_next_test(pytester: pytest.Pytester) -
         def test_it_is_whole(kafka_cluster, kafka_topic):
             assert all(broker.running for broker in kafka_cluster.brokers.values())
             assert kafka_cluster.isr_of(kafka_topic(), 0) == [1, 2, 3]
+            begin(kafka_cluster, kafka_topic()).commit_transaction(60)
         """
     )
     run(pytester).assert_outcomes(passed=2)

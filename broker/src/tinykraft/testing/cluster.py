@@ -277,6 +277,20 @@ class Cluster:
         self._wait(look, "no controller is active")
         return found
 
+    def transaction_coordinator_of(self, transactional_id: str) -> int:
+        """The node that coordinates a transactional id, waiting while there is none. The id need not have been used yet."""
+        found = -1
+
+        def look() -> bool:
+            nonlocal found
+            with Connections(self.bootstrap_servers, "testing") as connections:
+                found = connections.transaction_coordinator(transactional_id).node_id
+            # For a moment after a kill, the others still name the dead one.
+            return self.brokers[found].running
+
+        self._wait(look, f"the transactional id {transactional_id!r} has no coordinator")
+        return found
+
     def controller_seen_by(self, bootstrap_servers: str) -> int:
         """Whom the first of these brokers that answers takes for the active controller; -1 for nobody."""
         topic = TopicData(topic_name=CLUSTER_METADATA, partitions=[PartitionData(partition_index=0)])
