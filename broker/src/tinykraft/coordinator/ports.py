@@ -25,7 +25,7 @@ class StateMachine(Protocol):
         """
 
     def replay_marker(self, producer_id: int, *, committed: bool) -> None:
-        """The transaction of a producer has ended."""
+        """The transaction of a producer has ended. A load leaves out markers that have no records before them."""
 
     def on_loaded(self) -> Iterator[None]:
         """The whole log is replayed and committed: set timers and resume work, in steps. Requests come after the last step."""

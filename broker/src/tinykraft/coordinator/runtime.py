@@ -7,13 +7,13 @@ it loaded is committed. Leaves out: how it changes from then on (`journal`). Sou
 
 import logging
 import struct
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache
 from typing import Generic, TypeVar
 
 from tinykraft_wire.protocol.codec import MalformedMessage
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
-from tinykraft_wire.record.batch import NO_PRODUCER_ID, BatchHeader
+from tinykraft_wire.record.batch import NO_PRODUCER_ID, BatchHeader, Buffer
 from tinykraft_wire.record.builder import ControlType, control_type
 from tinykraft_wire.record.records import Record, iter_records
 
@@ -128,16 +128,8 @@ class CoordinatorRuntime(Generic[M]):
     # Loading.
 
     def _load(self, journal: Journal, machine: M) -> Iterator[None]:
-        read = 0
         try:
-            for header, batch in self.topic.read_batches(journal.partition):
-                # Compaction leaves batches without records, which take time too.
-                for record in iter_records(batch, header) if header.records_count else (None,):
-                    if record is not None:
-                        _replay(journal, header, record)
-                    read += 1
-                    if read % RECORDS_PER_STEP == 0:
-                        yield
+            yield from _replay_batches(journal, self.topic.read_batches(journal.partition))
         except KafkaError as error:
             log.warning("failed to load %s, will retry: %s", journal, error)
             journal.after(LOAD_RETRY_MS, lambda: self.on_elected(journal.partition, journal.epoch))
@@ -148,6 +140,27 @@ class CoordinatorRuntime(Generic[M]):
         yield from machine.on_loaded()
         if journal.is_open:
             self.machines[journal.partition] = machine
+
+
+def _replay_batches(journal: Journal, batches: Iterator[tuple[BatchHeader, Buffer]]) -> Iterator[None]:
+    """Most of a compacted log may be markers whose records are gone. They change nothing, and are not opened."""
+    in_transaction: set[int] = set()
+    read = 0
+    for header, batch in batches:
+        records: Iterable[Record | None] = (None,)
+        if not header.is_control:
+            records = iter_records(batch, header) if header.records_count else records
+            if header.is_transactional:
+                in_transaction.add(header.producer_id)
+        elif header.producer_id in in_transaction:
+            in_transaction.remove(header.producer_id)
+            records = iter_records(batch, header)
+        for record in records:
+            if record is not None:
+                _replay(journal, header, record)
+            read += 1
+            if read % RECORDS_PER_STEP == 0:
+                yield
 
 
 def _replay(journal: Journal, header: BatchHeader, record: Record) -> None:
