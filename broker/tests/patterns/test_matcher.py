@@ -75,7 +75,7 @@ def test_it_agrees_with_re_where_their_syntax_is_the_same(monkeypatch: pytest.Mo
         (r"\p{Greek}", "no general category"),
         (r"\x{110000}", "no character"),
         ("(a{1000}){1000}", "more than 5000"),
-        pytest.param("a" * 5001, "more than 5000", id="long"),
+        pytest.param("a" * 2001, "more than 2000", id="long"),
         pytest.param("(" * 101 + ")" * 101, "nested", id="deep"),
     ],
 )

@@ -15,6 +15,7 @@ from tinykraft.replication.manager import ReplicaManager
 from tinykraft.server.acceptor import Acceptor
 from tinykraft.storage.port import Lane, Storage
 from tinykraft.storage.real import descriptor_limit
+from tinykraft.transaction.coordinator import TransactionCoordinator
 
 # A transaction is late when it is silent for this much longer than transaction.max.timeout.ms.
 LATE_TRANSACTION_BUFFER_MS = 5 * 60_000
@@ -28,6 +29,7 @@ def page_of(broker: Broker, loop_delay: Summary, started_ms: int) -> Page:
     others = broker.metadata.image.brokers.keys() - {broker.config.node_id}
     _partitions(page, broker.services.replicas, sorted(others), broker.world.clock.monotonic_ms())
     _stable_offsets(page, broker)
+    _transactions(page, broker.services.transactions)
     _cluster(page, broker)
     _disk(page, broker.world.storage)
     page.summary("tinykraft_loop_delay_ms", "How late the event loop runs what is due.", loop_delay)
@@ -112,6 +114,25 @@ def _stable_offsets(page: Page, broker: Broker) -> None:
     late = sum(one.log.producers.has_late_transaction(late_ms) for one in led.values())
     name = "kafka_server_replicamanager_partitionswithlatetransactionscount"
     page.gauge(name, "Partitions led here with a transaction that no coordinator has ended in time.", late)
+
+
+def _transactions(page: Page, coordinator: TransactionCoordinator) -> None:
+    """Of the transactional ids that this node coordinates."""
+    figures, shards = coordinator.figures, coordinator.runtime.machines.values()
+    deliveries = [ending.markers for shard in shards for ending in shard.endings.values()]
+    page.gauge("tinykraft_transactional_ids", "Ids coordinated here.", sum(len(shard.transactions) for shard in shards))
+    page.gauge("tinykraft_transactional_id_bytes", "Their memory, as it counts for its limit.", figures.id_bytes)
+    stages = {"ongoing": sum(len(shard.ongoing) for shard in shards), "prepared": len(deliveries)}
+    page.gauge("tinykraft_transactions_open", "Transactions that are not complete.", stages, "state")
+    outcomes = {"commit": figures.commits, "abort": figures.aborts}
+    page.counter("tinykraft_transactions_total", "Completed transactions.", outcomes, "outcome")
+    page.counter("tinykraft_transaction_timeouts_total", "Transactions that were aborted for their time-out.", figures.timeouts)
+    name = "kafka_coordinator_transaction_transactionmarkerchannelmanager"
+    unsent, unwritten = sum(bool(one.unsent) for one in deliveries), sum(not one.remaining for one in deliveries)
+    page.gauge(f"{name}_unknowndestinationqueuesize", "Transactions with a marker that no leader has taken.", unsent)
+    page.gauge(f"{name}_logappendretryqueuesize", "Transactions that lack only their last record.", unwritten)
+    name = "kafka_server_transaction_coordinator_metrics_partition_load_time_max"
+    page.gauge(name, "The longest time from an election until its ids were served.", figures.load_ms_max)
 
 
 def _cluster(page: Page, broker: Broker) -> None:

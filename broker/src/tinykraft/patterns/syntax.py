@@ -1,7 +1,7 @@
 """Translates a pattern into a program for `matcher`. Groups capture nothing, so greedy and lazy repetitions are the same.
 
-Bounds: `SIZE_MAX`, `DEPTH_MAX`, `REPEAT_MAX`. Not done: Unicode scripts such as ``\\p{Greek}``, which Python has no table of.
-Source: RE2's syntax, and Thompson's construction.
+Bounds: `LENGTH_MAX`, `SIZE_MAX`, `DEPTH_MAX`, `REPEAT_MAX`. Not done: Unicode scripts such as Greek, which Python has no
+table of. Source: RE2's syntax, and Thompson's construction.
 """
 
 import re
@@ -10,8 +10,8 @@ import unicodedata
 from collections.abc import Callable
 from typing import NamedTuple, NoReturn
 
-# For the characters of a pattern and the instructions of its program alike.
-SIZE_MAX = 5000
+# The characters of a pattern, which is translated within one slice; and the instructions, which one character may all visit.
+LENGTH_MAX, SIZE_MAX = 2000, 5000
 DEPTH_MAX, REPEAT_MAX = 100, 1000
 WORD = frozenset(string.ascii_letters + string.digits + "_")
 PERL_CLASSES = {"d": frozenset(string.digits), "s": frozenset("\t\n\f\r "), "w": WORD}
@@ -72,8 +72,9 @@ Program = list[Instruction]
 
 def translate(pattern: str) -> Program:
     """A text matches when it can lead from the first instruction to just behind the last. PatternError."""
+    if len(pattern) > LENGTH_MAX:
+        raise PatternError(f"it has {len(pattern)} characters, more than {LENGTH_MAX}")
     parser = _Parser(pattern)
-    parser.check_size(len(pattern))
     program = parser.alternatives(0)
     if parser.position < len(pattern):
         parser.fail("a ) closes no group")
@@ -89,9 +90,9 @@ class _Parser:
     def fail(self, why: str) -> NoReturn:
         raise PatternError(f"{why}, at position {self.position}")
 
-    def check_size(self, size: int) -> None:
+    def _check_size(self, size: int) -> None:
         if size > SIZE_MAX:
-            self.fail(f"it has more than {SIZE_MAX} characters, or as many when its repetitions are written out")
+            self.fail(f"it has more than {SIZE_MAX} parts when its repetitions are written out")
 
     def _peek(self) -> str:
         return self.pattern[self.position : self.position + 1]
@@ -114,7 +115,7 @@ class _Parser:
         while self._skip("|"):
             branches.append(self._sequence(depth))
             size += len(branches[-1]) + 1
-            self.check_size(size)
+            self._check_size(size)
         if len(branches) == 1:
             return branches[0]
         starts = []
@@ -138,7 +139,7 @@ class _Parser:
                 for piece in self._pieces(depth):
                     last = len(program)
                     program += piece
-            self.check_size(len(program))
+            self._check_size(len(program))
         return program
 
     def _repeated(self, piece: Program, repetition: re.Match[str]) -> Program:
@@ -149,7 +150,7 @@ class _Parser:
             low, high = int(least), int(most) if most else None if comma else int(least)
         if not low <= (low if high is None else high) <= REPEAT_MAX:
             self.fail(f"{repetition[0]} is no count from 0 to {REPEAT_MAX}")
-        self.check_size(len(piece) * (high or low))
+        self._check_size(len(piece) * (high or low))
         optional = [Instruction((1, len(piece) + 1)), *piece]
         if high is not None:
             return piece * low + optional * (high - low)

@@ -8,9 +8,10 @@ from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.find_coordinator import Coordinator, FindCoordinatorRequest, FindCoordinatorResponse
 
 from tinykraft.metadata.features import why_no_transactions
+from tinykraft.server.missing import SHARE_GROUPS
 from tinykraft.server.services import BrokerServices, RequestContext
 
-GROUP_KEY, TRANSACTION_KEY = 0, 1
+GROUP_KEY, TRANSACTION_KEY, SHARE_KEY = 0, 1, 2
 BATCHED_SINCE = 4
 NOBODY = -1
 
@@ -28,7 +29,7 @@ def handle(request: FindCoordinatorRequest, context: RequestContext, broker: Bro
 
 def _find(key: str, key_type: int, context: RequestContext, broker: BrokerServices) -> Coordinator:
     try:
-        leader = _leader_of(key, key_type, broker)
+        leader = _leader_of(key, key_type, context, broker)
         registered = broker.metadata.image.brokers.get(leader)
         endpoint = registered.endpoint(context.listener_name) if registered is not None else None
         if endpoint is None:
@@ -38,13 +39,15 @@ def _find(key: str, key_type: int, context: RequestContext, broker: BrokerServic
     return Coordinator(key=key, node_id=leader, host=endpoint.host, port=endpoint.port, error_message=None)
 
 
-def _leader_of(key: str, key_type: int, broker: BrokerServices) -> int:
+def _leader_of(key: str, key_type: int, context: RequestContext, broker: BrokerServices) -> int:
     if key_type == GROUP_KEY:
         return broker.groups.leader_of(key)
     if key_type != TRANSACTION_KEY:
         why = f"key type {key_type} is not supported, only groups (0) and transactional ids (1) have coordinators"
+        broker.missing.note(context, SHARE_GROUPS if key_type == SHARE_KEY else why)
         raise KafkaError(ErrorCode.INVALID_REQUEST, why)
     if reason := why_no_transactions(broker.metadata.image):
+        broker.missing.note(context, reason)
         # The only refusal on which every client stops, and shows the reason.
         raise KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, reason)
     return broker.transactions.leader_of(key)

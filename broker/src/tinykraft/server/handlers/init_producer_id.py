@@ -29,7 +29,7 @@ def handle(request: InitProducerIdRequest, context: RequestContext, broker: Brok
     def allocated(error: ErrorCode, producer_id: int) -> None:
         respond(Answer(error, Producer(producer_id, 0) if error is ErrorCode.NONE else NO_PRODUCER))
 
-    if refusal := _refusal(request, broker):
+    if refusal := _refusal(request, context, broker):
         respond(Answer(refusal))
     elif request.transactional_id is None:
         broker.producer_ids.next_id(allocated)
@@ -40,7 +40,7 @@ def handle(request: InitProducerIdRequest, context: RequestContext, broker: Brok
     return DEFERRED
 
 
-def _refusal(request: InitProducerIdRequest, broker: BrokerServices) -> ErrorCode:
+def _refusal(request: InitProducerIdRequest, context: RequestContext, broker: BrokerServices) -> ErrorCode:
     if (request.producer_id == -1) != (request.producer_epoch == -1):
         return ErrorCode.INVALID_REQUEST
     if request.transactional_id is None:
@@ -49,6 +49,7 @@ def _refusal(request: InitProducerIdRequest, broker: BrokerServices) -> ErrorCod
         return ErrorCode.INVALID_REQUEST
     if not 0 < request.transaction_timeout_ms <= broker.config.transaction_max_timeout_ms:
         return ErrorCode.INVALID_TRANSACTION_TIMEOUT
-    if why_no_transactions(broker.metadata.image):
+    if reason := why_no_transactions(broker.metadata.image):
+        broker.missing.note(context, reason)
         return ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
     return ErrorCode.NONE

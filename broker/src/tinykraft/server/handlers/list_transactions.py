@@ -1,6 +1,5 @@
 """ListTransactions (API key 66), versions 0-2: the transactional ids that this broker coordinates, and that pass all filters."""
 
-import logging
 from collections.abc import Callable
 
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -14,8 +13,6 @@ from tinykraft.server.transactional import when_all_committed
 from tinykraft.transaction.metadata import STATE_NAMES, TransactionMetadata
 from tinykraft.transaction.shard import TransactionShard
 
-log = logging.getLogger("tinykraft.transaction")
-
 
 def handle(request: ListTransactionsRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
     runtime = broker.transactions.runtime
@@ -25,7 +22,7 @@ def handle(request: ListTransactionsRequest, context: RequestContext, broker: Br
         pattern = Pattern(request.transactional_id_pattern) if request.transactional_id_pattern else None
     except PatternError as error:
         # The response has no place for a message.
-        log.info("refused the pattern %.100r of %s: %s", request.transactional_id_pattern, context.client_host, error)
+        broker.missing.note(context, f"its pattern for transactional ids is not one that this broker takes: {str(error)[:200]!r}")
         return ListTransactionsResponse(error_code=ErrorCode.INVALID_REGULAR_EXPRESSION)
     passes = _filter(request, broker.clock.wall_ms())
     unknown = [name for name in dict.fromkeys(request.state_filters) if name not in STATE_NAMES.values()]
