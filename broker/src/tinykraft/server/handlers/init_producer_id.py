@@ -16,8 +16,6 @@ from tinykraft.transaction.decisions import Answer
 from tinykraft.transaction.metadata import NO_PRODUCER, Producer
 
 PRODUCER_FENCED_SINCE = 4
-# What the key of a record in `__transaction_state` can hold.
-ID_BYTES_MAX = 32767
 
 
 def handle(request: InitProducerIdRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
@@ -45,7 +43,7 @@ def _refusal(request: InitProducerIdRequest, context: RequestContext, broker: Br
         return ErrorCode.INVALID_REQUEST
     if request.transactional_id is None:
         return ErrorCode.NONE
-    if not 0 < len(request.transactional_id.encode()) <= ID_BYTES_MAX:
+    if not request.transactional_id:
         return ErrorCode.INVALID_REQUEST
     if not 0 < request.transaction_timeout_ms <= broker.config.transaction_max_timeout_ms:
         return ErrorCode.INVALID_TRANSACTION_TIMEOUT

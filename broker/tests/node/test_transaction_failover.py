@@ -1,0 +1,57 @@
+"""Three whole brokers: a commit that was answered reaches its partition, whichever of them dies right then."""
+
+from typing import Any
+
+import pytest
+from tinykraft.transaction.metadata import State
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.end_txn import EndTxnRequest
+from tinykraft_wire.protocol.messages.find_coordinator import FindCoordinatorRequest
+from tinykraft_wire.protocol.messages.init_producer_id import InitProducerIdRequest
+from tinykraft_wire.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from tinykraft_wire.record.builder import build_batch
+
+from .machines import IDS, Machines
+
+
+def shard_of(machines: Machines) -> tuple[int, Any]:
+    """The coordinator and its only shard, once it serves."""
+
+    def serving() -> list[tuple[int, Any]]:
+        return [
+            (one.node_id, shard) for one in machines.up for shard in one.broker.services.transactions.runtime.machines.values()
+        ]
+
+    machines.until(lambda: bool(serving()))
+    return serving()[0]
+
+
+@pytest.mark.parametrize("victim", ["coordinator", "leader"])
+def test_a_commit_survives_the_death_of(victim: str) -> None:
+    machines = Machines(transaction_state_log_num_partitions="1")
+    machines.start()
+    machines.ask(1, FindCoordinatorRequest(coordinator_keys=["a"], key_type=1))
+    coordinator, _ = shard_of(machines)
+    leader, third = (one for one in IDS if one != coordinator)
+    machines.create(replicas=(leader, third, coordinator))
+    begun = machines.ask(coordinator, InitProducerIdRequest(transactional_id="a", transaction_timeout_ms=60_000))
+    producer = {"producer_id": begun.producer_id, "producer_epoch": begun.producer_epoch}
+    data = PartitionProduceData(records=build_batch([(b"k", b"v")], 1, transactional=True, base_sequence=0, **producer))
+    topic = TopicProduceData(topic_id=machines[leader].broker.metadata.image.topics["t"].topic_id, partition_data=[data])
+    produced = machines.ask(leader, ProduceRequest(transactional_id="a", acks=-1, timeout_ms=5000, topic_data=[topic]))
+    assert produced.responses[0].partition_responses[0].error_code == ErrorCode.NONE
+
+    # The marker is lost on its way.
+    machines[coordinator].broker.peers._open = lambda *_: None  # type: ignore[method-assign]
+    ended = machines.ask(coordinator, EndTxnRequest(transactional_id="a", committed=True, **producer))
+    assert (ended.error_code, ended.producer_epoch) == (ErrorCode.NONE, 1)
+    assert machines[leader].broker.services.replicas.find("t", 0).last_stable_offset == 0
+    machines[coordinator if victim == "coordinator" else leader].kill()
+    del machines[coordinator].broker.peers._open
+
+    took_ms = machines.until(lambda: shard_of(machines)[1].transactions["a"].state is State.COMPLETE_COMMIT)
+    partition = machines[machines.partition().leader].broker.services.replicas.find("t", 0)
+    assert (partition.last_stable_offset, partition.high_watermark) == (2, 2)
+    assert took_ms < 2000
+    retried = machines.ask(shard_of(machines)[0], EndTxnRequest(transactional_id="a", committed=True, **producer))
+    assert retried == ended
