@@ -5,7 +5,7 @@ Owns: which part is dirty, which segments become one, reading and writing them i
 Invariants: the active segment, and what is not durable or not below the last stable offset, is never touched; the last batch of
 a segment stays, if need be without records, so that a segment says how far it reaches; an aborted transaction stays in the index
 as long as one of its batches does. A round ends without harm wherever it is interrupted.
-Leaves out: what stays of a batch (`compaction`), when and which log (`cleaner`), the exchange (`partition_log`).
+Leaves out: what stays of a batch (`compaction`), when and which log (`cleaner`), the exchange (`local_log`).
 Source: ``LogCleanerManager.cleanableOffsets``, ``Cleaner.cleanSegments``.
 """
 
@@ -164,7 +164,7 @@ class Cleaning:
                 cost += RECORDS_PER_STEP if header.codec else RECORDS_PER_BATCH + header.records_count
                 if cost >= RECORDS_PER_STEP:
                     cost = 0
-                    yield
+                    yield None
             length = WINDOW_BYTES
             if position == start:
                 length = peek_size(window) or 0

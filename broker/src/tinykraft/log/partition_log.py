@@ -1,19 +1,11 @@
-"""The log of one partition: gives offsets, checks producers, rolls segments, reads.
+"""The log of one partition, and how batches get into it: checks them and their producers, gives offsets, says when to roll.
 
-Invariants: segments are consecutive, the last one is active; `log_start_offset <= log_end_offset`; an append either happened
-whole or not at all. An append is done when write(2) returned; only `flush_soon` and a clean close make it durable. Below
-the recovery point the log, its indexes and its leader epochs are durable, and a start after a crash trusts them unseen.
-Only this class adds and removes segments and moves the offsets. Its parts see the list of segments, not the log: `reader` finds
-batches, `retention` says which segments are due, `durability` fsyncs them.
-Leaves out: who may append and what is visible (`replication`), which logs exist (`log_manager`).
-Source: ``UnifiedLog``, ``LocalLog``.
+Invariant: an append either happened whole or not at all. It is done when write(2) returned, and durable later.
+Leaves out: the segments, truncating and reading (`local_log`), who may append (`replication`). Source: ``UnifiedLog``.
 """
 
-import contextlib
-import logging
-import sys
 import zlib
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
@@ -27,31 +19,14 @@ from tinykraft_wire.record.batch import (
 )
 
 from tinykraft.log.conversion import compression_of
-from tinykraft.log.durability import Durability
-from tinykraft.log.failure import LogDirFailure, is_of_directory
-from tinykraft.log.file_names import DELETED, SWAP
-from tinykraft.log.file_slice import Batches, FileSlice
 from tinykraft.log.index import RELATIVE_OFFSET_MAX
-from tinykraft.log.leader_epochs import UNDEFINED_EPOCH
-from tinykraft.log.log_config import LogConfig, compacts, deletes
-from tinykraft.log.open_files import OpenFiles
-from tinykraft.log.producer_recovery import drop_snapshot, drop_snapshots_before, load_producers, write_snapshot
-from tinykraft.log.producer_state import ProducerState
-from tinykraft.log.reader import LogReader, Search
-from tinykraft.log.recovery import LogLoader
-from tinykraft.log.retention import Retention
-from tinykraft.log.segment import Segment
-from tinykraft.log.transactions import AbortedTransaction, TxnMarker
+from tinykraft.log.local_log import LocalLog
+from tinykraft.log.log_config import LogConfig, compacts
+from tinykraft.log.transactions import TxnMarker
 from tinykraft.log.validation import ValidationRules, leader_batches, only_batch, validate_client_batch
 from tinykraft.log.verification import VerificationGuard
-from tinykraft.storage.port import ReadError
 
-log = logging.getLogger("tinykraft.log")
 LOG_APPEND_TIME = "LogAppendTime"
-# How much of a segment is read batch by batch after the disk has failed to read some of it.
-SUSPECT_BYTES = 1 << 20
-# Calls back after so many milliseconds.
-CallLater = Callable[[int, Callable[[], None]], object]
 
 
 class AppendInfo(NamedTuple):
@@ -63,79 +38,11 @@ class AppendInfo(NamedTuple):
     duplicate: bool = False
 
 
-class PartitionLog:
-    """See the module. `on_failure` hears of a directory that cannot be trusted, `on_refusal` of an error that concerns one
-    operation, `on_cut` of less being durable, `on_torn` of a cut that was left half done: the log has to be opened again.
-    `high_watermark`, `may_be_unindexed`: see `LogLoader`.
-    """
-
-    def __init__(
-        self,
-        files: OpenFiles,
-        directory: str,
-        config: LogConfig,
-        *,
-        recovery_point: int,
-        start_offset: int,
-        clean: bool,
-        now_ms: int,
-        call_later: CallLater,
-        on_failure: Callable[[LogDirFailure], None],
-        on_refusal: Callable[[OSError], None] = lambda error: None,
-        on_cut: Callable[[], None] = lambda: None,
-        on_torn: Callable[[OSError], None] = lambda error: None,
-        high_watermark: int = sys.maxsize,
-        may_be_unindexed: bool = False,
-    ) -> None:
-        self._files = files
-        self._storage = files.storage
-        self.directory = directory
-        self.call_later = call_later
-        self._on_failure, self._on_refusal, self._on_torn = on_failure, on_refusal, on_torn
-        self.configure(config)
-        loaded = LogLoader(
-            files,
-            directory,
-            index_interval_bytes=config.index_interval_bytes,
-            recovery_point=recovery_point,
-            clean=clean,
-            compacted=self.rules.keys_required,
-            now_ms=now_ms,
-            high_watermark=high_watermark,
-            may_be_unindexed=may_be_unindexed,
-        ).load()
-        # The parts hold `segments` and `epochs` too, so both are changed in place and never replaced.
-        self.segments, self.producers, self.epochs = loaded.segments, loaded.producers, loaded.epochs
-        self.cut_bytes, self._aborted_checkpoint = loaded.cut_bytes, loaded.aborted_checkpoint
-        self.log_end_offset = max(loaded.end_offset, self.segments[-1].base_offset)
-        self.log_start_offset = min(max(start_offset, self.segments[0].base_offset), self.log_end_offset)
-        # Compaction has seen all keys before it (`cleaning`).
-        self.first_dirty_offset = self.log_start_offset
-        self.durability = Durability(
-            files,
-            directory,
-            self.segments,
-            self.epochs,
-            lambda: self.log_end_offset,
-            recovery_point=recovery_point,
-            clean=clean,
-            on_error=self.fail,
-            on_cut=on_cut,
-        )
-        # Corrects the checkpoints on disk when they say more than is true of this log. OSError refuses the append.
-        self.before_append: Callable[[], None] | None = None
-        # Segments are closed at this size if it is below segment.bytes. `on_rolled` hears when a closed one is durable.
-        self.roll_bytes: int | None = None
-        self.on_rolled: Callable[[], None] = lambda: None
-        self._segments_removed = 0
-        self._reader = LogReader(self.segments, self.slice_failed)
-        self._retention = Retention(self.segments)
-        # Whether the start of a compacted log waits for an fsync.
-        self._superseding = False
+class PartitionLog(LocalLog):
+    """See the module."""
 
     def configure(self, config: LogConfig) -> None:
-        """Obey other settings from now on."""
-        self.config = config
+        super().configure(config)
         self.rules = ValidationRules(
             max_message_bytes=config.max_message_bytes,
             timestamp_type=TimestampType.LOG_APPEND_TIME
@@ -147,21 +54,6 @@ class PartitionLog:
             compression=compression_of(config),
         )
         self._segment_ms = min(config.segment_ms, config.max_compaction_lag_ms) if compacts(config) else config.segment_ms
-
-    @property
-    def active(self) -> Segment:
-        return self.segments[-1]
-
-    @property
-    def size_bytes(self) -> int:
-        return sum(segment.size for segment in self.segments)
-
-    @property
-    def has_transactions(self) -> bool:
-        """Whether it has ever had one."""
-        return self._aborted_checkpoint.is_kept
-
-    # Appending.
 
     def append_as_leader(
         self, buffer: Buffer, leader_epoch: int, now_ms: int, guard: VerificationGuard | None = None
@@ -260,10 +152,6 @@ class PartitionLog:
             self._aborted_checkpoint.is_kept = True
             self._save_aborted_checkpoint()
 
-    def _save_aborted_checkpoint(self) -> None:
-        with contextlib.suppress(OSError):  # without it, the next start reads more
-            self._aborted_checkpoint.save()
-
     def _is_due(self, header: BatchHeader, size: int, now_ms: int) -> bool:
         """Whether `size` bytes that end with this batch belong into a new segment."""
         config = self.config
@@ -305,354 +193,9 @@ class PartitionLog:
             raise self.refusal(error) from error
         self.log_end_offset = headers[-1].next_offset
 
-    def refusal(self, error: OSError) -> KafkaError:
-        """What the writer is answered. Most errors are the end of the directory."""
-        self.fail(error)
-        return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, f"{self.directory}: {error.strerror or error}")
-
-    def fail(self, error: OSError) -> None:
-        """Tell the node that the directory has failed, or that one operation has."""
-        if is_of_directory(error):
-            self._on_failure(LogDirFailure(self.directory, error))
-        else:
-            self._on_refusal(error)
-
-    def roll(self, now_ms: int) -> None:
-        """Close the active segment and begin the next at the log end offset, with a snapshot of the producers.
-
-        OSError leaves everything as it was.
-        """
-        self.write_snapshot()
-        self.active.seal()
-        new = Segment(
-            self._files,
-            self.directory,
-            self.log_end_offset,
-            index_interval_bytes=self.config.index_interval_bytes,
-            created_ms=now_ms,
-        )
-        try:
-            new.create()
-        except OSError:
-            new.remove()
-            raise
-        self.durability.sealed(self.active)
-        self.segments.append(new)
-        self.flush_soon(lambda error: self.on_rolled() if error is None and not self.durability.closed else None)
-
-    def write_snapshot(self, *, durable: bool = False) -> None:
-        """Keep what is known of the producers at the log end offset. OSError."""
-        write_snapshot(self._storage, self.directory, self.log_end_offset, self.producers, durable=durable)
-        self._aborted_checkpoint.save()
-
-    def assign_epoch(self, epoch: int, start_offset: int) -> None:
-        """Note that a leader epoch begins here, if that is news. Its first records write it down; a leader change does not."""
-        if self.epochs.assign(epoch, start_offset):
-            self.durability.epochs_changed()
-        if self.epochs.dirty and start_offset < self.log_end_offset:
-            self.durability.save_epochs()
-
-    # Truncating.
-
-    def truncate_to(self, offset: int) -> bool:
-        """Cut off the batch that holds `offset` and everything after it; False when the log ends there or before.
-
-        Indexes, epochs and producers are then those of the shorter log. OSError of the disk is the end of the directory.
-        """
-        if offset >= self.log_end_offset:
-            # Epochs without a record of their own go all the same: this node led, and another one was chosen before anything
-            # was written. Asked about by them, the leader would answer the same for ever (``UnifiedLog.truncateTo``).
-            self.epochs.truncate_from_end(self.log_end_offset)
-            if self.epochs.dirty:
-                self.durability.save_epochs()
-            return False
-        if offset <= self.log_start_offset:
-            self.truncate_fully(offset)
-            return True
-        try:
-            while self.active.base_offset > offset:
-                self.remove(self.segments.pop())
-            end_offset = self.active.truncate_to(offset, self.active.created_ms)
-            # Compaction leaves holes before both.
-            end_offset = max(end_offset, self.active.base_offset, self.log_start_offset)
-            self.epochs.truncate_from_end(end_offset)
-            self._cut_back_to(end_offset)
-            before = self.producers
-            self.producers, _ = load_producers(self._storage, self.directory, self.segments, end_offset)
-            self.producers.take_over(before, end_offset)
-        except OSError as error:
-            self._on_torn(error)
-            raise self.refusal(error) from error
-        return True
-
-    def truncate_fully(self, offset: int, epoch: int = UNDEFINED_EPOCH) -> None:
-        """Drop everything and begin anew at `offset`, behind records of `epoch` that are not here (a snapshot has them)."""
-        try:
-            for segment in reversed(self.segments):
-                self.remove(segment)
-            self.segments[:] = [
-                Segment(
-                    self._files,
-                    self.directory,
-                    offset,
-                    index_interval_bytes=self.config.index_interval_bytes,
-                    created_ms=self.active.created_ms,
-                )
-            ]
-            self.active.create()
-            drop_snapshots_before(self._storage, self.directory, sys.maxsize)
-            self.producers = ProducerState()
-            self.epochs.clear()
-            self.epochs.assign(epoch, offset)
-            self.log_start_offset = offset
-            self._cut_back_to(offset)
-        except OSError as error:
-            self._on_torn(error)
-            raise self.refusal(error) from error
-
-    def _cut_back_to(self, end_offset: int) -> None:
-        self.log_end_offset = end_offset
-        self.first_dirty_offset = min(self.first_dirty_offset, end_offset)
-        self._reader.forget()
-        self.durability.dropped(self.active)
-        self.durability.cut_back(end_offset)
-        self.durability.save_epochs()
-
-    def remove(self, segment: Segment) -> None:
-        """Take the files out of the log at once, and free their space off the loop."""
-        self.durability.dropped(segment)
-        segment.close()
-        self._storage.remove_soon(self._taken_out(segment), self.removed)
-
-    def remove_later(self, segment: Segment) -> None:
-        """Take the files out of the log at once, and remove them after file.delete.delay.ms: slices are being sent from them."""
-        self.durability.dropped(segment)
-        paths = self._taken_out(segment)
-
-        def remove() -> None:
-            segment.close()
-            self._storage.remove_soon(paths, self.removed)
-
-        self.call_later(self.config.file_delete_delay_ms, remove)
-
-    def _taken_out(self, segment: Segment) -> list[str]:
-        """The new paths of its files. Compaction gives several segments the same base offset, so their names have a number."""
-        self._segments_removed += 1
-        return segment.rename(f".{self._segments_removed}{DELETED}")
-
-    def removed(self, error: OSError | None) -> None:
-        """What is left is removed by the next start (``LEFTOVER_SUFFIXES``)."""
-        if error is not None:
-            log.warning("%s: failed to delete the files of old segments, will retry at the next start: %s", self.directory, error)
-
-    def replace(self, old: Sequence[Segment], new: Segment) -> None:
-        """Let a segment take the place of those that it was made from. It is durable under names that end with `CLEANED`.
-
-        Whenever a crash comes, the next start finds all that is old or all that is new (`recovery.finish_exchange`).
-        """
-        first = self.segments.index(old[0])
-        try:
-            # Also that of the first: it may know an open transaction whose marker compaction removes.
-            for segment in old:
-                drop_snapshot(self._storage, self.directory, segment.base_offset)
-            new.rename(SWAP)
-            for segment in old:
-                self.remove_later(segment)
-            new.rename("")
-        except OSError as error:
-            self._on_torn(error)
-            raise
-        self.segments[first : first + len(old)] = [new]
-        self._save_aborted_checkpoint()
-        self._reader.forget()
-
-    # The start.
-
-    def advance_start(self, offset: int) -> bool:
-        """The log begins at `offset` from now on; segments that end before it are removed. False when it did already.
-
-        What lies beyond the end of the log is as far as it goes. A compacted log begins there some time later, and answers False.
-        KafkaError when the disk refuses it.
-        """
-        if min(offset, self.log_end_offset) <= self.log_start_offset:
-            return False
-        if not deletes(self.config):
-            self._supersede(offset)
-            return False
-        try:
-            self._drop_before(offset)
-        except OSError as error:
-            raise self.refusal(error) from error
-        return True
-
-    def _drop_before(self, offset: int) -> None:
-        """OSError."""
-        self.log_start_offset = offset = min(offset, self.log_end_offset)
-        gone = self._retention.count_before(offset)
-        for segment in self.segments[:gone]:
-            self.remove_later(segment)
-        del self.segments[:gone]
-        drop_snapshots_before(self._storage, self.directory, self.segments[0].base_offset)
-        self.begin_at(offset)
-
-    def _supersede(self, offset: int) -> None:
-        """Move the start of a compacted log. What lay before it was written again behind it: that must be durable first.
-
-        The next segment begins at the same time, so that the rest of this one goes when the start is moved again.
-        """
-
-        def durable(error: OSError | None) -> None:
-            self._superseding = False
-            if error is not None or self.durability.closed:
-                return
-            try:
-                self._drop_before(offset)
-                if self.active.base_offset < self.log_start_offset:
-                    self.roll(self.active.created_ms)
-            except OSError as refused:
-                self.fail(refused)
-
-        if not self._superseding:
-            self._superseding = True
-            self.flush_soon(durable)
-
-    def apply_retention(self, now_ms: int, high_watermark: int) -> int:
-        """Drop whole old segments by time and size, only below the high watermark; how many went. `now_ms` is wall time.
-
-        A topic that is only compacted loses nothing.
-        """
-        if not deletes(self.config):
-            return 0
-        dropped = 0
-        try:
-            while self._retention.first_is_due(self.config, now_ms, high_watermark, self.log_end_offset):
-                if len(self.segments) == 1:
-                    self.roll(now_ms)
-                self.remove_later(self.segments[0])
-                drop_snapshot(self._storage, self.directory, self.segments[0].base_offset)
-                del self.segments[0]
-                dropped += 1
-        except OSError as error:
-            self.fail(error)
-        if dropped:
-            self.begin_at(max(self.log_start_offset, self.segments[0].base_offset))
-        return dropped
-
-    def begin_at(self, offset: int) -> None:
-        """The log has no record before `offset` any more, and no segment without one behind it."""
-        self.log_start_offset = offset
-        self.epochs.truncate_from_start(offset)
-        self.durability.save_epochs()
-        self._reader.forget()
-
-    # Reading.
-
     def last_stable_offset(self, high_watermark: int) -> int:
         """Below it every transaction has ended, with a marker below the high watermark."""
         transactions = self.producers.transactions
         transactions.replicated(high_watermark)
         first = transactions.first_unstable_offset
         return high_watermark if first is None else min(high_watermark, max(first, self.log_start_offset))
-
-    def slice(
-        self, offset: int, max_bytes: int, upper_offset: int, *, at_least_one: bool = True, skip_empty: bool = False
-    ) -> Batches | None:
-        """Whole batches from the one that holds `offset`, below `upper_offset`: at most `max_bytes`, but `at_least_one`.
-
-        None when there are none. KafkaError(KAFKA_STORAGE_ERROR) when the disk fails to read: this read alone is concerned, as
-        with the next three. `skip_empty` is for consumers; followers need empty batches for their producer state.
-        """
-        try:
-            # Only compaction empties batches, and never those of the active segment.
-            if skip_empty and offset < (self.active.base_offset if compacts(self.config) else self.first_dirty_offset):
-                offset = self._reader.skip_empty(offset, upper_offset)
-            return self._reader.slice(offset, max_bytes, upper_offset, self.log_end_offset, at_least_one=at_least_one)
-        except OSError as error:
-            raise self._unreadable(error) from error
-
-    def aborted_in_slice(self) -> list[AbortedTransaction]:
-        """The aborted transactions that reach into the batches which `slice` has just returned."""
-        return self.aborted_among(self._reader.sliced)
-
-    def aborted_among(self, offsets: range) -> list[AbortedTransaction]:
-        """The aborted transactions that reach into `offsets`, in the order of their markers."""
-        try:
-            return self._reader.aborted_among(offsets) if self.has_transactions else []
-        except OSError as error:
-            raise self._unreadable(error) from error
-
-    def slice_failed(self, segment: Segment, position: int, error: OSError) -> None:
-        """The disk failed to read what a slice promised: from now on the batches there are read one by one."""
-        segment.suspect = range(position, position + SUSPECT_BYTES)
-        self._on_refusal(error)
-
-    def read(self, offset: int, max_bytes: int, upper_offset: int) -> list[Buffer]:
-        """As `slice`, but read at once; for callers within this node."""
-        found = self.slice(offset, max_bytes, upper_offset)
-        if isinstance(found, FileSlice):
-            try:
-                return [found.read()]
-            except ReadError as error:
-                found.failed(error)
-            # The first batch alone, or the reason why not even that.
-            found = self.slice(offset, max_bytes, upper_offset)
-        return [found] if isinstance(found, bytes) else []
-
-    def offset_for_timestamp(self, timestamp: int, upper_offset: int) -> Search:
-        """The first record that is not older than `timestamp`; None when there is none below `upper_offset`."""
-        try:
-            return self._reader.offset_for_timestamp(timestamp, range(self.log_start_offset, upper_offset))
-        except OSError as error:
-            raise self._unreadable(error) from error
-
-    def max_timestamp_offset(self, upper_offset: int) -> Search:
-        """The first record with the largest timestamp; None when it is not below `upper_offset`."""
-        try:
-            return self._reader.max_timestamp_offset(range(self.log_start_offset, upper_offset))
-        except OSError as error:
-            raise self._unreadable(error) from error
-
-    def _unreadable(self, error: OSError) -> KafkaError:
-        """What the reader is answered. Whatever the reason, what was written before is as sound as it was."""
-        self._on_refusal(error)
-        return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, f"{self.directory}: {error.strerror or error}")
-
-    def end_offset_for_epoch(self, epoch: int) -> tuple[int, int]:
-        """The largest known epoch not above `epoch`, and where it ends."""
-        return self.epochs.end_offset(epoch, self.log_end_offset)
-
-    # Durability.
-
-    @property
-    def persisted_end_offset(self) -> int:
-        """What of the log survives the death of the machine."""
-        return self.durability.persisted_end_offset
-
-    @property
-    def recovery_point(self) -> int:
-        """Below it a start after a crash trusts the log unseen."""
-        return self.durability.recovery_point
-
-    @property
-    def needs_flush(self) -> bool:
-        """Whether something of the log would not survive the death of the machine, or is not noted as such."""
-        return self.durability.needs_flush
-
-    def flush_soon(self, done: Callable[[OSError | None], None]) -> None:
-        """fsync on the worker what was appended before this call; `done` is told when that is done, or the error."""
-        self.durability.flush_soon(done)
-
-    def write_out(self) -> list[str]:
-        """Write everything for a clean stop, the producers in a snapshot; what must be fsynced before it is one. OSError."""
-        self.durability.close()
-        return self.durability.write_out(self.write_snapshot, has_producers=len(self.producers) > 0)
-
-    def close(self, *, clean: bool) -> None:
-        """On a clean stop everything is durable. OSError says what could not be."""
-        self.durability.close()
-        try:
-            if clean:
-                self._storage.fsync_all(self.write_out())
-        finally:
-            for segment in self.segments:
-                segment.close()

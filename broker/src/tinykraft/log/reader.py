@@ -1,7 +1,7 @@
 """Finding things in one log: batches by offset, records by time, the transactions that were aborted among some offsets.
 
 Invariant: where a slice ended is remembered, so that a consumer that continues there needs no index. Leaves out: what a reader
-may see (`replication`), what an error of the disk means (`partition_log`), reading the batches (`file_slice`).
+may see (`replication`), what an error of the disk means (`local_log`), reading the batches (`file_slice`).
 Source: ``LocalLog.read``, ``UnifiedLog.fetchOffsetByTimestamp``.
 """
 

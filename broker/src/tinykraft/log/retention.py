@@ -1,6 +1,6 @@
 """Which segments leave a log at its front: old ones by time and size, and those before a start that was moved.
 
-Segments go as a whole. Leaves out: removing them (`partition_log`).
+Segments go as a whole. Leaves out: removing them (`local_log`).
 Source: ``UnifiedLog.deleteOldSegments``, ``UnifiedLog.maybeIncrementLogStartOffset``.
 """
 

@@ -4,7 +4,7 @@ Owns: appending with index entries where Kafka places them, finding a batch by o
 a torn tail, rebuilding indexes. Invariant: an index entry stands at the first batch that begins more than
 `index_interval_bytes` behind the last one that has one, so a rebuilt index equals the one that grew. An index is a hint: one
 that does not agree with the log, when it is opened or when it is used, is built anew.
-Leaves out: which segment is active, offsets to assign, producer state (`partition_log`). Source: ``LogSegment``.
+Leaves out: which segment is active (`local_log`), offsets to assign, producers (`partition_log`). Source: ``LogSegment``.
 """
 
 import contextlib
