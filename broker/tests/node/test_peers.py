@@ -1,0 +1,175 @@
+"""Requests between brokers: merged, answered to the right sender, and failed when the other broker is gone."""
+
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Any
+
+import pytest
+from tinykraft import peers
+from tinykraft.server.api_table import BY_KEY
+from tinykraft.server.services import DEFERRED, RequestContext
+from tinykraft_wire.client.exchange import RequestFailed
+from tinykraft_wire.protocol.api_keys import ApiKey
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.add_partitions_to_txn import (
+    AddPartitionsToTxnRequest,
+    AddPartitionsToTxnResponse,
+    AddPartitionsToTxnTransaction,
+)
+from tinykraft_wire.protocol.messages.write_txn_markers import (
+    WritableTxnMarker,
+    WritableTxnMarkerResult,
+    WritableTxnMarkerTopic,
+    WriteTxnMarkersRequest,
+    WriteTxnMarkersResponse,
+)
+
+from .machines import Machines
+
+
+class Held:
+    """Stands in for the handler of WriteTxnMarkers, and answers when it is told to."""
+
+    def __init__(self) -> None:
+        self.producers: list[list[int]] = []
+        self.contexts: list[RequestContext] = []
+
+    def __call__(self, request: WriteTxnMarkersRequest, context: RequestContext, broker: object) -> object:
+        self.producers.append([one.producer_id for one in request.markers])
+        self.contexts.append(context)
+        return DEFERRED
+
+    def answer(self) -> None:
+        results = [WritableTxnMarkerResult(producer_id=one) for one in reversed(self.producers[-1])]
+        self.contexts[-1].respond(WriteTxnMarkersResponse(markers=results))
+
+
+def serve(monkeypatch: pytest.MonkeyPatch, handler: Callable[..., object], last: int = 2) -> None:
+    row = replace(BY_KEY[ApiKey.WRITE_TXN_MARKERS], last=last)
+    row.__dict__["handler"] = handler
+    monkeypatch.setitem(BY_KEY, row.key.value, row)
+
+
+@pytest.fixture
+def held(monkeypatch: pytest.MonkeyPatch) -> Held:
+    serve(monkeypatch, handler := Held())
+    return handler
+
+
+@pytest.fixture
+def three() -> Machines:
+    machines = Machines()
+    machines.start()
+    machines.until(lambda: sum(not one.fenced for one in machines[1].broker.metadata.image.brokers.values()) == 3)
+    return machines
+
+
+def send(three: Machines, node_id: int, producer_id: int) -> list[Any]:
+    """A marker from broker 1; the list that will hold the outcome."""
+    outcomes: list[Any] = []
+    marker = WritableTxnMarker(producer_id=producer_id, topics=[WritableTxnMarkerTopic(name="t", partition_indexes=[0])])
+    three[1].broker.peers.send(node_id, WriteTxnMarkersRequest(markers=[marker]), outcomes.append)
+    assert outcomes == [], "no outcome comes inside send"
+    return outcomes
+
+
+@pytest.mark.parametrize("node_id", [1, 2], ids=["itself", "another"])
+def test_a_request_reaches_the_handler_of_its_broker(three: Machines, node_id: int) -> None:
+    three.create(replicas=(node_id,))
+    outcomes = send(three, node_id, 7)
+    three.until(lambda: bool(outcomes))
+    assert outcomes[0].markers[0].topics[0].partitions[0].error_code == ErrorCode.NONE
+    assert three[node_id].broker.services.replicas.find("t", 0).high_watermark == 1
+    assert any(
+        one.listener_name == "PLAINTEXT" and one.client_host != "client" for one in three[node_id].broker.acceptor.connections
+    ) == (node_id != 1)
+
+
+def test_those_that_gather_leave_as_one_and_get_their_own_results(three: Machines, held: Held) -> None:
+    outcomes = [send(three, 2, 1)]
+    three.until(lambda: bool(held.producers))
+    outcomes += [send(three, 2, one) for one in (2, 3, 2, 4)]
+    for count in (1, 2, 3):
+        three.until(lambda count=count: len(held.producers) == count)  # type: ignore[misc]
+        held.answer()
+    three.until(lambda: all(outcomes))
+    assert held.producers == [[1], [2, 3], [2, 4]], "a producer is in a request once"
+    assert [[one.producer_id for one in response.markers] for (response,) in outcomes] == [[1], [2], [3], [2], [4]]
+
+
+def test_a_waiting_marker_holds_up_no_verification(three: Machines, held: Held) -> None:
+    marker = send(three, 2, 1)
+    three.until(lambda: bool(held.producers))
+    outcomes: list[Any] = []
+    request = AddPartitionsToTxnRequest(transactions=[AddPartitionsToTxnTransaction(transactional_id="tx", verify_only=True)])
+    three[1].broker.peers.send(2, request, outcomes.append)
+    three.until(lambda: bool(outcomes))
+    assert isinstance(outcomes[0], AddPartitionsToTxnResponse)
+    assert marker == []
+
+
+def test_the_version_is_one_that_both_know(three: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
+    older = Held()
+    serve(monkeypatch, older, last=1)
+    monkeypatch.setattr("tinykraft.server.api_table.TABLE", tuple(BY_KEY.values()))
+    send(three, 2, 1)
+    three.until(lambda: bool(older.contexts))
+    assert older.contexts[0].api_version == 1
+
+
+def test_all_fail_when_the_broker_dies_and_the_next_reaches_its_next_life(three: Machines, held: Held) -> None:
+    outcomes = [send(three, 2, 1)]
+    three.until(lambda: bool(held.producers))
+    outcomes.append(send(three, 2, 2))
+    three[2].kill()
+    assert three.until(lambda: all(outcomes)) < 1000
+    assert all(isinstance(failure, RequestFailed) for (failure,) in outcomes)
+    three.start(2)
+    three.run(1000)
+    send(three, 2, 3)
+    three.until(lambda: len(held.producers) == 2)
+    assert held.producers == [[1], [3]]
+
+
+def test_nobody_waits_for_a_silent_broker_once_it_is_fenced(three: Machines, held: Held) -> None:
+    outcomes = send(three, 2, 1)
+    three.until(lambda: bool(held.producers))
+    for other in ("b1", "b3"):
+        three.wires.part("b2", other)
+        three.wires.part(other, "b2")
+    assert three.until(lambda: bool(outcomes)) < peers.PURPOSES[ApiKey.WRITE_TXN_MARKERS].timeout_ms * 0.8
+    assert isinstance(outcomes[0], RequestFailed)
+    for node_id in (2, 99):
+        refused = send(three, node_id, 1)
+        three.run(1)
+        assert [str(one) for one in refused] == [f"broker {node_id} is not alive"]
+
+
+def test_a_request_without_an_answer_times_out(three: Machines, held: Held) -> None:
+    outcomes = send(three, 2, 1)
+    three.until(lambda: bool(outcomes))
+    assert (held.producers, str(outcomes[0])) == ([[1]], "no response in time")
+
+
+def test_the_queue_has_a_bound(three: Machines, held: Held, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(peers, "WAITING_MAX", 2)
+    outcomes = [send(three, 2, one) for one in range(3)]
+    three.until(lambda: bool(held.producers))
+    assert held.producers == [[0, 1]]
+    assert [[str(one) for one in each] for each in outcomes] == [[], [], ["2 requests are already waiting for this broker"]]
+
+
+def test_a_defect_in_the_own_handler_fails_the_request_alone(three: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
+    serve(monkeypatch, lambda *arguments: 1 / 0)
+    outcomes = send(three, 1, 1)
+    three.until(lambda: bool(outcomes))
+    assert str(outcomes[0]) == "an internal error while handling WriteTxnMarkersRequest"
+
+
+def test_nothing_is_sent_or_heard_after_the_stop(three: Machines, held: Held) -> None:
+    outcomes = [send(three, 2, 1)]
+    three.until(lambda: bool(held.producers))
+    three[1].broker.peers.stop()
+    outcomes += [send(three, 1, 2), send(three, 2, 3)]
+    three.run(1000)
+    assert (outcomes, held.producers) == ([[], [], []], [[1]])

@@ -1,0 +1,108 @@
+"""What the broker lacks: the client gets an error, and the log one line for each client."""
+
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+from tinykraft.server import missing
+from tinykraft_wire.protocol.api_keys import ApiKey
+from tinykraft_wire.protocol.headers import RequestHeader, encode_request_header
+from tinykraft_wire.protocol.message import Request
+from tinykraft_wire.protocol.messages.alter_client_quotas import AlterClientQuotasRequest, EntryData
+from tinykraft_wire.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
+from tinykraft_wire.protocol.messages.create_acls import AclCreation, CreateAclsRequest
+from tinykraft_wire.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
+from tinykraft_wire.protocol.messages.describe_acls import DescribeAclsRequest
+from tinykraft_wire.protocol.messages.describe_client_quotas import DescribeClientQuotasRequest
+from tinykraft_wire.protocol.messages.find_coordinator import FindCoordinatorRequest
+from tinykraft_wire.protocol.messages.sasl_handshake import SaslHandshakeRequest
+from tinykraft_wire.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
+from tinykraft_wire.protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest
+
+from .wire import Client
+from .world import Node, codes
+
+Lines = Callable[[], list[str]]
+
+
+@pytest.fixture
+def lines(caplog: pytest.LogCaptureFixture) -> Lines:
+    return lambda: [one.getMessage() for one in caplog.records if one.name == "tinykraft.connection"]
+
+
+def unserved(key: int, version: int) -> bytes:
+    header = bytes(encode_request_header(RequestHeader(key, version, 1, "tool"), flexible=False))
+    return len(header).to_bytes(4, "big") + header
+
+
+@pytest.mark.parametrize(
+    ("asked", "results", "expected", "words"),
+    [
+        (ConsumerGroupHeartbeatRequest(), None, ["UNSUPPORTED_VERSION"], "KIP-848; set group.protocol=classic"),
+        (ShareGroupHeartbeatRequest(), None, ["UNSUPPORTED_VERSION"], "share groups"),
+        (StreamsGroupHeartbeatRequest(), None, ["UNSUPPORTED_VERSION"], "streams groups"),
+        (SaslHandshakeRequest(mechanism="PLAIN"), None, ["ILLEGAL_SASL_STATE"], "SASL; set security.protocol=PLAINTEXT"),
+        (DescribeAclsRequest(), None, ["SECURITY_DISABLED"], "ACLs"),
+        (CreateAclsRequest(creations=[AclCreation()] * 2), "results", ["SECURITY_DISABLED"] * 2, "ACLs"),
+        (DeleteAclsRequest(filters=[DeleteAclsFilter()] * 2), "filter_results", ["SECURITY_DISABLED"] * 2, "ACLs"),
+        (DescribeClientQuotasRequest(), None, ["UNSUPPORTED_VERSION"], "quotas"),
+        (AlterClientQuotasRequest(entries=[EntryData()]), "entries", ["UNSUPPORTED_VERSION"], "quotas"),
+        (
+            FindCoordinatorRequest(key_type=2, coordinator_keys=["a", "b"]),
+            "coordinators",
+            ["INVALID_REQUEST"] * 2,
+            "share groups",
+        ),
+    ],
+    ids=lambda one: type(one).__name__ if isinstance(one, Request) else "",
+)
+def test_an_error_and_one_line(
+    node: Node, lines: Lines, asked: Request, results: str | None, expected: list[str], words: str
+) -> None:
+    for client_id in ("one", "one", "two"):
+        response: Any = node.ask(asked, client_id=client_id)
+        assert codes(getattr(response, results) if results else [response]) == expected
+    assert [line.partition(": ")[0] for line in lines()] == [
+        "refused client 'one' at 127.0.0.1",
+        "refused client 'two' at 127.0.0.1",
+    ]
+    assert words in lines()[0]
+
+
+@pytest.mark.parametrize(
+    ("data", "words"),
+    [
+        (b"\x16\x03\x01\x02\x00\x01", "does not support TLS; set security.protocol=PLAINTEXT"),
+        (unserved(ApiKey.CREATE_DELEGATION_TOKEN, 1), "(CREATE_DELEGATION_TOKEN); asked by client 'tool'"),
+        (unserved(ApiKey.INIT_PRODUCER_ID, 6), "version 6 of INIT_PRODUCER_ID is not supported"),
+    ],
+    ids=["tls", "api", "version"],
+)
+def test_what_cannot_be_answered_closes_every_connection_and_is_logged_once(
+    node: Node, lines: Lines, data: bytes, words: str
+) -> None:
+    for _ in range(3):
+        client = Client(node)
+        client.feed(data)
+        assert client.transport.aborted
+    (line,) = lines()
+    assert words in line
+
+
+def test_a_client_id_forges_no_line_and_makes_no_long_one(node: Node, lines: Lines) -> None:
+    node.ask(DescribeAclsRequest(), client_id="a\nERROR" + "x" * 30_000)
+    (line,) = lines()
+    assert "\n" not in line
+    assert len(line) < 300
+
+
+def test_many_clients_do_not_fill_the_log(node: Node, lines: Lines, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(missing, "REMEMBERED_MAX", 3)
+    monkeypatch.setattr(missing, "FORGET_AFTER_MS", 1000)
+    for number in range(10):
+        node.ask(DescribeAclsRequest(), client_id=str(number))
+    assert len(lines()) == 4
+    assert any("more are not logged" in line for line in lines())
+    node.pass_time(1000)
+    node.ask(DescribeAclsRequest(), client_id="later")
+    assert "'later'" in lines()[-1]

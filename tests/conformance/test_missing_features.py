@@ -1,0 +1,74 @@
+"""Real clients that ask for what our broker lacks stop with an error, and its log says why. Apache Kafka has these features."""
+
+import asyncio
+from collections.abc import Iterator
+
+import pytest
+from aiokafka import AIOKafkaProducer
+from aiokafka.errors import KafkaConnectionError
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, ShareConsumer
+from tinykraft.testing import BrokerProcess
+from waiting import wait_until
+
+WAIT_S = 60
+
+
+@pytest.fixture(scope="module")
+def broker() -> Iterator[BrokerProcess]:
+    with BrokerProcess({"offsets.topic.num.partitions": "1"}) as running:
+        yield running
+
+
+def logged(broker: BrokerProcess, words: str) -> int:
+    return broker.log_path.read_text().count(words)
+
+
+def test_the_consumer_protocol_of_kip_848(broker: BrokerProcess) -> None:
+    consumer = Consumer({"bootstrap.servers": broker.bootstrap_servers, "group.id": "g", "group.protocol": "consumer"})
+    try:
+        consumer.subscribe(["t"])
+        message = consumer.poll(WAIT_S)
+    finally:
+        consumer.close()
+    assert message is not None
+    assert message.error().code() == KafkaError._FATAL
+    assert logged(broker, "KIP-848; set group.protocol=classic") == 1
+
+
+def test_share_groups(broker: BrokerProcess) -> None:
+    consumer = ShareConsumer({"bootstrap.servers": broker.bootstrap_servers, "group.id": "s"})
+    try:
+        consumer.subscribe(["t"])
+        with pytest.raises(KafkaException, match="ShareGroupHeartbeat"):
+            wait_until(lambda: len(consumer.poll(0.1)) > 0, "the refusal")
+    finally:
+        consumer.close()
+    assert logged(broker, "does not support share groups") == 1
+
+
+def test_sasl_with_librdkafka(broker: BrokerProcess) -> None:
+    """It reports every failed login, and tries again."""
+    errors: list[KafkaError] = []
+    login = {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN", "sasl.username": "u", "sasl.password": "p"}
+    producer = Producer({"bootstrap.servers": broker.bootstrap_servers, "client.id": "eager", "error_cb": errors.append, **login})
+
+    def failed_twice() -> bool:
+        producer.poll(0.05)
+        return sum(error.code() == KafkaError._AUTHENTICATION for error in errors) >= 2
+
+    wait_until(failed_twice, "two failed logins")
+    assert logged(broker, "client 'eager' at 127.0.0.1: this broker does not support SASL") == 1
+
+
+def test_sasl_with_aiokafka(broker: BrokerProcess) -> None:
+    async def start() -> None:
+        login = {"security_protocol": "SASL_PLAINTEXT", "sasl_plain_username": "u", "sasl_plain_password": "p"}
+        producer = AIOKafkaProducer(bootstrap_servers=broker.bootstrap_servers, client_id="aio", **login)
+        try:
+            await producer.start()
+        finally:
+            await producer.stop()
+
+    with pytest.raises(KafkaConnectionError):
+        asyncio.run(start())
+    assert logged(broker, "client 'aio' at 127.0.0.1: this broker does not support SASL") == 1
