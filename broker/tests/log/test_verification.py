@@ -70,6 +70,15 @@ def test_a_later_batch_does_not_overtake_one_that_is_retried() -> None:
     assert found == [ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.NONE, ErrorCode.NONE]
 
 
+def test_a_late_duplicate_does_not_hold_up_the_next_transaction() -> None:
+    node = Node()
+    write(node, start(node))
+    node.end(7, committed=True)
+    start(node, sequence=0)
+    guard = start(node, sequence=1)
+    assert [write(node, guard, sequence=one) for one in (2, 1)] == [ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.NONE]
+
+
 def test_a_new_epoch_has_its_own_lowest_sequence_number() -> None:
     node = Node()
     start(node, sequence=0)

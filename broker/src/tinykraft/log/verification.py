@@ -64,7 +64,8 @@ class Verifications:
             return
         if guard.supports_epoch_bump and header.base_sequence != 0 and not has_batches:
             why = "the first one must be 0"
-        elif header.base_sequence > guard.lowest_sequence:
+        elif header.base_sequence > guard.lowest_sequence and not has_batches:
+            # Known batches say what comes next. Kafka asks the guard then too, and a late duplicate stops its producer.
             why = f"{guard.lowest_sequence} has not been written yet"
         else:
             return
