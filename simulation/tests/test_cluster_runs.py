@@ -52,6 +52,6 @@ def test_most_runs_have_many_records_that_must_not_be_lost(each: int) -> None:
 
 @pytest.mark.full
 def test_a_run_goes_on_until_it_has_enough_records(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("simulation.cluster.FAULTS_UNTIL_MS", 0)
+    monkeypatch.setattr("simulation.cluster.Cluster.faults_until_ms", 0)
     monkeypatch.setattr("simulation.cluster.Cluster.run_ms", 0)
     assert run(0, "cluster").acknowledged >= ACKNOWLEDGED_MIN

@@ -10,10 +10,9 @@ from tinykraft.log.open_files import LogFile
 from tinykraft.log.partition_log import AppendInfo, PartitionLog
 from tinykraft.log.producer_state import ProducerState
 from tinykraft.log.segment import Segment
-from tinykraft.node.offsets_log import NodeOffsetsLog
+from tinykraft.node.coordinator_log import NodeCoordinatorLog
 from tinykraft.replication.manager import ReplicaManager
 from tinykraft.storage.simulated import SimulatedStorage
-from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.delete_topics import DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse
 from tinykraft_wire.record.batch import read_header
 
@@ -27,11 +26,11 @@ METADATA_DIRECTORY = "__cluster_metadata"
 def acknowledged_before_it_is_written(patch: pytest.MonkeyPatch) -> None:
     append = ReplicaManager.append
 
-    def hasty(self: ReplicaManager, partition: Any, batch: Any, required_acks: int) -> AppendInfo:
+    def hasty(self: ReplicaManager, partition: Any, batch: Any, required_acks: int, guard: Any = None) -> AppendInfo:
         kept, header, end = bytes(batch), read_header(batch), partition.log.log_end_offset
 
         def late() -> None:
-            append(self, partition, kept, required_acks)
+            append(self, partition, kept, required_acks, guard)
 
         self._clock.call_at(self._clock.monotonic_ms() + LATE_MS, late)
         return AppendInfo(end, end + header.last_offset_delta, -1)
@@ -55,21 +54,14 @@ def producers_are_forgotten(patch: pytest.MonkeyPatch) -> None:
 
 
 def commit_answered_before_it_is_written(patch: pytest.MonkeyPatch) -> None:
-    append = NodeOffsetsLog.append
+    append = NodeCoordinatorLog.append
 
-    def hasty(
-        self: NodeOffsetsLog,
-        partition: int,
-        records: Any,
-        committed: Callable[[], None],
-        done: Callable[[ErrorCode], None],
-    ) -> None:
-        clock = self._clock
-        clock.call_at(clock.monotonic_ms() + LATE_MS, lambda: append(self, partition, records, lambda: None, lambda code: None))
-        committed()
-        done(ErrorCode.NONE)
+    def hasty(self: NodeCoordinatorLog, partition: int, *rest: Any) -> int:
+        clock = self._replicas._clock
+        clock.call_at(clock.monotonic_ms() + LATE_MS, lambda: append(self, partition, *rest))
+        return self.uncommitted(partition).stop
 
-    patch.setattr(NodeOffsetsLog, "append", hasty)
+    patch.setattr(NodeCoordinatorLog, "append", hasty)
 
 
 def metadata_answered_before_it_is_durable(patch: pytest.MonkeyPatch) -> None:
@@ -103,7 +95,7 @@ def clean_marker_without_fsync(patch: pytest.MonkeyPatch) -> None:
 
 
 def committed_offsets_are_not_read_again(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(NodeOffsetsLog, "read_all", lambda self, partition: iter(()))
+    patch.setattr(NodeCoordinatorLog, "read_batches", lambda self, partition: iter(()))
 
 
 def high_watermark_stands_still(patch: pytest.MonkeyPatch) -> None:

@@ -22,14 +22,13 @@ from simulation.planted import (
 )
 from tinykraft.controller import brokers, recovery
 from tinykraft.controller.manager import DECISIONS
-from tinykraft.group.pruning import Pruning
 from tinykraft.log.cleaning import Cleaning, DirtyPart
 from tinykraft.log.compaction import Compaction, NewestOffsets
 from tinykraft.log.partition_log import PartitionLog
 from tinykraft.log.producer_state import ProducerState
 from tinykraft.network import names
 from tinykraft.node import doors
-from tinykraft.node.offsets_log import NodeOffsetsLog
+from tinykraft.node.coordinator_log import NodeCoordinatorLog
 from tinykraft.raft.election_store import ElectionState, ElectionStore
 from tinykraft.replication.fetcher import ReplicaFetcher
 from tinykraft.replication.follower_session import FollowerSession
@@ -47,7 +46,6 @@ from .biting import Plant, assert_found, with_seeds
 
 pytestmark = pytest.mark.usefixtures("as_in_a_worker")
 COMPACTION_STAYS = Compaction._stays
-LATE_MS = 200
 
 
 def nothing_is_truncated(patch: pytest.MonkeyPatch) -> None:
@@ -107,34 +105,22 @@ def followers_forget_producers(patch: pytest.MonkeyPatch) -> None:
 
 
 def the_coordinator_answers_before_commit(patch: pytest.MonkeyPatch) -> None:
-    append = NodeOffsetsLog.append
-
-    def hasty(self: NodeOffsetsLog, partition: int, records: Any, committed: Any, done: Callable[[ErrorCode], None]) -> None:
-        codes: list[ErrorCode] = []
-        append(self, partition, records, lambda: None, codes.append)
-        if any(code is not ErrorCode.NONE for code in codes):
-            done(codes[0])
-            return
-        committed()
-        done(ErrorCode.NONE)
-
-    patch.setattr(NodeOffsetsLog, "append", hasty)
+    patch.setattr(NodeCoordinatorLog, "when_committed", lambda self, partition, done: done(ErrorCode.NONE))
 
 
-def old_commits_go_before_their_copies_are_committed(patch: pytest.MonkeyPatch) -> None:
-    """A coordinator that prunes its log moves the start when it has read what is live, and writes the copies soon after."""
+def loading_ends_at_a_gap(patch: pytest.MonkeyPatch) -> None:
+    """A new coordinator takes what compaction has removed for the end of its log."""
+    read = NodeCoordinatorLog.read_batches
 
-    def late(self: Pruning, records: Any) -> None:
-        newer, clock = self._newer or set(), self._slices.clock
+    def short(self: NodeCoordinatorLog, partition: int) -> Any:
+        end = 0
+        for header, batch in read(self, partition):
+            if header.base_offset != end:
+                return
+            end = header.next_offset
+            yield header, batch
 
-        def write() -> None:
-            current = [record for record in records if record[0] not in newer]
-            if current:
-                self._log.append(self._partition, current, lambda: None, lambda code: None)
-
-        clock.call_at(clock.monotonic_ms() + LATE_MS, write)
-
-    patch.setattr(Pruning, "_copy", late)
+    patch.setattr(NodeCoordinatorLog, "read_batches", short)
 
 
 def more_is_deleted_than_was_asked_for(patch: pytest.MonkeyPatch) -> None:
@@ -145,9 +131,9 @@ def more_is_deleted_than_was_asked_for(patch: pytest.MonkeyPatch) -> None:
 def a_leader_goes_on_in_the_epoch_before(patch: pytest.MonkeyPatch) -> None:
     append = PartitionLog.append_as_leader
 
-    def stale(self: PartitionLog, buffer: Any, leader_epoch: int, now_ms: int) -> Any:
+    def stale(self: PartitionLog, buffer: Any, leader_epoch: int, now_ms: int, *rest: Any) -> Any:
         before = [epoch for epoch, start in self.epochs.entries if start < self.log_end_offset]
-        return append(self, buffer, before[-1] if before else leader_epoch, now_ms)
+        return append(self, buffer, before[-1] if before else leader_epoch, now_ms, *rest)
 
     patch.setattr(PartitionLog, "append_as_leader", stale)
 
@@ -279,7 +265,7 @@ BUGS = [
     (followers_forget_producers, "leader-dies-before-answering", "and again at|OUT_OF_ORDER_SEQUENCE_NUMBER, though no batch"),
     (a_leader_goes_on_in_the_epoch_before, "leader-is-cut-off", "two replicas have different batches at .* in epoch"),
     (the_coordinator_answers_before_commit, "coordinator-dies-with-a-commit", "group .* stands at"),
-    (old_commits_go_before_their_copies_are_committed, "coordinator-dies-after-pruning", "group .* stands at"),
+    (loading_ends_at_a_gap, "coordinator-dies-after-pruning", "group .* stands at"),
     (more_is_deleted_than_was_asked_for, "records-are-deleted", "nobody has deleted so much|group .* stands at"),
     (what_cannot_be_looked_up_is_dead, "names-fail", "was fenced, though it was alive"),
     (newcomers_are_refused_when_clients_are_too_many, "clients-crowd-a-broker", "was fenced, though it was alive"),

@@ -15,12 +15,21 @@ OCCURRENCES = {
     "leader-dies-while-a-follower-lags": ("ISR shrink", "ISR expand"),
     "last-of-the-isr-dies": ("NOT_ENOUGH_REPLICAS_AFTER_APPEND", "election from the ELR"),
     "records-are-deleted": ("records deleted",),
-    "coordinator-dies-after-pruning": ("offsets pruned", "coordinator move"),
+    "coordinator-dies-after-pruning": ("__consumer_offsets compacted", "coordinator move"),
     "controller-dies": ("the dead one was the controller", "FetchSnapshot"),
     "controller-dies-while-fencing": ("controller change while fencing",),
     "disk-of-a-leader-fails": ("read error", "fsync behind a long queue", "no descriptor"),
     "two-lose-power-and-the-third-stops": ("unclean election",),
     "keys-are-written-twice": ("compacted topic read",),
+    "leader-dies-with-an-unreplicated-marker": ("truncation by epoch", "a reader is held back"),
+    "coordinator-dies-before-the-markers": ("transaction coordinator move",),
+    "group-coordinator-dies-after-an-abort": ("abort in the older protocol", "coordinator move"),
+    "power-fails-after-an-abort": ("abort in version 2", "a reader drops an aborted record"),
+    "markers-are-compacted-while-a-follower-is-away": ("latest compacted", "__transaction_state compacted"),
+    "workers-die-in-their-transactions": ("a reader is held back", "a reader drops an aborted record"),
+    "workers-come-back-as-zombies": ("a fenced producer goes on", "worker fenced", "INVALID_PRODUCER_EPOCH", "PRODUCER_FENCED"),
+    "marker-overtakes-a-write": ("late Produce refused",),
+    "commit-arrives-again-in-the-next-transaction": ("late EndTxn refused",),
 }
 # Power cuts of all replicas lose what was acknowledged: the run says so, and ends in order all the same.
 BEYOND_BUDGET = "all-lose-power"

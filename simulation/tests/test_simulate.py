@@ -14,7 +14,7 @@ import simulate
 from simulation.ledger import InvariantBroken
 from simulation.scenario import KINDS, Outcome
 from sums import Sums, Version, this_version
-from tinykraft.node.offsets_log import NodeOffsetsLog
+from tinykraft.node.coordinator_log import NodeCoordinatorLog
 from waiting import wait_until
 
 from demo import lock
@@ -60,7 +60,7 @@ def test_a_planted_bug_gives_seed_command_and_trace(
 ) -> None:
     data = ["--data", str(tmp_path)]
     with monkeypatch.context() as patch:
-        patch.setattr(NodeOffsetsLog, "read_all", lambda self, partition: iter(()))  # a broker that forgets what groups committed
+        patch.setattr(NodeCoordinatorLog, "read_batches", lambda self, partition: iter(()))  # it forgets what groups committed
         assert simulate.main(["--kind", "process", "--runs", str(SEEDS_MAX), *data]) == 1
         out = capsys.readouterr().out
         failed = re.search(

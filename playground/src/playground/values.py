@@ -11,9 +11,9 @@ from typing import Any
 
 from simulation.ledger import Ledger
 from simulation.world import Host, Simulation
-from tinykraft.group.manager import partition_of
+from tinykraft.coordinator.runtime import partition_of
 from tinykraft.metadata.image import MetadataImage
-from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
+from tinykraft.metadata.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 
 Values = dict[str, Any]
 WATCH_MS = 10
@@ -38,7 +38,7 @@ class Cluster:
         """Everything, as it is now."""
         image = self._image()
         topics = sorted(image.topics.items()) if image is not None else []
-        shown = [(name, topic) for name, topic in topics if name != CONSUMER_OFFSETS]
+        shown = [(name, topic) for name, topic in topics if name not in (CONSUMER_OFFSETS, TRANSACTION_STATE)]
         return {
             "at_ms": self._simulation.clock.now_ms,
             "controller": self.controller(),

@@ -1,5 +1,7 @@
 """A single broker: its settings, the kinds of runs, and the conditions of full recovery."""
 
+from collections.abc import Mapping
+
 from simulation import faults
 from simulation.faults import FaultPlan
 from simulation.ledger import InvariantBroken, Ledger
@@ -13,7 +15,7 @@ SERVED_WITHIN_MS = 60_000
 ACKNOWLEDGED_MIN = 200
 SETTINGS = {
     "offsets.topic.num.partitions": "2",
-    # Small enough that the coordinator prunes its logs every few commits.
+    # Small enough that the coordinator's logs are compacted every few commits.
     "offsets.load.buffer.size": "10000",
     "group.initial.rebalance.delay.ms": "100",
     "log.flush.offset.checkpoint.interval.ms": "3000",
@@ -39,23 +41,24 @@ KINDS = {
 class Alone:
     """See the module."""
 
+    kinds: Mapping[str, tuple[str, ...]] = KINDS
     faults_until_ms = FAULTS_UNTIL_MS
     served_within_ms = SERVED_WITHIN_MS
     acknowledged_min = ACKNOWLEDGED_MIN
     topics = (("article-topic", 3), ("comment-topic", 2))
     beyond_budget = False
 
-    def __init__(self, simulation: Simulation, kind: str) -> None:
+    def __init__(self, simulation: Simulation, kind: str, settings: Mapping[str, str] | None = None) -> None:
         self.simulation = simulation
         self.kind = kind
-        self.host = simulation.add_host(BROKER, 1, SETTINGS)
+        self.host = simulation.add_host(BROKER, 1, {**SETTINGS, **(settings or {})})
         self.hosts = [self.host]
         self.brokers: str | tuple[str, ...] = BROKER
         self.ledger = Ledger(simulation.note)
         simulation.watchers.append(self.ledger)
 
     def plan(self, *, random_faults: bool = True) -> FaultPlan:
-        return FaultPlan(self.simulation, self.hosts, KINDS[self.kind] if random_faults else (), FAULTS_UNTIL_MS)
+        return FaultPlan(self.simulation, self.hosts, self.kinds[self.kind] if random_faults else (), self.faults_until_ms)
 
     def start(self) -> None:
         self.host.start()
@@ -68,7 +71,7 @@ class Alone:
         """The broker had no unexpected errors, and now stops and starts cleanly."""
         if self.host.fatal:
             raise InvariantBroken(f"the broker gave up: {self.host.fatal[0]}")
-        if self.host.not_started and not set(faults.DISK_FAULTS) & set(KINDS[self.kind]):
+        if self.host.not_started and not set(faults.DISK_FAULTS) & set(self.kinds[self.kind]):
             raise InvariantBroken(f"the broker did not start: {self.host.not_started[0]}")
         self.host.stop()
         simulation, lives = self.simulation, self.host.lives

@@ -18,7 +18,7 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import Any
 
-from tinykraft.metadata.topic_names import CLUSTER_METADATA, CONSUMER_OFFSETS
+from tinykraft.metadata.topic_names import CLUSTER_METADATA
 from tinykraft.storage.simulated import CrashMode
 from tinykraft_wire.protocol import codec
 from tinykraft_wire.protocol.messages.raft_records import LeaderChangeMessage
@@ -135,7 +135,7 @@ class Audit:
             before = log.start
             log.begin_at(known.log_start_offset)
             if log.start > before:
-                self.occurred["offsets pruned" if log.topic == CONSUMER_OFFSETS else "records deleted"] += 1
+                self.occurred["records deleted"] += 1
 
     def _led(self, leader_id: int, epoch: int) -> None:
         self.view.quorum_epoch = max(self.view.quorum_epoch, epoch)

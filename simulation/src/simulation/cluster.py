@@ -37,7 +37,7 @@ SETTINGS = {
     "log.flush.offset.checkpoint.interval.ms": "5000",
     "offsets.topic.replication.factor": "3",
     "offsets.topic.num.partitions": str(OFFSETS_PARTITIONS),
-    # Small enough that coordinators prune their logs every few commits.
+    # Small enough that the coordinators' logs are compacted every few commits.
     "offsets.load.buffer.size": "10000",
     "group.initial.rebalance.delay.ms": "100",
     "group.min.session.timeout.ms": "3000",
@@ -82,6 +82,7 @@ BEYOND_BUDGET = frozenset({"cluster-beyond"})
 class Cluster:
     """See the module."""
 
+    kinds: Mapping[str, tuple[str, ...]] = KINDS
     faults_until_ms = FAULTS_UNTIL_MS
     served_within_ms = SERVED_WITHIN_MS
     run_ms = RUN_MS
@@ -96,13 +97,15 @@ class Cluster:
         self.hosts = list(self.nodes.values())
         self.brokers: str | tuple[str, ...] = tuple(host.name for host in self.hosts)
         self.audit = Audit(simulation, self.nodes)
-        self.audit.budget.unlimited = kind in FLUSHED
+        self.audit.budget.unlimited = settings.get("log.flush.interval.messages") == "1"
         self.ledger = ClusterLedger(simulation.note, self.audit, OFFSETS_PARTITIONS)
         simulation.watchers.append(self.ledger)
 
     def plan(self, *, random_faults: bool = True) -> ClusterFaultPlan:
-        names = KINDS[self.kind] if random_faults else ()
-        return ClusterFaultPlan(self.simulation, self.audit, names, FAULTS_UNTIL_MS, beyond_budget=self.kind in BEYOND_BUDGET)
+        names = self.kinds[self.kind] if random_faults else ()
+        return ClusterFaultPlan(
+            self.simulation, self.audit, names, self.faults_until_ms, beyond_budget=self.kind in BEYOND_BUDGET
+        )
 
     def start(self) -> None:
         self._calm = Calm(self.simulation, self.hosts, self.audit.view)
@@ -151,7 +154,7 @@ class Cluster:
             not_started = [reason for reason in host.not_started if not disk_faults.is_excused(reason)]
             if fatal:
                 raise InvariantBroken(f"{host.name} gave up: {fatal[0]}")
-            if not_started and not set(faults.DISKS) & set(KINDS[self.kind]):
+            if not_started and not set(faults.DISKS) & set(self.kinds[self.kind]):
                 raise InvariantBroken(f"{host.name} did not start: {not_started[0]}")
         self.simulation.run_until(max(self.run_ms, self.simulation.clock.now_ms + 1000))
         deadline_ms = self.simulation.clock.now_ms + PEACE_MS

@@ -13,7 +13,7 @@ As in `ledger`, with these differences:
 from collections.abc import Callable, Iterable, Mapping
 from uuid import UUID
 
-from tinykraft.group.manager import partition_of
+from tinykraft.coordinator.runtime import partition_of
 from tinykraft.storage.simulated import CrashMode
 from tinykraft_wire.record.records import Record
 
@@ -124,11 +124,15 @@ class ClusterLedger(Ledger):
 
     # Groups.
 
-    def _coordinates(self, host: str, group: str) -> int | None:
-        """The epoch in which the broker on a host leads the group's partition; None when it does not."""
-        index = partition_of(group, self._offsets_partitions)
+    def coordinates(self, host: str, topic: str, key: str) -> bool:
+        self.audit.look()
+        return self._coordinates(host, key, topic) is not None
+
+    def _coordinates(self, host: str, key: str, topic: str = OFFSETS_TOPIC) -> int | None:
+        """The epoch in which the broker on a host leads the key's partition; None when it does not."""
+        index = partition_of(key, self._offsets_partitions)
         for (_, number), partition in self.audit.view.partitions.items():
-            if partition.topic == OFFSETS_TOPIC and number == index and partition.leader >= 0:
+            if partition.topic == topic and number == index and partition.leader >= 0:
                 return partition.leader_epoch if self.audit.hosts[partition.leader].name == host else None
         return None
 

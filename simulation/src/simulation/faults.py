@@ -18,6 +18,8 @@ PAUSE_MS = (200, 4000)
 RESTART_MS = (50, 2000)
 OPERATIONS_MAX = 60
 USUAL_FSYNC_MS = 2
+# An aimed fault waits at most so long for its moment, and follows it within so many delays of the network.
+AIM_MS, AIM_DELAYS, AIM_DELAY_MS_MAX = 700, 8, 200
 
 
 class FaultPlan:
@@ -32,11 +34,30 @@ class FaultPlan:
         self.struck: dict[str, int] = {}
         self.over = False
         self.pause_ms = PAUSE_MS
+        # The share of the faults that wait for `strike_if_aimed`.
+        self.aimed = 0.0
+        self._is_aimed = False
         if faults:
             self._next()
 
     def _next(self) -> None:
-        self._simulation.later(self._rng.randint(*self.pause_ms), self._strike)
+        aims = self.aimed and self._rng.random() < self.aimed
+        self._simulation.later(self._rng.randint(*self.pause_ms), self._aim if aims else self._strike)
+
+    def _aim(self) -> None:
+        self._is_aimed = True
+        self._simulation.later(AIM_MS, self.strike_if_aimed)
+
+    def strike_if_aimed(self) -> None:
+        """A client is about to do something delicate."""
+        if self._is_aimed:
+            self._is_aimed = False
+            within_ms = min(AIM_DELAYS * self._simulation.wires.delay_ms_max, AIM_DELAY_MS_MAX)
+            self._simulation.later(self._rng.randint(0, within_ms), self._strike)
+
+    def count(self, fault: str, where: str) -> None:
+        self.struck[fault] = self.struck.get(fault, 0) + 1
+        self._simulation.note("faults", f"{fault} at {where}")
 
     def _strike(self) -> None:
         if self._simulation.clock.now_ms >= self._until_ms:
@@ -46,8 +67,7 @@ class FaultPlan:
         host.restart_after_ms = self._rng.randint(*RESTART_MS)
         host.clock.wall_offset_ms = self._rng.randint(-500, 500)
         fault = self._rng.choice(self._faults)
-        self.struck[fault] = self.struck.get(fault, 0) + 1
-        self._simulation.note("faults", f"{fault} at {host.name}")
+        self.count(fault, host.name)
         self._strikes()[fault](host)
         self._next()
 

@@ -20,8 +20,10 @@ from tinykraft.node import origin
 from tinykraft.node.broker import START_ERRORS, Broker, World
 from tinykraft.storage.port import Buffer
 from tinykraft.storage.simulated import SimulatedStorage
+from tinykraft_wire.protocol import codec
 from tinykraft_wire.protocol.api_keys import ApiKey
 from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, ReplicaState
+from tinykraft_wire.protocol.messages.write_txn_markers import WriteTxnMarkersRequest
 
 from simulation.audit import Audit
 from simulation.disk_view import Key
@@ -37,6 +39,14 @@ REPEATED_MAX = 8
 WAIT_MS = 3000
 TOPIC_IDS_SINCE, BROKER_EPOCHS_SINCE = 13, 15
 COPY = "/copy"
+
+
+def _has_old_marker(parts: Sequence[Buffer]) -> bool:
+    """Whether a request has a marker of the older protocol, which would end the producer's next transaction (KIP-1228)."""
+    if int.from_bytes(parts[0][4:6]) != ApiKey.WRITE_TXN_MARKERS:
+        return False
+    request = codec.decode(WriteTxnMarkersRequest, int.from_bytes(parts[0][6:8]), b"".join(parts[1:]))
+    return any(marker.transaction_version < 2 for marker in request.markers)
 
 
 class _Repeater(asyncio.BufferedProtocol):
@@ -100,7 +110,7 @@ class Impostors:
             return
         if source in self._apart:
             raise broken(f"{source}, a copy of a broker, sends requests to {target}")
-        if source in self._simulation.hosts and int.from_bytes(parts[0][4:6]) not in NOT_REPEATED:
+        if source in self._simulation.hosts and int.from_bytes(parts[0][4:6]) not in NOT_REPEATED and not _has_old_marker(parts):
             ends, data = (transport.local, transport.remote), b"".join(parts)
             first, _ = self._sent.pop(ends, (data, data))
             self._sent[ends] = first, data

@@ -180,6 +180,10 @@ class Ledger:
         """Whether the broker on a host leads a partition, by the committed metadata; a single broker leads everything."""
         return True
 
+    def coordinates(self, host: str, topic: str, key: str) -> bool:
+        """As `leads`, for the partition of an internal topic that has a group or a transactional id."""
+        return True
+
     def records_doomed(self, topic: str, index: int, offset: int) -> None:
         """An administrator requests the deletion of records below an offset. It may affect a later topic of that name."""
         self.deletable[topic, index] = max(self.deletable.get((topic, index), 0), offset)

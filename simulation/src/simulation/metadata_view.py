@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from uuid import UUID
 
 from tinykraft.metadata.records import decode_record
+from tinykraft.metadata.topic_names import TRANSACTION_STATE
 from tinykraft_wire.protocol.message import Record
 from tinykraft_wire.protocol.messages.metadata_records import (
     BrokerRegistrationChangeRecord,
@@ -141,3 +142,5 @@ class MetadataView:
             self.occurred["unclean election"] += 1
         if partition.topic == OFFSETS_TOPIC:
             self.occurred["coordinator move"] += 1
+        elif partition.topic == TRANSACTION_STATE:
+            self.occurred["transaction coordinator move"] += 1

@@ -18,14 +18,18 @@ from simulation.producer import Pace, Producer
 from simulation.replicas import COMPACTED
 from simulation.script import Script
 from simulation.trace import replay_command
+from simulation.transactions import houses
+from simulation.transactions.application import Application
+from simulation.transactions.worker_faults import WorkerFaults
 from simulation.world import Simulation
 
 LOOK_EVERY_MS = 200
 # The longest network delay: within a building, between two towns, between countries.
 DELAYS_MS = (2, 20, 60)
 # Faults by the kind of a run.
-KINDS = alone.KINDS | cluster.KINDS
+KINDS = alone.KINDS | cluster.KINDS | houses.KINDS
 PIPELINED = frozenset({"pipelined", "cluster-pipelined"})
+GROUPS = {"mail": ("article-topic", "comment-topic"), "search": ("article-topic",)}
 
 
 @dataclass
@@ -52,6 +56,13 @@ class Outcome:
     beyond_budget: bool = False
 
 
+def _house_of(simulation: Simulation, kind: str) -> Cluster | Alone:
+    if kind in houses.KINDS:
+        return houses.house_of(simulation, kind)
+    settings = compacted.SETTINGS if kind in compacted.KINDS else None
+    return Cluster(simulation, kind, settings) if kind in cluster.KINDS else Alone(simulation, kind)
+
+
 class Scenario:
     """See the module."""
 
@@ -65,25 +76,34 @@ class Scenario:
         self.seed = seed
         self.kind = kind
         self.simulation = Simulation(f"{kind} {seed}")
-        settings = compacted.SETTINGS if kind in compacted.KINDS else None
-        self.house = Cluster(self.simulation, kind, settings) if kind in cluster.KINDS else Alone(self.simulation, kind)
+        self.house = _house_of(self.simulation, kind)
         self.hosts = self.house.hosts
         self.ledger = self.house.ledger
         self._rng = self.simulation.rng("scenario")
         self.simulation.wires.delay_ms_max = self._rng.choice(self.delays_ms)
+        if kind in houses.KINDS:
+            self.simulation.wires.delay_ms_max = min(self.simulation.wires.delay_ms_max, houses.DELAY_MS_MAX)
         self.producers: list[Producer] = []
         self.consumers: list[Consumer] = []
         self.compacted: CompactedTopic | None = None
         self.topics: dict[str, tuple[UUID, int]] = {}
-        self.groups = {"mail": ("article-topic", "comment-topic"), "search": ("article-topic",)}
+        self.groups = {} if kind in houses.KINDS else dict(GROUPS)
         self.admin = Admin(self.simulation, self.ledger, "admin", self.house.brokers)
         self.observer = Observer(self.simulation, self.ledger, "observer", self.house.brokers, list(self.groups))
         self.admin_is_done = False
         self.plan = self.house.plan(random_faults=self.random_faults)
         self.house.start()
-        self.admin.spawn(self._set_up())
+        # In the kinds with transactions it takes the place of the other producers, and of the groups.
+        self.application = Application(self.admin, self.hosts) if kind in houses.KINDS else None
+        self.admin.spawn(self._set_up() if self.application is None else self._set_up_application(self.application))
 
     # Clients.
+
+    def _set_up_application(self, application: Application) -> Script:
+        if self.random_faults:
+            WorkerFaults(application, self.plan)
+        self.producers.append((yield from application.set_up()))
+        self.admin_is_done = True
 
     def _set_up(self) -> Script:
         # Duplicates of pipelined batches are detected only within a segment (Kafka's snapshots keep one batch per producer).
@@ -165,6 +185,8 @@ class Scenario:
         occurrences = self.house.occurrences()
         if self.compacted is not None:
             occurrences["compacted topic read"] = self.compacted.readings
+        if self.application is not None:
+            occurrences |= +self.application.history.occurred
         occurrences["duplicate answered as one"] = sum(producer.duplicates for producer in self.producers)
         for producer in self.producers:
             for code, count in producer.refused.items():
@@ -190,8 +212,13 @@ class Scenario:
         simulation.run_until(house.faults_until_ms + faults.PAUSE_MS[1], lambda: self.plan.over)
         # Faults may have kept the ISRs too small for most of the time: then the producers go on after them.
         deadline_ms = simulation.clock.now_ms + 2 * house.served_within_ms
-        simulation.run_until(deadline_ms, lambda: self.acknowledged >= house.acknowledged_min)
+        simulation.run_until(deadline_ms, self._has_enough)
         self._finish()
+
+    def _has_enough(self) -> bool:
+        if self.application is not None:
+            return self.application.history.occurred["transaction committed"] >= houses.COMMITS_MIN
+        return self.acknowledged >= self.house.acknowledged_min
 
     def _finish(self) -> None:
         """Stop the producers, wait until everything is served, and check the end."""
@@ -200,6 +227,8 @@ class Scenario:
             producer.stopping = True
         if self.compacted is not None:
             self.compacted.stopping = True
+        if self.application is not None:
+            self.application.finish()
         # Fsyncs that were queued on a slow disk stay slow, so that fault ends with the last of them.
         mended_ms = simulation.clock.now_ms + max(host.storage.queued_fsyncs_ms for host in self.hosts)
         deadline_ms = mended_ms + self.house.served_within_ms
@@ -212,6 +241,8 @@ class Scenario:
         # The last check.
         self._wait_for_looks(2)
         self.house.check_end()
+        if self.application is not None:
+            self.application.check_end()
 
     def _wait_for_current_answers(self) -> None:
         """Topics and settings change no more: once all brokers know that much, the observer checks their answers too."""
@@ -236,11 +267,16 @@ class Scenario:
             return missing
         if not self.admin_is_done:
             return f"the admin waits for {self.admin.doing}"
-        if self.compacted is not None and not self.compacted.is_done:
-            return f"nobody has read all of the topic {COMPACTED}"
         for producer in self.producers:
             if producer.unanswered and producer.topic_id not in self.ledger.doomed:
                 return f"{producer.name} has {producer.unanswered} batches without an answer"
+        if self.application is not None:
+            return None if self.application.is_done else self.application.doing
+        return self._unread()
+
+    def _unread(self) -> str | None:
+        if self.compacted is not None and not self.compacted.is_done:
+            return f"nobody has read all of the topic {COMPACTED}"
         for group, topics in self.groups.items():
             missed = self.ledger.missed(group, [self.topics[topic][0] for topic in topics])
             if missed:

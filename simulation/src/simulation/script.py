@@ -28,6 +28,8 @@ REQUEST_TIMEOUT_MS = 15_000
 CLUSTER_TIMEOUT_MS = 4_000
 CONNECT_MS = 10_000
 RETRY_MS = (20, 200)
+# What FindCoordinator asks for.
+GROUP_KEY, TRANSACTION_KEY = 0, 1
 # A stopping broker gets no new partitions; it will restart.
 STOPPING = frozenset({ErrorCode.INVALID_REPLICATION_FACTOR})
 
@@ -182,9 +184,9 @@ class Client:
         if isinstance(answer, MetadataResponse):
             self.routes.learn(answer)
 
-    def coordinator_of(self, group: str) -> Generator[Step, Any, str | None]:
-        """The host of a group's coordinator, if any broker reports one now."""
-        request = FindCoordinatorRequest(key_type=0, coordinator_keys=[group])
+    def coordinator_of(self, group: str, key_type: int = GROUP_KEY) -> Generator[Step, Any, str | None]:
+        """The host of the coordinator of a group or a transactional id, if any broker reports one now."""
+        request = FindCoordinatorRequest(key_type=key_type, coordinator_keys=[group])
         answer = yield self.asked(request)
         if not isinstance(answer, FindCoordinatorResponse):
             return None

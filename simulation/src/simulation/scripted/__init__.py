@@ -8,9 +8,10 @@ from collections.abc import Callable
 from functools import partial
 
 from simulation.scenario import Outcome, Scenario
-from simulation.scripted import cluster_scripts, compaction_scripts, impostor_scripts, single_broker_scripts
+from simulation.scripted import cluster_scripts, compaction_scripts, impostor_scripts, single_broker_scripts, transaction_scripts
 from simulation.scripted.cluster_scenario import ScriptedCluster
 from simulation.scripted.scenario import ScriptedScenario, name_of
+from simulation.scripted.transaction_scenario import ScriptedTransactions
 
 # By the name of a script: what makes its scenario from a seed.
 SCRIPTS: dict[str, Callable[[int | str], Scenario]] = {
@@ -20,6 +21,7 @@ SCRIPTS: dict[str, Callable[[int | str], Scenario]] = {
     **{name_of(one): partial(ScriptedCluster, one, "cluster-beyond") for one in cluster_scripts.BEYOND_BUDGET},
     **{name_of(one): partial(ScriptedCluster, one, "cluster-flushed") for one in cluster_scripts.FLUSHED},
     **{name_of(one): partial(ScriptedCluster, one, "cluster-compacted") for one in compaction_scripts.SCRIPTS},
+    **{name_of(one): partial(ScriptedTransactions, one, "transactions") for one in transaction_scripts.SCRIPTS},
 }
 
 

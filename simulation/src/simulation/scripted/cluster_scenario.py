@@ -7,7 +7,7 @@ that they also see a state that lasts for a millisecond.
 from collections.abc import Callable
 from typing import Self
 
-from tinykraft.group.manager import partition_of
+from tinykraft.coordinator.runtime import partition_of
 from tinykraft.metadata.topic_names import CLUSTER_METADATA, CONSUMER_OFFSETS
 
 from simulation.cluster import OFFSETS_PARTITIONS, Cluster

@@ -134,10 +134,10 @@ def coordinator_dies_with_a_commit(run: ScriptedCluster) -> None:
 
 
 def coordinator_dies_after_pruning(run: ScriptedCluster) -> None:
-    """The old commits have just been deleted on every replica: the new coordinator has only their copies."""
+    """Compaction has removed the old commits on every replica: the new coordinator loads a log with gaps."""
     key = run.offsets_partition(GROUP)
     coordinator = run.leader(key)
-    run.wait_for_more("pruned offsets", lambda: min(run.log(host, key).start for host in run.hosts))
+    run.wait_for_more("rounds of compaction", lambda: min(run.log(host, key).compactions for host in run.hosts))
     run.kill(coordinator)
     run.wait_for_new_leader(key, coordinator)
     run.wait_for_more("acknowledged commits", lambda: run.ledger.settled(GROUP, TOPIC, 0))

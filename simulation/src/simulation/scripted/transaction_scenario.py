@@ -1,0 +1,117 @@
+"""The steps of scripts with transactions: workers that stop at a moment, their coordinators, markers, and held responses.
+
+No worker aborts or gets a successor unless the script says so.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+
+from tinykraft.coordinator.runtime import partition_of
+from tinykraft.metadata.topic_names import TRANSACTION_STATE
+from tinykraft.network.simulated_transport import SimulatedTransport
+from tinykraft.storage.port import Buffer
+from tinykraft_wire.protocol.api_keys import ApiKey
+
+from simulation.cluster import OFFSETS_PARTITIONS
+from simulation.disk_view import Key
+from simulation.script import RETRY_MS, Script
+from simulation.scripted.cluster_scenario import ScriptedCluster
+from simulation.transactions.application import Application
+from simulation.transactions.history import Transaction
+from simulation.transactions.late import Sent
+from simulation.transactions.producer import OLDER, VERSION_2
+from simulation.transactions.worker import Moment, Worker
+
+
+class ScriptedTransactions(ScriptedCluster):
+    """See the module. Its application's first worker speaks the older protocol, the second version 2."""
+
+    application: Application
+
+    def _set_up_application(self, application: Application) -> Script:
+        application.is_supervised = False
+        # Then the partitions of a topic have different leaders.
+        while not all(host.ready for host in self.hosts):
+            yield self.admin.sleep(*RETRY_MS)
+        yield from super()._set_up_application(application)
+
+    def _is_at_work(self) -> bool:
+        return all(self.application.history.occurred[f"commit in {protocol.name}"] for protocol in (OLDER, VERSION_2))
+
+    # Workers.
+
+    def stop(self, worker: Worker, moment: Moment) -> Transaction:
+        """Let a worker go on until this moment, where it stays; returns its transaction."""
+        if worker.stands_at is moment:
+            worker.stops_at = None
+            self.wait_until(f"{worker.name} goes on", lambda: worker.stands_at is None)
+        worker.stops_at = moment
+        self.wait_until(f"{worker.name} {moment.value}", lambda: worker.stands_at is moment)
+        assert worker.transaction is not None, "every moment is part of a transaction"
+        return worker.transaction
+
+    def abort(self, worker: Worker) -> Transaction:
+        """Let a worker write a whole transaction and abort it; it stays there."""
+        self.stop(worker, Moment.ENDING)
+        worker.aborts = 1
+        transaction = self.stop(worker, Moment.ENDED)
+        worker.aborts = 0
+        return transaction
+
+    def let_commit(self, worker: Worker) -> None:
+        """Let a worker go on freely, until another of its transactions is committed."""
+        worker.stops_at = None
+        occurred = self.application.history.occurred
+        self.wait_for_more(f"commits of {worker.name}", lambda: occurred[f"commit in {worker.producer.protocol.name}"])
+
+    def deliver_late(self, requests: Sequence[Sent]) -> None:
+        for sent in requests:
+            self.application.late.deliver(sent)
+
+    def wait_for_late_requests(self) -> None:
+        self.wait_until("the late requests are answered", lambda: not self.application.late.under_way)
+
+    def let_read_all(self) -> None:
+        for reader in self.application.readers:
+            reader.read_all()
+        self.wait_until("the readers have read everything", lambda: all(one.has_read_all for one in self.application.readers))
+
+    # States.
+
+    def state_partition(self, worker: Worker) -> Key:
+        """The partition whose leader is the coordinator of a worker's transactions."""
+        return self.key_of(TRANSACTION_STATE, partition_of(worker.producer.transactional_id, OFFSETS_PARTITIONS))
+
+    def first_partition(self, transaction: Transaction) -> Key:
+        """The partition of the outputs that a transaction writes to first."""
+        return self.key_of(*next(iter(transaction.outputs.values())).place)
+
+    def wait_for_marker(self, key: Key) -> None:
+        """Run until the leader has appended another marker. Only one worker may be going on."""
+        log = self.log(self.leader(key), key)
+        end = log.end
+        self.wait_until("the leader has a marker", lambda: any(batch.is_control for batch in log.between(end, log.end)))
+
+    # Faults.
+
+    @contextmanager
+    def responses_held(self, api_key: ApiKey) -> Iterator[Callable[[], bool]]:
+        """Brokers read no response to these requests meanwhile. Gives the condition that one of them has been sent."""
+        held: list[SimulatedTransport] = []
+        tap = self.wires.tap
+        assert tap is not None, "the impostors listen"
+
+        def hold(transport: SimulatedTransport, parts: Sequence[Buffer]) -> None:
+            tap(transport, parts)
+            is_between_brokers = {transport.local[0], transport.remote[0]} <= self.simulation.hosts.keys()
+            if is_between_brokers and transport.remote in self.wires.listeners and int.from_bytes(parts[0][4:6]) == api_key:
+                transport.pause_reading()
+                held.append(transport)
+
+        self.wires.tap = hold
+        try:
+            yield lambda: bool(held)
+        finally:
+            self.wires.tap = tap
+            for transport in held:
+                transport.resume_reading()

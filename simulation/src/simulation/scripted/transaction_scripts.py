@@ -1,0 +1,172 @@
+"""Scripts of faults for a cluster with transactions."""
+
+import posixpath
+from typing import Any
+
+from tinykraft_wire.protocol.api_keys import ApiKey
+from tinykraft_wire.protocol.messages.end_txn import EndTxnRequest
+from tinykraft_wire.protocol.messages.produce import ProduceRequest
+
+from simulation.disk_view import checkpoint
+from simulation.ledger import RECOVERY_POINTS
+from simulation.replicas import LATEST
+from simulation.scripted.transaction_scenario import ScriptedTransactions
+from simulation.transactions.worker import GROUP, OUTPUTS, PATIENCE, Moment
+from simulation.world import DATA
+
+# Several round trips, and less than any time-out.
+SERVED_MS = 100
+
+# Brokers.
+
+
+def leader_dies_with_an_unreplicated_marker(run: ScriptedTransactions) -> None:
+    """Readers reach it for a while, and its followers do not."""
+    other, worker = run.application.workers
+    run.stop(other, Moment.BEGUN)
+    key = run.first_partition(run.stop(worker, Moment.ENDING))
+    leader, worker.stops_at = run.leader(key), None
+    run.wait_for_marker(key)
+    run.isolate(leader)
+    run.let_pass(PATIENCE.fetch_wait_ms + SERVED_MS)
+    run.kill(leader)
+    run.wires.heal()
+    run.wait_for_new_leader(key, leader)
+
+
+def coordinator_dies_before_the_markers(run: ScriptedTransactions) -> None:
+    """Its followers have just got the decision to commit: the next coordinator has to carry it out."""
+    other, worker = run.application.workers
+    run.stop(other, Moment.BEGUN)
+    run.stop(worker, Moment.ENDING)
+    run.let_pass(SERVED_MS)
+    key = run.state_partition(worker)
+    coordinator, worker.stops_at = run.leader(key), None
+    end = run.log(coordinator, key).end
+    run.wait_until("all replicas have the decision", lambda: all(run.log(host, key).end > end for host in run.hosts))
+    run.kill(coordinator)
+    run.let_commit(worker)
+
+
+def group_coordinator_dies_after_an_abort(run: ScriptedTransactions) -> None:
+    """The next one loads offsets that were aborted, and offsets of a transaction that is still open."""
+    aborting, waiting = run.application.workers
+    key = run.offsets_partition(GROUP)
+    run.stop(aborting, Moment.ENDING)
+    run.stop(waiting, Moment.ENDING)
+    run.abort(aborting)
+    run.let_pass(SERVED_MS)
+    coordinator = run.leader(key)
+    run.kill(coordinator)
+    run.wait_for_new_leader(key, coordinator)
+    run.let_commit(aborting)
+
+
+def power_fails_after_an_abort(run: ScriptedTransactions) -> None:
+    """The marker is below the leader's recovery point, so that its segment is not read again."""
+    worker = run.application.workers[1]
+    key = run.first_partition(run.abort(worker))
+    run.let_commit(worker)
+    leader = run.leader(key)
+    end = run.log(leader, key).end
+
+    def recovery_point() -> int:
+        file: Any = leader.storage.inside(DATA).get(posixpath.basename(RECOVERY_POINTS))
+        return checkpoint({"": bytes(file.content)}, "").get((OUTPUTS, key[1]), 0) if file is not None else 0
+
+    run.wait_until("the recovery point is beyond the marker", lambda: recovery_point() > end)
+    run.let_pass(SERVED_MS)
+    run.cut_power(leader)
+    run.wait_for_new_leader(key, leader)
+
+
+def markers_are_compacted_while_a_follower_is_away(run: ScriptedTransactions) -> None:
+    """It has the records of a transaction, and not the marker that aborts them. Later the readers read from it."""
+    worker, key = run.application.workers[1], run.key_of(LATEST, 0)
+    run.stop(worker, Moment.ENDING)
+    leader, away = run.leader(key), run.followers(key)[0]
+    run.kill(away)
+    run.abort(worker)
+    run.let_commit(worker)
+    run.wait_for_more("rounds of compaction", lambda: run.log(leader, key).compactions, 4)
+    away.start()
+    run.wait_until("it is in sync", lambda: away in run.isr(key))
+    run.kill(leader)
+    run.wait_for_new_leader(key, leader)
+    run.let_read_all()
+
+
+# Workers.
+
+
+def workers_die_in_their_transactions(run: ScriptedTransactions) -> None:
+    """Nobody takes their ids, so only the time-out lets the readers go on."""
+    for worker in run.application.workers:
+        run.stop(worker, Moment.ENDING)
+    for worker in run.application.workers:
+        worker.kill()
+    run.let_read_all()
+
+
+def workers_come_back_as_zombies(run: ScriptedTransactions) -> None:
+    """At each moment of a transaction, when their successors have processed the same inputs."""
+    for moment in (Moment.BEGUN, Moment.PARTLY_WRITTEN, Moment.WRITTEN, Moment.ENDING):
+        for number in range(len(run.application.workers)):
+            zombie = run.application.workers[number]
+            run.stop(zombie, moment)
+            successor = run.application.replace(number)
+            run.stop(successor, Moment.ENDED)
+            zombie.stops_at = None
+            run.wait_until(f"{zombie.name} has given up", lambda zombie=zombie: zombie.left)  # type: ignore[misc]
+            successor.stops_at = None
+
+
+# Late requests.
+
+
+def marker_overtakes_a_write(run: ScriptedTransactions) -> None:
+    """The coordinator has verified a late write, and its answer reaches the leader after the abort marker, of the same epoch."""
+    worker, other = run.application.workers
+    run.stop(other, Moment.BEGUN)
+    # A leader that is the coordinator as well asks over no connection.
+    while run.leader(key := run.first_partition(run.stop(worker, Moment.BEGUN))) is run.leader(run.state_partition(worker)):
+        pass
+    kept = run.application.late.kept[worker.producer.transactional_id]
+    kept.clear()
+    worker.is_delayed = 1
+    run.stop(worker, Moment.ENDING)
+    worker.is_delayed = 0
+    with run.responses_held(ApiKey.ADD_PARTITIONS_TO_TXN) as is_asked:
+        run.deliver_late([sent for sent in kept if isinstance(sent.request, ProduceRequest)])
+        run.wait_until("the leader has asked the coordinator", is_asked)
+        run.let_pass(SERVED_MS)
+        worker.stops_at = Moment.ENDED
+        run.wait_for_marker(key)
+    run.wait_for_late_requests()
+    run.let_commit(worker)
+
+
+def commit_arrives_again_in_the_next_transaction(run: ScriptedTransactions) -> None:
+    """In version 2, when that has written to one partition."""
+    worker = run.application.workers[1]
+    run.stop(worker, Moment.ENDED)
+    kept = run.application.late.kept[worker.producer.transactional_id]
+    commit = [sent for sent in kept if isinstance(sent.request, EndTxnRequest)][-1]
+    run.stop(worker, Moment.PARTLY_WRITTEN)
+    run.deliver_late([commit])
+    run.wait_for_late_requests()
+    run.let_pass(SERVED_MS)
+    run.let_commit(worker)
+
+
+SCRIPTS = (
+    leader_dies_with_an_unreplicated_marker,
+    coordinator_dies_before_the_markers,
+    group_coordinator_dies_after_an_abort,
+    power_fails_after_an_abort,
+    markers_are_compacted_while_a_follower_is_away,
+    workers_die_in_their_transactions,
+    workers_come_back_as_zombies,
+    marker_overtakes_a_write,
+    commit_arrives_again_in_the_next_transaction,
+)

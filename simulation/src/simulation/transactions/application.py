@@ -1,0 +1,194 @@
+"""The application: its topics, two workers and their successors, a reader for each partition of the outputs, and the last checks.
+
+When the faults have ended, every input gets processed, no transaction stays open, and the group stands after the last input.
+"""
+
+import contextlib
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from uuid import UUID
+
+from tinykraft.core import Result
+from tinykraft.metadata.records import TRANSACTION_FEATURE
+from tinykraft.transaction.decisions import Answer, Decision, Situation
+from tinykraft.transaction.metadata import LAST_CLIENT_EPOCH, State
+from tinykraft_wire.protocol.errors import KafkaError
+from tinykraft_wire.protocol.messages.list_transactions import ListTransactionsRequest
+from tinykraft_wire.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest, UpgradeType
+
+from simulation.admin import Admin
+from simulation.ledger import broken
+from simulation.producer import Pace, Producer
+from simulation.replicas import LATEST
+from simulation.script import RETRY_MS, CheckedClient, Script
+from simulation.transactions.history import History
+from simulation.transactions.late import LateRequests
+from simulation.transactions.logs import check_disk
+from simulation.transactions.producer import OLDER, VERSION_2, Protocol
+from simulation.transactions.reader import DELETE_RETENTION_MS, Reader
+from simulation.transactions.worker import INPUTS, OUTPUTS, PARTITIONS, REQUEST_TIMEOUT_MS, Shop, Worker, stable_offsets
+from simulation.world import Host
+
+COMPACTED_SOON = {"segment.ms": "1500", "min.cleanable.dirty.ratio": "0.01"}
+# Partitions and settings.
+TOPICS: Mapping[str, tuple[int, Mapping[str, str]]] = {
+    INPUTS: (PARTITIONS, {}),
+    OUTPUTS: (PARTITIONS, {"segment.ms": "2000"}),
+    LATEST: (1, {"cleanup.policy": "compact", "delete.retention.ms": str(DELETE_RETENTION_MS), **COMPACTED_SOON}),
+}
+PACE = Pace(records_max=4, pause_ms_max=1400, long_every=10**9, filler_max=0)
+SUPERVISED_EVERY_MS = 200
+OPEN_STATES = ("Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence")
+
+
+class Application(CheckedClient):
+    """See the module. The first worker speaks the older protocol, the second version 2."""
+
+    def __init__(self, admin: Admin, hosts: Sequence[Host]) -> None:
+        super().__init__(admin.simulation, admin.ledger, "application", admin.brokers)
+        self.request_timeout_ms = REQUEST_TIMEOUT_MS
+        self._admin = admin
+        self._hosts = hosts
+        self.history = History()
+        self.late = LateRequests(self.simulation, self.history, self.brokers)
+        self.topic_ids: dict[str, UUID] = {}
+        self.shop = Shop(self.simulation, self.ledger, self.brokers, self.topic_ids, self.history, self.late, lambda *told: None)
+        # Whether the workers share the partitions as a group, and what is done to each new worker.
+        self.as_group = False
+        self.on_worker: Callable[[Worker], None] = lambda worker: None
+        # The newest worker of each place in the application, and all that there ever were.
+        self.workers: list[Worker] = []
+        self.everybody: list[Worker] = []
+        self.readers: list[Reader] = []
+        # Whether a worker that has ended gets a successor by itself.
+        self.is_supervised = True
+        self.is_done = False
+
+    def set_up(self) -> Script:
+        """Create the topics and start the clients; returns the producer of the inputs."""
+        for name, (partitions, settings) in TOPICS.items():
+            self.topic_ids[name] = yield from self._admin.create_topic(name, partitions, settings)
+        self.readers = [Reader(self.shop, (name, index)) for name in (OUTPUTS, LATEST) for index in range(TOPICS[name][0])]
+        self.workers = [self._start(0, "job-0", OLDER), self._start(1, "job-1", VERSION_2)]
+        self._supervise()
+        self._source = Producer(
+            self.simulation,
+            self.ledger,
+            "source",
+            self.brokers,
+            topic=INPUTS,
+            topic_id=self.topic_ids[INPUTS],
+            partitions=PARTITIONS,
+            idempotent=True,
+            pace=PACE,
+        )
+        self._source.request_timeout_ms = REQUEST_TIMEOUT_MS
+        return self._source
+
+    # Workers.
+
+    def _start(self, number: int, transactional_id: str, protocol: Protocol) -> Worker:
+        worker = Worker(self.shop, f"worker-{len(self.everybody)}", transactional_id, protocol, None if self.as_group else number)
+        self.everybody.append(worker)
+        self.on_worker(worker)
+        return worker
+
+    def replace(self, number: int) -> Worker:
+        """Start the successor of a worker, alive or not. In a group it may have another transactional id."""
+        before = self.workers[number].producer
+        transactional_id, protocol = before.transactional_id, before.protocol
+        if self.as_group and self.rng.randrange(3) == 0:
+            transactional_id = f"job-{len(self.everybody)}"
+        # An upgrade. Never the other way: version 2 would take the next epoch of an older client for the answer to its EndTxn.
+        if self.is_supervised and self.rng.randrange(8) == 0 and all(one.left for one in self._of(transactional_id)):
+            protocol = VERSION_2
+        self.workers[number] = self._start(number, transactional_id, protocol)
+        return self.workers[number]
+
+    def _of(self, transactional_id: str) -> list[Worker]:
+        return [worker for worker in self.everybody if worker.producer.transactional_id == transactional_id]
+
+    def _supervise(self) -> None:
+        for number, worker in enumerate(self.workers):
+            if worker.left and self.is_supervised:
+                self.replace(number)
+        self.simulation.later(self.rng.randint(0, 2 * SUPERVISED_EVERY_MS), self._supervise)
+
+    # What takes years, or an operator.
+
+    def use_up_epochs(self, worker: Worker, *, left: int) -> None:
+        """As if producers had started with its id until so many epochs are left. Not while it has an open transaction."""
+        transactional_id = worker.producer.transactional_id
+
+        def decide(situation: Situation) -> Decision:
+            current, epoch = situation.settled(), LAST_CLIENT_EPOCH - left
+            if current.state is State.ONGOING or current.producer_epoch >= epoch:
+                return Result(Answer())
+            return Result(Answer(), [current.initialised(current.producer_id, epoch, -1, current.timeout_ms, situation.now_ms)])
+
+        def submit(host: Host) -> None:
+            if host.broker is not None and host.ready:
+                with contextlib.suppress(KafkaError):  # It is not the coordinator.
+                    shard = host.broker.services.transactions.runtime.find(transactional_id)
+                    shard.submit(transactional_id, decide, lambda answer: None)
+
+        for host in self._hosts:
+            host.clock.call_soon(partial(submit, host))
+
+    def set_level(self, level: int) -> Script:
+        """Try once to change the cluster's `transaction.version`. The workers keep their protocols."""
+        update = FeatureUpdateKey(feature=TRANSACTION_FEATURE, max_version_level=level, upgrade_type=UpgradeType.SAFE_DOWNGRADE)
+        answer = yield self.asked(UpdateFeaturesRequest(feature_updates=[update]))
+        self.history.occurred[f"transaction.version={level}"] += not isinstance(answer, Exception) and not answer.error_code
+
+    # The end.
+
+    def finish(self) -> None:
+        """The faults have ended, and the source stops. `doing` says what is missing until `is_done`."""
+        self.is_supervised = True
+        for worker in self.everybody:
+            worker.stops_at, worker.aborts, worker.is_delayed = None, 0, 0
+        self.spawn(self._finish())
+
+    def _finish(self) -> Script:
+        while (missing := self._unfinished()) is not None:
+            self.doing = missing
+            yield self.sleep(*RETRY_MS)
+        for host in self.brokers:
+            while (missing := (yield from self._open_at(host))) is not None:
+                self.doing = missing
+                yield self.sleep(*RETRY_MS)
+        for reader in self.readers:
+            reader.read_all()
+        self.doing = "the offsets of the group are not stable"
+        while (yield from stable_offsets(self, self.history, range(PARTITIONS))) is None:
+            yield self.sleep(*RETRY_MS)
+        for reader in self.readers:
+            while not reader.has_read_all:
+                self.doing = f"{reader.name} waits for {reader.doing}"
+                yield self.sleep(*RETRY_MS)
+        self.is_done = True
+
+    def _unfinished(self) -> str | None:
+        if not self.workers or self._source.unanswered or self.late.under_way:
+            return "the application has not started, or requests are without an answer"
+        doing = {worker.name: worker.doing for worker in self.everybody if not worker.left}
+        for index in range(PARTITIONS):
+            for offset in self.ledger.partition(self.topic_ids[INPUTS], index).known:
+                if (index, offset) not in self.history.processed:
+                    return f"input {offset} of partition {index} has no committed output; the workers wait for {doing}"
+        return f"the workers wait for {doing}" if any(worker.transaction for worker in self.everybody) else None
+
+    def _open_at(self, host: str) -> Script:
+        answer = yield self.asked(ListTransactionsRequest(state_filters=[*OPEN_STATES]), host=host)
+        if isinstance(answer, Exception) or answer.error_code:
+            return f"{host} does not list its transactions"
+        return next((f"{one.transactional_id} stays {one.transaction_state}" for one in answer.transaction_states), None)
+
+    def check_end(self) -> None:
+        """When all replicas are in sync. InvariantBroken."""
+        for host in self._hosts:
+            check_disk(host, self.history)
+        for transaction in self.history.transactions:
+            if transaction.commit_asked and transaction.committed is None:
+                raise broken(f"no log has the records of {transaction.name}, which were acknowledged")

@@ -1,0 +1,127 @@
+"""Every transaction that a worker has begun, and what clients and disks have shown of its end. What must hold:
+
+- a transaction has one end: acknowledgements, readers, offsets and every replica agree on it. So it is whole
+- it is committed only after its worker has asked for that
+- no input is in two committed transactions, and no output has two offsets
+- what a producer sends after its successor has got its epoch is neither accepted nor committed
+"""
+
+import re
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from simulation.ledger import broken
+
+# Every output and every committed offset begins with the name of its transaction.
+NAME = re.compile(rb"txn-(\d+):")
+# A topic and the index of a partition.
+Place = tuple[str, int]
+
+
+class Identity(NamedTuple):
+    """A producer, as the brokers know it."""
+
+    producer_id: int
+    epoch: int
+
+
+@dataclass
+class Output:
+    """One record of a transaction. `is_fenced`: it was first sent by a producer that was already fenced."""
+
+    place: Place
+    key: bytes
+    value: bytes
+    offset: int | None = None
+    is_fenced: bool = False
+
+
+@dataclass
+class Transaction:
+    """`inputs`: offsets by partition. `committed` is None until `witness` has shown the end."""
+
+    name: str
+    inputs: Mapping[int, range]
+    outputs: dict[bytes, Output] = field(default_factory=dict)
+    commit_asked: bool = False
+    committed: bool | None = None
+    witness: str = ""
+
+    def add(self, place: Place, key: bytes, what: str) -> Output:
+        output = Output(place, key, f"{self.name}:{what}".encode())
+        self.outputs[output.value] = output
+        return output
+
+
+class History:
+    """See the module. `occurred` counts events."""
+
+    def __init__(self) -> None:
+        self.transactions: list[Transaction] = []
+        self.occurred: Counter[str] = Counter()
+        # The committed transaction of each input, by partition and offset.
+        self.processed: dict[tuple[int, int], Transaction] = {}
+        self._epochs: dict[int, int] = {}
+
+    def begin(self, inputs: Mapping[int, range]) -> Transaction:
+        self.transactions.append(Transaction(f"txn-{len(self.transactions)}", inputs))
+        return self.transactions[-1]
+
+    def named_in(self, data: bytes) -> Transaction:
+        found = NAME.search(data)
+        if found is None:
+            raise broken(f"no transaction has written {data!r}")
+        return self.transactions[int(found[1])]
+
+    # Producers.
+
+    def identified(self, identity: Identity) -> None:
+        """A coordinator has given out an epoch."""
+        self._epochs[identity.producer_id] = max(identity.epoch, self._epochs.get(identity.producer_id, 0))
+
+    def is_fenced(self, identity: Identity) -> bool:
+        return identity.epoch < self._epochs[identity.producer_id]
+
+    # Ends.
+
+    def ended(self, transaction: Transaction, *, committed: bool, witness: str) -> None:
+        """Somebody shows how a transaction has ended."""
+        said = f"{transaction.name} is {'committed' if committed else 'aborted'} for {witness}"
+        if transaction.committed not in (None, committed):
+            raise broken(f"{said}, and {'aborted' if committed else 'committed'} for {transaction.witness}")
+        if committed and not transaction.commit_asked:
+            raise broken(f"{said}, but its worker has not asked for a commit")
+        if transaction.committed is not None:
+            return
+        transaction.committed, transaction.witness = committed, witness
+        self.occurred["transaction committed" if committed else "transaction aborted"] += 1
+        for index, offsets in transaction.inputs.items() if committed else ():
+            for offset in offsets:
+                first = self.processed.setdefault((index, offset), transaction)
+                if first is not transaction:
+                    raise broken(
+                        f"input {offset} of partition {index} is processed twice: by {first.name} and {transaction.name}"
+                    )
+
+    def stored(self, value: bytes, offset: int) -> Transaction:
+        """An output is at an offset, below the high watermark."""
+        transaction = self.named_in(value)
+        output = transaction.outputs[value]
+        if output.is_fenced:
+            raise broken(f"a fenced producer has written {value!r}")
+        if output.offset not in (None, offset):
+            raise broken(f"{value!r} stands at {output.offset} and again at {offset}")
+        output.offset = offset
+        return transaction
+
+    # What is known so far.
+
+    def committed_offset(self, index: int) -> int:
+        """The offset after the last input of a partition that is known to be processed."""
+        return max((offset + 1 for one, offset in self.processed if one == index), default=0)
+
+    def outputs_in(self, place: Place) -> Iterator[tuple[Transaction, Output]]:
+        for transaction in self.transactions:
+            yield from ((transaction, output) for output in transaction.outputs.values() if output.place == place)

@@ -1,0 +1,58 @@
+"""The brokers of runs with transactions: their kinds and settings. These runs are short, and dense with faults."""
+
+from simulation import alone, cluster
+from simulation.alone import Alone
+from simulation.cluster import Cluster
+from simulation.world import Simulation
+
+SETTINGS = {
+    "transaction.state.log.num.partitions": str(cluster.OFFSETS_PARTITIONS),
+    # Small enough that the coordinators' logs are compacted every few transactions.
+    "transaction.state.log.load.buffer.size": "20000",
+    "offsets.load.buffer.size": "10000",
+    "transaction.abort.timed.out.transaction.cleanup.interval.ms": "500",
+    # Ids that are left behind expire within a run, and so do some that a fault keeps idle.
+    "transactional.id.expiration.ms": "5000",
+    "transaction.remove.expired.transaction.cleanup.interval.ms": "1000",
+    "group.min.session.timeout.ms": "2000",
+    "log.cleaner.backoff.ms": "1000",
+    "replica.high.watermark.checkpoint.interval.ms": "1000",
+}
+FLUSHED = cluster.FLUSHED["cluster-flushed"]
+CLUSTER_KINDS = {
+    "transactions": cluster.KINDS["cluster"],
+    "transactions-disk": cluster.KINDS["cluster-disk"],
+    "transactions-flushed": cluster.KINDS["cluster-flushed"],
+}
+ALONE_KINDS = {"transactions-alone": alone.KINDS["everything"]}
+KINDS = CLUSTER_KINDS | ALONE_KINDS
+FAULTS_UNTIL_MS = 12_000
+# A transaction takes some twenty round trips, and has to fit into its time-out.
+DELAY_MS_MAX = 8
+# A run whose faults have left it with fewer committed transactions goes on.
+COMMITS_MIN = 12
+
+
+class TransactionsCluster(Cluster):
+    """Three brokers."""
+
+    kinds = CLUSTER_KINDS
+    faults_until_ms = FAULTS_UNTIL_MS
+    run_ms = 0
+
+    def __init__(self, simulation: Simulation, kind: str) -> None:
+        super().__init__(simulation, kind, SETTINGS | (FLUSHED if kind == "transactions-flushed" else {}))
+
+
+class TransactionsAlone(Alone):
+    """One broker. It fsyncs every record: otherwise a power cut takes another part of a transaction from each log."""
+
+    kinds = ALONE_KINDS
+    faults_until_ms = FAULTS_UNTIL_MS
+
+    def __init__(self, simulation: Simulation, kind: str) -> None:
+        super().__init__(simulation, kind, SETTINGS | FLUSHED)
+
+
+def house_of(simulation: Simulation, kind: str) -> Cluster | Alone:
+    return TransactionsCluster(simulation, kind) if kind in CLUSTER_KINDS else TransactionsAlone(simulation, kind)

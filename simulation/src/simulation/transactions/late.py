@@ -1,0 +1,77 @@
+"""Requests of producers that arrive late, on a connection that their sender has given up: again, or for the first time.
+
+Version 2 of the protocol has to withstand all of them. The older one keeps its epoch from one transaction to the next, so it
+takes a late EndTxn or TxnOffsetCommit for a part of the current transaction, in Apache Kafka as well (KIP-890). Those two arrive
+late only after the epoch has changed.
+"""
+
+from collections import deque
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from tinykraft_wire.protocol.message import Request
+from tinykraft_wire.protocol.messages.end_txn import EndTxnRequest
+from tinykraft_wire.protocol.messages.produce import ProduceResponse
+from tinykraft_wire.protocol.messages.txn_offset_commit import TxnOffsetCommitRequest
+
+from simulation.script import Client, Script
+from simulation.transactions.history import History, Identity
+from simulation.world import Simulation
+
+# Of each transactional id: those of its last two or three transactions.
+KEPT_MAX = 16
+OWN_EPOCHS_SINCE = 5
+
+
+class Sent(NamedTuple):
+    """A request, and the broker that it was meant for."""
+
+    request: Request
+    version: int
+    host: str
+
+    @property
+    def fits_any_transaction(self) -> bool:
+        """Whether nothing in it says which transaction of its epoch it belongs to."""
+        return isinstance(self.request, EndTxnRequest | TxnOffsetCommitRequest) and self.version < OWN_EPOCHS_SINCE
+
+
+class LateRequests(Client):
+    """See the module."""
+
+    def __init__(self, simulation: Simulation, history: History, brokers: str | Sequence[str]) -> None:
+        super().__init__(simulation, "late", brokers)
+        self._history = history
+        self.kept: dict[str, deque[Sent]] = {}
+        self.under_way = 0
+
+    def keep(self, transactional_id: str, sent: Sent) -> None:
+        self.kept.setdefault(transactional_id, deque(maxlen=KEPT_MAX)).append(sent)
+
+    def deliver_any(self, transactional_id: str) -> None:
+        allowed = [sent for sent in self.kept.get(transactional_id, ()) if self._is_withstood(sent)]
+        if allowed:
+            self.deliver(self.rng.choice(allowed))
+
+    def _is_withstood(self, sent: Sent) -> bool:
+        request = sent.request
+        if not sent.fits_any_transaction:
+            return True
+        assert isinstance(request, EndTxnRequest | TxnOffsetCommitRequest)
+        return self._history.is_fenced(Identity(request.producer_id, request.producer_epoch))
+
+    def deliver(self, sent: Sent) -> None:
+        """The response is only counted."""
+        what = f"late {type(sent.request).__name__.removesuffix('Request')}"
+
+        def send() -> Script:
+            outcome = yield self.asked(sent.request, version_max=sent.version, host=sent.host)
+            self.under_way -= 1
+            if not isinstance(outcome, Exception):
+                self._history.occurred[what] += 1
+                answer = outcome.responses[0].partition_responses[0] if isinstance(outcome, ProduceResponse) else outcome
+                self._history.occurred[f"{what} refused"] += bool(getattr(answer, "error_code", 0))
+
+        self.note(f"{what} to {sent.host}")
+        self.under_way += 1
+        self.spawn(send())

@@ -1,0 +1,282 @@
+"""A transactional producer, in either version of the protocol. It tells the `history` what the brokers have promised it.
+
+Like Kafka's clients it repeats a request until the answer is final. Left out is what the older protocol cannot withstand, in
+Apache Kafka as well: a request that it has given up and that `fits_any_transaction` never arrives, and it does not believe a
+replaced coordinator, which takes an EndTxn for the repetition of an earlier one.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, NamedTuple
+from uuid import UUID
+
+from tinykraft.metadata.topic_names import TRANSACTION_STATE
+from tinykraft_wire.client.retriable import RETRIABLE, error_of
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.message import Request, Response
+from tinykraft_wire.protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
+from tinykraft_wire.protocol.messages.add_partitions_to_txn import AddPartitionsToTxnRequest, AddPartitionsToTxnTopic
+from tinykraft_wire.protocol.messages.end_txn import EndTxnRequest
+from tinykraft_wire.protocol.messages.init_producer_id import InitProducerIdRequest
+from tinykraft_wire.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from tinykraft_wire.protocol.messages.txn_offset_commit import (
+    TxnOffsetCommitRequest,
+    TxnOffsetCommitRequestPartition,
+    TxnOffsetCommitRequestTopic,
+)
+from tinykraft_wire.record.builder import build_batch
+
+from simulation.consumer import REJOIN
+from simulation.ledger import broken
+from simulation.producer import BY_ID_SINCE
+from simulation.script import GROUP_KEY, RETRY_MS, TRANSACTION_KEY, CheckedClient, Script, all_of
+from simulation.transactions.history import History, Identity, Output, Place, Transaction
+from simulation.transactions.late import LateRequests, Sent
+
+TIMEOUT_MS = 2500
+# What ends a transaction, or a producer. Any other error that does not pass is one that a healthy broker never returns.
+REFUSALS = frozenset(
+    {
+        ErrorCode.INVALID_PRODUCER_EPOCH,
+        ErrorCode.PRODUCER_FENCED,
+        ErrorCode.INVALID_TXN_STATE,
+        ErrorCode.TRANSACTION_ABORTABLE,
+        ErrorCode.INVALID_PRODUCER_ID_MAPPING,
+    }
+)
+CONCURRENT_RETRY_MS = (5, 40)
+
+
+class Protocol(NamedTuple):
+    """The versions of a client's requests. `adds`: it adds partitions and offsets itself, and keeps its epoch at an end."""
+
+    name: str
+    init_producer_id: int
+    produce: int
+    txn_offset_commit: int
+    end_txn: int
+    adds: bool
+
+
+OLDER = Protocol("the older protocol", 4, 10, 3, 1, adds=True)  # librdkafka
+VERSION_2 = Protocol("version 2", 5, 13, 5, 5, adds=False)  # Java
+
+
+class Refused(Exception):
+    """The transaction cannot go on."""
+
+    def __init__(self, code: ErrorCode) -> None:
+        super().__init__(code.name)
+        self.code = code
+
+
+class TransactionalProducer:
+    """See the module. It uses the connections of `client`. Its scripts raise Refused."""
+
+    def __init__(
+        self,
+        client: CheckedClient,
+        history: History,
+        late: LateRequests,
+        *,
+        transactional_id: str,
+        protocol: Protocol,
+        topic_ids: Mapping[str, UUID],
+    ) -> None:
+        self._client = client
+        self._history = history
+        self._late = late
+        self.transactional_id = transactional_id
+        self.protocol = protocol
+        self._topic_ids = topic_ids
+        self.identity = Identity(-1, -1)
+        self._sequences: dict[Place, int] = {}
+        self._coordinators: dict[int, str | None] = {}
+        # Whether a batch of this epoch is not acknowledged: then the next sequence number is unknown.
+        self.has_gap = False
+
+    def init(self) -> Script:
+        """Get the first epoch, which fences a predecessor, or the next one (KIP-360). An open transaction is aborted."""
+        request = InitProducerIdRequest(
+            transactional_id=self.transactional_id,
+            transaction_timeout_ms=TIMEOUT_MS,
+            producer_id=self.identity.producer_id,
+            producer_epoch=self.identity.epoch,
+        )
+        answer = yield from self._ask(request, self.protocol.init_producer_id)
+        self._become(Identity(answer.producer_id, answer.producer_epoch))
+
+    def _become(self, identity: Identity) -> None:
+        if identity.producer_id == self.identity.producer_id and identity.epoch <= self.identity.epoch:
+            raise broken(f"{self._client.name}: after epoch {self.identity.epoch} it is given {identity.epoch}")
+        self._history.occurred["new producer id"] += self.identity.producer_id not in (-1, identity.producer_id)
+        self._client.note(f"{self.transactional_id} is producer {identity.producer_id} in epoch {identity.epoch}")
+        self._history.identified(identity)
+        self.identity, self._sequences, self.has_gap = identity, {}, False
+
+    @property
+    def _who(self) -> dict[str, Any]:
+        producer_id, epoch = self.identity
+        return {"transactional_id": self.transactional_id, "producer_id": producer_id, "producer_epoch": epoch}
+
+    # Records.
+
+    def send(self, batches: Sequence[Sequence[Output]], *, delayed: bool = False) -> Script:
+        """Write batches to one partition, all in flight at once. `delayed`: the network keeps them, as late requests."""
+        topic, index = batches[0][0].place
+        if self.protocol.adds:
+            yield from self._add_partition(topic, index)
+        waiting = [(outputs, self._produce_request(outputs)) for outputs in batches]
+        self.has_gap, is_repeated = True, False
+        while waiting:
+            self._client.doing = f"to write to {topic}-{index}"
+            leader = yield from self._client.leader_of(self._topic_ids[topic], index)
+            if leader is not None:
+                sent = [Sent(request, self.protocol.produce, leader.host) for _, request in waiting]
+                for one in sent:
+                    self._late.keep(self.transactional_id, one)
+                if delayed:
+                    raise Refused(ErrorCode.REQUEST_TIMED_OUT)
+                outcomes = yield all_of([self._client.asked(one.request, version_max=one.version, host=one.host) for one in sent])
+                # A restarted broker knows only the last batch of a producer, and takes the one before it for a gap.
+                may_be_gap = is_repeated and len(batches) > 1
+                while waiting and self._is_written(waiting[0][0], outcomes.pop(0), may_be_gap=may_be_gap):
+                    del waiting[0]
+                is_repeated = True
+            if waiting:
+                self._client.routes.doubt(self._topic_ids[topic], index)
+                yield self._client.sleep(*RETRY_MS)
+        self.has_gap = False
+
+    def _add_partition(self, topic: str, index: int) -> Script:
+        request = AddPartitionsToTxnRequest(
+            v3_and_below_transactional_id=self.transactional_id,
+            v3_and_below_producer_id=self.identity.producer_id,
+            v3_and_below_producer_epoch=self.identity.epoch,
+            v3_and_below_topics=[AddPartitionsToTxnTopic(name=topic, partitions=[index])],
+        )
+        yield from self._ask(
+            request, 0, lambda r: r.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
+        )
+
+    def _produce_request(self, outputs: Sequence[Output]) -> ProduceRequest:
+        place = outputs[0].place
+        sequence = self._sequences.get(place, 0)
+        self._sequences[place] = sequence + len(outputs)
+        for output in outputs:
+            output.is_fenced = self._is_fenced()
+        records = build_batch(
+            [(output.key, output.value) for output in outputs],
+            self._client.wall_ms,
+            producer_id=self.identity.producer_id,
+            producer_epoch=self.identity.epoch,
+            base_sequence=sequence,
+            transactional=True,
+        )
+        topic = TopicProduceData(partition_data=[PartitionProduceData(index=place[1], records=records)])
+        if self.protocol.produce >= BY_ID_SINCE:
+            topic.topic_id = self._topic_ids[place[0]]
+        else:
+            topic.name = place[0]
+        return ProduceRequest(transactional_id=self.transactional_id, acks=-1, timeout_ms=10_000, topic_data=[topic])
+
+    def _is_written(self, outputs: Sequence[Output], outcome: Any, *, may_be_gap: bool) -> bool:
+        if not isinstance(outcome, Response):
+            return False
+        answer = outcome.responses[0].partition_responses[0]  # type: ignore[attr-defined]
+        also = frozenset({ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER} if may_be_gap else ())
+        if not self._has_succeeded("Produce", error_of(answer.error_code), also):
+            return False
+        self._client.note(f"{outputs[0].value.decode()} is at {answer.base_offset}")
+        for offset, output in enumerate(outputs, answer.base_offset):
+            self._history.stored(output.value, offset)
+        return True
+
+    # Offsets, and the end.
+
+    def send_offsets(self, transaction: Transaction, topic: str, group: str, member_id: str, generation: int) -> Script:
+        """Add the offsets after the transaction's inputs, with its name as their metadata."""
+        if self.protocol.adds:
+            yield from self._ask(AddOffsetsToTxnRequest(**self._who, group_id=group), 0)
+        partitions = [
+            TxnOffsetCommitRequestPartition(
+                partition_index=index, committed_offset=offsets.stop, committed_metadata=f"{transaction.name}:"
+            )
+            for index, offsets in transaction.inputs.items()
+        ]
+        topics = [TxnOffsetCommitRequestTopic(name=topic, partitions=partitions)]
+        request = TxnOffsetCommitRequest(
+            **self._who, group_id=group, generation_id=generation, member_id=member_id, topics=topics
+        )
+        is_fenced = self._is_fenced()
+
+        def code_of(answer: Any) -> int:
+            return max(int(partition.error_code) for partition in answer.topics[0].partitions)
+
+        yield from self._ask(request, self.protocol.txn_offset_commit, code_of, group=group)
+        if is_fenced:
+            raise broken(f"a fenced producer has written the offsets of {transaction.name}")
+
+    def end(self, transaction: Transaction, *, commit: bool) -> Script:
+        """Commit or abort. After Refused the end of a commit is unknown."""
+        name = self._client.name
+        transaction.commit_asked = commit
+        if not commit or self._is_fenced():
+            self._history.ended(transaction, committed=False, witness=f"{name}, which {'is fenced' if commit else 'aborts it'}")
+        self._client.note(f"{'commits' if commit else 'aborts'} {transaction.name}")
+        answer = yield from self._ask(EndTxnRequest(**self._who, committed=commit), self.protocol.end_txn)
+        self._history.ended(transaction, committed=commit, witness=f"the coordinator's answer to {name}")
+        self._history.occurred[f"{'commit' if commit else 'abort'} in {self.protocol.name}"] += 1
+        if not self.protocol.adds:
+            self._become(Identity(answer.producer_id, answer.producer_epoch))
+
+    def _is_fenced(self) -> bool:
+        is_fenced = self._history.is_fenced(self.identity)
+        self._history.occurred["a fenced producer goes on"] += is_fenced
+        return is_fenced
+
+    # Coordinators.
+
+    def _ask(
+        self, request: Request, version: int, code_of: Callable[[Any], int] = lambda r: r.error_code, *, group: str | None = None
+    ) -> Script:
+        """Repeat a request to the coordinator of the transactional id, or of a group, until it succeeds; returns the response."""
+        client, what = self._client, type(request).__name__.removesuffix("Request")
+        key, key_type = (self.transactional_id, TRANSACTION_KEY) if group is None else (group, GROUP_KEY)
+        while True:
+            client.doing, pause_ms = what, RETRY_MS
+            host = self._coordinators.pop(key_type, None) or (yield from client.coordinator_of(key, key_type))
+            answer = (yield from self._exchange(Sent(request, version, host))) if host is not None else None
+            if answer is not None:
+                code = error_of(code_of(answer))
+                if code not in RETRIABLE or code is ErrorCode.CONCURRENT_TRANSACTIONS:
+                    self._coordinators[key_type], pause_ms = host, CONCURRENT_RETRY_MS
+                if self._has_succeeded(what, code, REJOIN if group is not None else frozenset()):
+                    return answer
+            yield client.sleep(*pause_ms)
+
+    def _exchange(self, sent: Sent) -> Script:
+        """The response; None without one that counts."""
+        client = self._client
+        if sent not in self._late.kept.get(self.transactional_id, ()):
+            self._late.keep(self.transactional_id, sent)
+        coordinates = client.ledger.coordinates(sent.host, TRANSACTION_STATE, self.transactional_id)
+        outcome = yield client.asked(sent.request, version_max=sent.version, host=sent.host)
+        if isinstance(outcome, Response):
+            is_doubtful = sent.fits_any_transaction and isinstance(sent.request, EndTxnRequest) and not coordinates
+            return None if is_doubtful else outcome
+        self._history.occurred["EndTxn unanswered"] += isinstance(sent.request, EndTxnRequest)
+        if sent.fits_any_transaction:
+            client.simulation.wires.cut_connections(sent.host, client.name)
+        return None
+
+    def _has_succeeded(self, what: str, code: ErrorCode, also_refusals: frozenset[ErrorCode]) -> bool:
+        """False for an error that passes. Refused; InvariantBroken."""
+        if code is ErrorCode.NONE:
+            return True
+        self._client.note(f"{what}: {code.name}")
+        self._history.occurred[code.name] += 1
+        if code in RETRIABLE:
+            return False
+        if code in REFUSALS | also_refusals:
+            raise Refused(code)
+        raise broken(f"{self._client.name}: {what} ended in {code.name}")

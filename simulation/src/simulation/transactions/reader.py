@@ -1,0 +1,165 @@
+"""A `read_committed` reader of one partition. It tells the `history` which records it has kept, and which it has dropped.
+
+It follows the partition, and now and then goes back: to the start, or into the middle of a transaction. Besides the history:
+
+- it gets nothing from the last stable offset on, and that is not beyond the high watermark
+- the marker of a transaction that it gets was below the high watermark by then, so that no failover can take it away
+- a reading from the start has every committed record that it has passed; of a compacted topic, the newest of every key
+"""
+
+from dataclasses import dataclass, field
+
+from tinykraft_wire.client.aborted import AbortedBatches
+from tinykraft_wire.client.retriable import RETRIABLE, error_of
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData
+from tinykraft_wire.record.batch import iter_batches
+from tinykraft_wire.record.records import iter_records
+
+from simulation.ledger import broken
+from simulation.replicas import LATEST
+from simulation.routes import Leader
+from simulation.script import RETRY_MS, CheckedClient, Script
+from simulation.transactions.history import Output, Place
+from simulation.transactions.worker import PATIENCE, REQUEST_TIMEOUT_MS, Shop
+
+READ_COMMITTED = 1
+DELETE_RETENTION_MS = 3000
+# A reading of the compacted topic ends before a marker that it needs may be removed, also when the clocks differ.
+COMPACTED_READING_MS = DELETE_RETENTION_MS // 2
+FETCH_BYTES = (300, 1 << 20, 1 << 20)
+# How long it follows a partition, or waits between two readings of the compacted one.
+FOLLOWS_MS = (500, 4000)
+RESTS_MS = (100, 1500)
+
+
+@dataclass
+class Reading:
+    """One pass. `host`: who has served it last. `open`: by producer, the transaction whose marker comes next."""
+
+    start: int
+    position: int
+    began_ms: int
+    host: str | None = None
+    open: dict[int, str] = field(default_factory=dict)
+    kept: set[bytes] = field(default_factory=set)
+
+
+class Reader(CheckedClient):
+    """See the module."""
+
+    def __init__(self, shop: Shop, place: Place) -> None:
+        super().__init__(shop.simulation, shop.ledger, f"reader-{place[0]}-{place[1]}", shop.brokers)
+        self.request_timeout_ms = REQUEST_TIMEOUT_MS
+        self._history = shop.history
+        self._place = place
+        self._topic_id = shop.topic_ids[place[0]]
+        self._is_compacted = place[0] == LATEST
+        # When the last reading began that went from the start to a high watermark without an open transaction.
+        self.read_all_ms = -1
+        self._wanted_since_ms = -1
+        # By transaction: the lowest high watermark at which its records were given out.
+        self._stable_at: dict[str, int] = {}
+        self.spawn(self._run())
+
+    def read_all(self) -> None:
+        """Read from the start again, until `has_read_all`."""
+        self._wanted_since_ms = self.simulation.clock.now_ms
+
+    @property
+    def has_read_all(self) -> bool:
+        return self.read_all_ms >= self._wanted_since_ms
+
+    def _run(self) -> Script:
+        start = 0
+        while True:
+            reading = Reading(start, start, self.simulation.clock.now_ms)
+            yield from self._read(reading)
+            from_start = self._is_compacted or not self.has_read_all or not self.rng.randrange(4)
+            start = 0 if from_start else self.rng.randint(max(reading.position - 20, 0), reading.position)
+            if self._is_compacted:
+                yield self.sleep(*RESTS_MS if self.has_read_all else RETRY_MS)
+
+    def _read(self, reading: Reading) -> Script:
+        until_ms = reading.began_ms + self.rng.randint(*FOLLOWS_MS)
+        while reading.began_ms >= self._wanted_since_ms:
+            leader = yield from self.leader_of(self._topic_id, self._place[1])
+            data = (yield from self._fetch(leader, reading.position)) if leader is not None else None
+            if leader is None or data is None:
+                self.routes.doubt(self._topic_id, self._place[1])
+                yield self.sleep(*RETRY_MS)
+                continue
+            now_ms = self.simulation.clock.now_ms
+            # Each replica compacts at its own time.
+            if self._is_compacted and (
+                reading.host not in (None, leader.host) or now_ms > reading.began_ms + COMPACTED_READING_MS
+            ):
+                return
+            reading.host = leader.host
+            self._take(reading, data)
+            self.doing = f"the last stable offset {data.last_stable_offset} to reach {data.high_watermark}"
+            if reading.position >= data.last_stable_offset:
+                if reading.start == 0:
+                    self._check_complete(reading, data)
+                if self._is_compacted or now_ms >= until_ms:
+                    return
+
+    def _fetch(self, leader: Leader, offset: int) -> Script:
+        """The partition's part of the response; None after an error that passes."""
+        wanted = FetchPartition(partition=self._place[1], fetch_offset=offset, partition_max_bytes=self.rng.choice(FETCH_BYTES))
+        wanted.current_leader_epoch = leader.epoch
+        request = FetchRequest(
+            max_wait_ms=PATIENCE.fetch_wait_ms,
+            min_bytes=1,
+            isolation_level=READ_COMMITTED,
+            topics=[FetchTopic(topic_id=self._topic_id, partitions=[wanted])],
+        )
+        answer = yield self.asked(request, host=leader.host)
+        if not isinstance(answer, FetchResponse):
+            return None
+        data = answer.responses[0].partitions[0]
+        code = error_of(data.error_code)
+        is_replaced = code is ErrorCode.OFFSET_OUT_OF_RANGE and not self.ledger.leads(self._topic_id, self._place[1], leader.host)
+        if code is not ErrorCode.NONE and code not in RETRIABLE and not is_replaced:
+            raise broken(f"{self.name}: a fetch at {offset} ended in {code.name}")
+        return data if code is ErrorCode.NONE else None
+
+    def _take(self, reading: Reading, data: PartitionData) -> None:
+        stable, high_watermark = data.last_stable_offset, data.high_watermark
+        if stable > high_watermark:
+            raise broken(f"{self.name}: the last stable offset {stable} is beyond the high watermark {high_watermark}")
+        self._history.occurred["a reader is held back"] += stable < high_watermark
+        aborted = AbortedBatches(data.aborted_transactions)
+        for header, batch in iter_batches(data.records or b""):  # type: ignore[arg-type]
+            is_aborted = aborted.is_aborted(header, batch)
+            if header.next_offset > stable:
+                raise broken(f"{self.name}: offset {header.last_offset} was given out, the last stable offset is {stable}")
+            reading.position = max(reading.position, header.next_offset)
+            if header.is_control:
+                name = reading.open.pop(header.producer_id, None)
+                if name is not None and header.base_offset >= (then := self._stable_at[name]):
+                    raise broken(f"{self.name}: {name} was stable at high watermark {then}, its marker is {header.base_offset}")
+                continue
+            for record in iter_records(batch, header):
+                value = record.value or b""
+                transaction = self._history.stored(value, record.offset)
+                name = reading.open[header.producer_id] = transaction.name
+                self._stable_at[name] = min(high_watermark, self._stable_at.get(name, high_watermark))
+                witness = f"{self.name} at offset {record.offset}"
+                self._history.ended(transaction, committed=not is_aborted, witness=witness)
+                self._history.occurred["a reader drops an aborted record"] += is_aborted
+                reading.kept.add(value)
+
+    def _check_complete(self, reading: Reading, data: PartitionData) -> None:
+        """The reading has reached the last stable offset. A new leader may have compacted beyond the one that it knows."""
+        owed: dict[bytes, tuple[int, Output, bool]] = {}
+        for transaction, output in self._history.outputs_in(self._place):
+            if transaction.commit_asked and transaction.committed is not False and output.offset is not None:
+                key = output.key if self._is_compacted else output.value
+                if key not in owed or owed[key][0] < output.offset:
+                    owed[key] = (output.offset, output, bool(transaction.committed))
+        for offset, output, is_committed in owed.values():
+            if is_committed and offset < reading.position and output.value not in reading.kept:
+                raise broken(f"{self.name}: {output.value!r} was committed at {offset}, and is missing")
+        if data.last_stable_offset == data.high_watermark and all(offset < reading.position for offset, _, _ in owed.values()):
+            self.read_all_ms = reading.began_ms

@@ -1,0 +1,214 @@
+"""A worker: reads inputs, and writes one output for each, a record to a compacted topic and its offsets, in one transaction.
+
+It has a partition of its own, and only its transactional id fences a predecessor; or it is a member of a group, whose generation
+does (KIP-447). After a transaction that it has not seen committed, it continues at the group's stable offsets. It takes those
+only from the current coordinator: a replaced one may answer with old offsets, in Apache Kafka as well.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from enum import Enum
+from typing import Any
+from uuid import UUID
+
+from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
+from tinykraft_wire.client.retriable import RETRIABLE, error_of
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.heartbeat import HeartbeatRequest
+from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics
+
+from simulation.consumer import NAMED_UNTIL, REJOIN, Consumer, Patience, Rejoin
+from simulation.ledger import Ledger, broken
+from simulation.replicas import LATEST
+from simulation.script import RETRY_MS, CheckedClient, Script
+from simulation.transactions.history import History, Output, Place, Transaction
+from simulation.transactions.late import LateRequests
+from simulation.transactions.producer import Protocol, Refused, TransactionalProducer
+from simulation.world import Simulation
+
+INPUTS, OUTPUTS, GROUP = "inputs", "outputs", "workers"
+# Of each of these two topics.
+PARTITIONS = 2
+LATEST_KEYS = 4
+PATIENCE = Patience(session_ms=2000, rebalance_ms=2000, heartbeat_ms=400, fetch_wait_ms=500)
+REQUEST_TIMEOUT_MS = 1500
+# A transaction has at most so many inputs of a partition, one of these drawn for each.
+INPUTS_MAX = (2, 4, 100)
+STANDING_MS = 10
+
+
+class Moment(Enum):
+    """Where a worker can be stopped."""
+
+    BEGUN = "has begun a transaction"
+    PARTLY_WRITTEN = "has written to one partition"
+    WRITTEN = "has written all records"
+    ENDING = "is about to end its transaction"
+    ENDED = "has ended its transaction"
+
+
+@dataclass
+class Shop:
+    """What all clients of the application share. `reached` hears of every moment of every worker."""
+
+    simulation: Simulation
+    ledger: Ledger
+    brokers: str | Sequence[str]
+    topic_ids: Mapping[str, UUID]
+    history: History
+    late: LateRequests
+    reached: Callable[["Worker", Moment], None]
+
+
+def stable_offsets(client: CheckedClient, history: History, indexes: Sequence[int]) -> Script:
+    """The group's offsets by partition, checked against the history; None when they are not to be had now."""
+    host = yield from client.coordinator_of(GROUP)
+    if host is None:
+        return None
+    floors = {index: history.committed_offset(index) for index in indexes}
+    group = OffsetFetchRequestGroup(group_id=GROUP, topics=[OffsetFetchRequestTopics(name=INPUTS, partition_indexes=[*indexes])])
+    coordinates = client.ledger.coordinates(host, CONSUMER_OFFSETS, GROUP)
+    answer = yield client.asked(OffsetFetchRequest(groups=[group], require_stable=True), version_max=NAMED_UNTIL, host=host)
+    if isinstance(answer, Exception):
+        return None
+    found: list[Any] = [partition for topic in answer.groups[0].topics for partition in topic.partitions]
+    for code in (error_of(one.error_code) for one in (answer.groups[0], *found) if one.error_code):
+        if code not in RETRIABLE:
+            raise broken(f"{client.name}: OffsetFetch ended in {code.name}")
+        history.occurred[code.name] += 1
+        return None
+    for one in found:
+        if one.committed_offset >= 0:
+            history.ended(history.named_in(one.metadata.encode()), committed=True, witness=f"the offsets of group {GROUP}")
+        if coordinates and max(one.committed_offset, 0) < (floor := floors[one.partition_index]):
+            raise broken(
+                f"group {GROUP} stands at {one.committed_offset} in {INPUTS}-{one.partition_index}, {floor} was committed"
+            )
+    return {one.partition_index: max(one.committed_offset, 0) for one in found} if coordinates else None
+
+
+class Worker(Consumer):
+    """See the module. `index`: its partition, None for a member of the group."""
+
+    def __init__(self, shop: Shop, name: str, transactional_id: str, protocol: Protocol, index: int | None) -> None:
+        topics = {INPUTS: (shop.topic_ids[INPUTS], PARTITIONS)}
+        super().__init__(shop.simulation, shop.ledger, name, shop.brokers, group=GROUP, topics=topics)
+        self.patience, self.request_timeout_ms = PATIENCE, REQUEST_TIMEOUT_MS
+        self.producer = TransactionalProducer(
+            self, shop.history, shop.late, transactional_id=transactional_id, protocol=protocol, topic_ids=shop.topic_ids
+        )
+        self._shop = shop
+        self._index = index
+        self._sent_ms = 0
+        self.transaction: Transaction | None = None
+        # The chances that it aborts a transaction, and that the network keeps a batch until it has given that up.
+        self.aborts = self.is_delayed = 0.0
+        # It does nothing at this moment until that is changed.
+        self.stops_at: Moment | None = None
+        self.stands_at: Moment | None = None
+
+    def spawn(self, script: Script) -> None:
+        self._script = script
+        super().spawn(script)
+
+    def kill(self) -> None:
+        """End the process, whatever it is doing."""
+        if not self.left:
+            self._script.close()
+            self._end("dies")
+
+    def _end(self, why: str) -> None:
+        self.note(why)
+        self.close()
+        self.left, self.transaction = True, None
+
+    def _run(self) -> Script:
+        try:
+            yield from self.producer.init()
+            yield from super()._run()
+        except Refused as why:
+            self._shop.history.occurred["worker fenced"] += 1
+            self._end(f"gives up: {why}")
+
+    # Reading.
+
+    def _join(self) -> Script:
+        yield from super()._join() if self._index is None else self._find_positions([(INPUTS, self._index)])
+
+    def _beat(self) -> Script:
+        if self._index is None and self.simulation.clock.now_ms - self._heard_ms >= self.patience.heartbeat_ms:
+            yield from super()._beat()
+
+    def _find_positions(self, assigned: list[tuple[str, int]]) -> Script:
+        self.doing = "stable offsets"
+        while (offsets := (yield from stable_offsets(self, self._shop.history, [index for _, index in assigned]))) is None:
+            yield self.sleep(*RETRY_MS)
+            yield from self._beat()
+        self.positions = {(INPUTS, index): offset for index, offset in offsets.items()}
+
+    def _consume(self) -> Script:
+        while True:
+            starts, most = dict(self.positions), self.rng.choice(INPUTS_MAX)
+            yield from self._fetch()
+            self._uncommitted.clear()
+            self.positions = {key: min(self.positions[key], start + most) for key, start in starts.items()}
+            inputs = {key[1]: range(start, self.positions[key]) for key, start in starts.items() if self.positions[key] > start}
+            if inputs and not (yield from self._process(inputs)):
+                yield from self._find_positions(list(self.positions))
+            yield from self._beat()
+
+    # Writing.
+
+    def _process(self, inputs: Mapping[int, range]) -> Script:
+        """One transaction; returns whether its commit was acknowledged. Refused when the producer is fenced for good."""
+        transaction = self.transaction = self._shop.history.begin(inputs)
+        self.note(f"begins {transaction.name} for {dict(inputs)}")
+        refusal = None
+        try:
+            yield from self._write(transaction)
+        except Refused as why:
+            refusal = why.code
+        yield from self._reach(Moment.ENDING)
+        commit = refusal is None and self.rng.random() >= self.aborts
+        try:
+            yield from self.producer.end(transaction, commit=commit)
+            needs_epoch = self.producer.has_gap
+        except Refused:
+            commit, needs_epoch = False, True
+        yield from self._reach(Moment.ENDED)
+        if needs_epoch:
+            yield from self.producer.init()
+        self.transaction = None
+        if refusal in REJOIN:
+            self.member_id = "" if refusal is ErrorCode.UNKNOWN_MEMBER_ID else self.member_id
+            raise Rejoin(f"TxnOffsetCommit: {refusal.name}")
+        return commit
+
+    def _write(self, transaction: Transaction) -> Script:
+        outputs: dict[Place, list[Output]] = {}
+        for index, offsets in transaction.inputs.items():
+            for offset in offsets:
+                place = (OUTPUTS, offset % PARTITIONS)
+                outputs.setdefault(place, []).append(transaction.add(place, b"", f"{index}@{offset}"))
+        outputs[LATEST, 0] = [transaction.add((LATEST, 0), b"k%d" % self.rng.randrange(LATEST_KEYS), LATEST)]
+        for number, records in enumerate(outputs.values()):
+            if number < 2:
+                yield from self._reach(Moment.PARTLY_WRITTEN if number else Moment.BEGUN)
+            cut = self.rng.randrange(len(records))
+            batches = [batch for batch in (records[:cut], records[cut:]) if batch]
+            yield from self.producer.send(batches, delayed=self.rng.random() < self.is_delayed)
+        yield from self._reach(Moment.WRITTEN)
+        yield from self.producer.send_offsets(transaction, INPUTS, GROUP, self.member_id, self.generation)
+
+    def _reach(self, moment: Moment) -> Script:
+        self._shop.reached(self, moment)
+        now_ms = self.simulation.clock.now_ms
+        if self._index is None and self.coordinator is not None and now_ms - self._sent_ms >= self.patience.heartbeat_ms:
+            # Kafka's consumers have a thread for this. What the group has to say is heard after the transaction.
+            self._sent_ms = now_ms
+            request = HeartbeatRequest(group_id=GROUP, generation_id=self.generation, member_id=self.member_id)
+            self.asked(request, host=self.coordinator, purpose="heartbeats")(lambda outcome: None)
+        while self.stops_at is moment:
+            self.stands_at = moment
+            yield self.sleep(STANDING_MS)
+        self.stands_at = None

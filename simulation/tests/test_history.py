@@ -1,0 +1,51 @@
+"""What the history of transactions takes for a contradiction."""
+
+import pytest
+from simulation.ledger import InvariantBroken
+from simulation.transactions.history import History, Identity, Transaction
+
+PLACE = ("outputs", 0)
+
+
+def committed(history: History, offsets: range) -> Transaction:
+    transaction = history.begin({0: offsets})
+    transaction.commit_asked = True
+    history.ended(transaction, committed=True, witness="its coordinator")
+    return transaction
+
+
+def test_a_transaction_has_one_end() -> None:
+    history = History()
+    transaction = committed(history, range(2))
+    history.ended(transaction, committed=True, witness="a reader")
+    assert (history.occurred["transaction committed"], history.committed_offset(0), history.committed_offset(1)) == (1, 2, 0)
+    with pytest.raises(InvariantBroken, match="txn-0 is aborted for a replica, and committed for its coordinator"):
+        history.ended(transaction, committed=False, witness="a replica")
+
+
+def test_an_input_may_be_aborted_often_and_committed_once() -> None:
+    history = History()
+    history.ended(history.begin({0: range(3)}), committed=False, witness="its worker")
+    committed(history, range(3))
+    with pytest.raises(InvariantBroken, match="input 2 of partition 0 is processed twice: by txn-1 and txn-2"):
+        committed(history, range(2, 4))
+
+
+def test_an_output_has_one_offset() -> None:
+    history = History()
+    transaction = history.begin({0: range(1)})
+    value = transaction.add(PLACE, b"", "0@0").value
+    assert history.stored(value, 5) is history.stored(value, 5) is transaction
+    with pytest.raises(InvariantBroken, match="stands at 5 and again at 6"):
+        history.stored(value, 6)
+
+
+def test_a_fenced_producer_stores_nothing_even_if_its_answer_comes_last() -> None:
+    history = History()
+    history.identified(Identity(7, 3))
+    history.identified(Identity(7, 1))
+    output = history.begin({0: range(1)}).add(PLACE, b"", "0@0")
+    output.is_fenced = history.is_fenced(Identity(7, 1))
+    assert not history.is_fenced(Identity(7, 3))
+    with pytest.raises(InvariantBroken, match="a fenced producer has written"):
+        history.stored(output.value, 0)

@@ -1,0 +1,110 @@
+"""Bugs that are planted in the broker's transactions are found, each by an invariant that knows nothing of it.
+
+One is planted twice, because the broker has a second line of defence there: an index of aborted transactions that was not
+fsynced differs from its checksum at the next start, and is built again.
+"""
+
+from typing import Any
+
+import pytest
+from tinykraft.group.shard import Shard
+from tinykraft.log.aborted_checkpoint import AbortedCheckpoint
+from tinykraft.log.durability import Durability
+from tinykraft.log.transactions import Transactions
+from tinykraft.log.verification import Verifications
+from tinykraft.transaction import decisions
+from tinykraft.transaction.markers import MarkerDelivery
+from tinykraft.transaction.metadata import State, TransactionMetadata
+from tinykraft.transaction.shard import TransactionShard
+
+from .biting import Plant, assert_found, with_seeds
+
+pytestmark = pytest.mark.usefixtures("as_in_a_worker")
+
+
+def the_last_stable_offset_passes_an_unreplicated_marker(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(Transactions, "hold_until_replicated", lambda self, first_offset, marker_offset: None)
+
+
+def a_write_follows_its_marker(patch: pytest.MonkeyPatch) -> None:
+    """What the coordinator has verified is appended, whatever has happened since."""
+    patch.setattr(Verifications, "check_guard", lambda self, producer_id, guard: None)
+
+
+def a_delayed_end_ends_the_next_transaction(patch: pytest.MonkeyPatch) -> None:
+    """The epoch before the current one is accepted, because a retry has it."""
+    end = decisions.end_in_version_2
+
+    def lenient(situation: Any, producer: Any, *, commit: bool) -> Any:
+        current = situation.known()
+        if current.state is State.ONGOING and decisions.is_retry(current, producer):
+            producer = producer._replace(epoch=current.producer_epoch)
+        return end(situation, producer, commit=commit)
+
+    patch.setattr(decisions, "end_in_version_2", lenient)
+
+
+def aborted_offsets_are_loaded_as_committed(patch: pytest.MonkeyPatch) -> None:
+    replay = Shard.replay_marker
+
+    def blind(self: Shard, producer_id: int, *, committed: bool) -> None:
+        replay(self, producer_id, committed=committed or not self._is_loaded)
+
+    patch.setattr(Shard, "replay_marker", blind)
+
+
+def the_index_is_lost_by_a_power_cut(patch: pytest.MonkeyPatch) -> None:
+    """The recovery point passes an index that was not fsynced, and the next start trusts it."""
+    patch.setattr(Durability, "_written_aborted", lambda self, segments: {})
+    patch.setattr(AbortedCheckpoint, "differing", lambda self, segments: [])
+
+
+def a_new_coordinator_writes_no_markers(patch: pytest.MonkeyPatch) -> None:
+    """It takes a prepared transaction for complete."""
+    load = TransactionShard.on_loaded
+
+    def hasty(self: TransactionShard) -> Any:
+        with pytest.MonkeyPatch.context() as inner:
+            inner.setattr(MarkerDelivery, "start", lambda delivery: delivery._on_written())
+            steps = list(load(self))
+        yield from steps
+
+    patch.setattr(TransactionShard, "on_loaded", hasty)
+
+
+def transactions_never_time_out(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(TransactionMetadata, "has_timed_out", lambda self, now_ms: False)
+
+
+# The bug, the script of faults that brings it out, and what is said to be broken.
+BUGS = [
+    (
+        the_last_stable_offset_passes_an_unreplicated_marker,
+        "leader-dies-with-an-unreplicated-marker",
+        "was stable at high watermark",
+    ),
+    (
+        a_write_follows_its_marker,
+        "marker-overtakes-a-write",
+        "is committed for .*, and aborted for|the last stable offset .* to reach",
+    ),
+    (a_delayed_end_ends_the_next_transaction, "commit-arrives-again-in-the-next-transaction", "has not asked for a commit"),
+    (aborted_offsets_are_loaded_as_committed, "group-coordinator-dies-after-an-abort", "is committed for the offsets of group"),
+    (the_index_is_lost_by_a_power_cut, "power-fails-after-an-abort", "the index of aborted transactions lacks|and aborted for"),
+    (
+        a_new_coordinator_writes_no_markers,
+        "coordinator-dies-before-the-markers",
+        "was stable at|the last stable offset .* to reach",
+    ),
+    (
+        transactions_never_time_out,
+        "workers-die-in-their-transactions",
+        "waited in vain .* until the readers have read everything",
+    ),
+]
+
+
+@pytest.mark.parametrize(("plant", "script", "invariant", "seed"), with_seeds(BUGS))
+def test_it_is_found(plant: Plant, script: str, invariant: str, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    plant(monkeypatch)
+    assert_found(script, seed, invariant)
