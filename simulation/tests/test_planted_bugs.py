@@ -50,7 +50,7 @@ def torn_tail_stays(patch: pytest.MonkeyPatch) -> None:
 
 
 def producers_are_forgotten(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr("tinykraft.log.recovery.load_producers", lambda *arguments: (ProducerState(), False))
+    patch.setattr("tinykraft.log.recovery.load_producers", lambda *arguments, **options: (ProducerState(), False))
 
 
 def commit_answered_before_it_is_written(patch: pytest.MonkeyPatch) -> None:

@@ -28,6 +28,7 @@ from tinykraft.log.partition_log import PartitionLog
 from tinykraft.log.producer_state import ProducerState
 from tinykraft.network import names
 from tinykraft.node import doors
+from tinykraft.node.broker import Broker
 from tinykraft.node.coordinator_log import NodeCoordinatorLog
 from tinykraft.raft.election_store import ElectionState, ElectionStore
 from tinykraft.replication.fetcher import ReplicaFetcher
@@ -194,7 +195,8 @@ def a_topic_is_hidden_from_one_client(patch: pytest.MonkeyPatch) -> None:
 
 
 def old_findings_fence(patch: pytest.MonkeyPatch) -> None:
-    """A new controller fences those that its node could not reach before, without another look."""
+    """A new controller fences those that its node could not reach before, without another look, and whomever it reaches."""
+    patch.setattr(Broker, "_reaches_a_majority", True)
     patch.setattr(doors.Doors, "confirm", doors.Doors._closed)
 
 
@@ -218,7 +220,7 @@ def the_oldest_value_of_each_key_stays(patch: pytest.MonkeyPatch) -> None:
     """Of two records with the same key in a round, compaction takes the first for the newest."""
     patch.setattr(NewestOffsets, "has_newer", lambda self, key, offset: offset > self._newest.get(key, offset))
 
-    def first(self: NewestOffsets, header: Any, batch: Any) -> Any:
+    def first(self: NewestOffsets, header: Any, batch: Any, **options: Any) -> Any:
         for record in iter_records(batch, header):
             self._newest.setdefault(record.key or b"", record.offset)
         self.end_offset = max(self.end_offset, header.next_offset)
@@ -231,8 +233,8 @@ def the_active_segment_is_compacted(patch: pytest.MonkeyPatch) -> None:
     """What is appended to it meanwhile is not in the segment that takes its place."""
     prepare = Cleaning.__init__
 
-    def eager(self: Cleaning, files: Any, log: PartitionLog, part: DirtyPart, *rest: Any) -> None:
-        prepare(self, files, log, part._replace(end_offset=log.log_end_offset), *rest)
+    def eager(self: Cleaning, files: Any, log: PartitionLog, part: DirtyPart, *rest: Any, **options: Any) -> None:
+        prepare(self, files, log, part._replace(end_offset=log.log_end_offset), *rest, **options)
         self._segments = list(log.segments)
 
     patch.setattr(Cleaning, "__init__", eager)

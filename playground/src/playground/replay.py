@@ -18,7 +18,7 @@ from playground.values import Cluster, Values, Watch
 
 # Runs that show what a planted bug does, soon and plainly: kind or script, and seed. The first needs no fault.
 SHOWN_IN = {
-    "acknowledged-at-the-log-end-offset": ("cluster", 2),
+    "acknowledged-at-the-log-end-offset": ("cluster", 1),
     "followers-cut-to-their-high-watermark": ("leader-dies-before-followers-know-the-high-watermark", 0),
     "elections-take-whoever-is-alive": ("leader-dies-while-a-follower-lags", 0),
 }
