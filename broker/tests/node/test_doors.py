@@ -218,6 +218,23 @@ def test_after_a_reset_the_second_knock_decides(world: World, is_dead: bool) -> 
     assert (world.closed, world.doors.in_doubt(2)) == ([2] if is_dead else [], is_dead)
 
 
+@pytest.mark.parametrize("is_dead", [True, False])
+def test_knocks_that_are_reset_after_a_wait_prove_nothing(world: World, is_dead: bool) -> None:
+    """They wait in a full backlog, while something on the way resets connections."""
+    world.doors.suspect(2)
+    for _ in range(2):
+        world.turn(SECOND_KNOCK_MS + 1)
+        world.refuse(errno.ECONNRESET)
+        world.turn(SECOND_KNOCK_AFTER_MS)
+    assert (world.closed, world.doors.in_doubt(2)) == ([], True)
+    if is_dead:
+        world.refuse()
+    else:
+        world.open()
+        world.turn(60_000)
+    assert world.closed == ([2] if is_dead else [])
+
+
 def test_an_open_door(world: World) -> None:
     world.doors.suspect(2)
     world.open()

@@ -44,6 +44,8 @@ class Answer(Enum):
     OPEN = "open"
     REFUSED = "refused"
     ENDED = "ended"
+    # Reset after a long wait, as in a full backlog: whatever ended it came later, and the next knock will tell.
+    BROKEN_OFF = "broken off"
     SILENCE = "silence"
     NONE = "none"
 
@@ -67,6 +69,7 @@ class _Knock(asyncio.BufferedProtocol):
         self._transport: asyncio.BaseTransport | None = None
         self._over = False
         self._timer: Timer | None = None
+        self._began_ms = clock.monotonic_ms()
         self._wait(RESOLVE_MS, lambda: self._answer(Answer.NONE))
 
     def cancel(self) -> None:
@@ -83,6 +86,7 @@ class _Knock(asyncio.BufferedProtocol):
         was not read yet.
         """
         if not self._over:
+            self._began_ms = self._clock.monotonic_ms()
             self._wait(self._patience_ms - STAYS_OPEN_MS, self._last_moments)
 
     def _last_moments(self) -> None:
@@ -91,7 +95,8 @@ class _Knock(asyncio.BufferedProtocol):
     def failed(self, error: OSError) -> None:
         if error.errno == errno.ECONNRESET:
             # The connection was in the backlog when an ending process closed its listener.
-            self._answer(Answer.ENDED)
+            at_once = self._clock.monotonic_ms() - self._began_ms <= SECOND_KNOCK_MS
+            self._answer(Answer.ENDED if at_once else Answer.BROKEN_OFF)
         else:
             self._answer(Answer.REFUSED if error.errno in REFUSALS else Answer.NONE)
 
