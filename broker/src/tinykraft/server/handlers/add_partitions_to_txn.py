@@ -4,7 +4,7 @@ Up to version 3 a producer asks. From 4 on the leader of a partition does, for m
 of version 2, and only verifies for the others (KIP-890). A transaction gets all the partitions that it names, or none.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from functools import partial
 
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -17,8 +17,9 @@ from tinykraft_wire.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnTransaction,
 )
 
+from tinykraft.clock.slices import Steps, finish
 from tinykraft.metadata.topic_names import INTERNAL
-from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+from tinykraft.server.services import DEFERRED, BrokerServices, Reply, RequestContext
 from tinykraft.server.transactional import known_error, submit
 from tinykraft.transaction import decisions
 from tinykraft.transaction.decisions import Answer
@@ -29,29 +30,25 @@ TRANSACTIONS_PER_STEP = 10
 OnResults = Callable[[list[AddPartitionsToTxnTopicResult]], None]
 
 
-def handle(request: AddPartitionsToTxnRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
-    if context.api_version < FROM_BROKERS_SINCE:
-        transaction = AddPartitionsToTxnTransaction(
-            transactional_id=request.v3_and_below_transactional_id,
-            producer_id=request.v3_and_below_producer_id,
-            producer_epoch=request.v3_and_below_producer_epoch,
-            topics=request.v3_and_below_topics,
-        )
+def handle(request: AddPartitionsToTxnRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
+    if context.api_version >= FROM_BROKERS_SINCE:
+        steps = _add_each(request.transactions, context, broker)
+        return finish(steps) if len(request.transactions) <= TRANSACTIONS_PER_STEP else steps
 
-        def respond(results: list[AddPartitionsToTxnTopicResult]) -> None:
-            context.respond(AddPartitionsToTxnResponse(results_by_topic_v3_and_below=results))
+    def respond(results: list[AddPartitionsToTxnTopicResult]) -> None:
+        context.respond(AddPartitionsToTxnResponse(results_by_topic_v3_and_below=results))
 
-        _add(transaction, context.api_version, broker, respond)
-    elif not request.transactions:
-        context.respond(AddPartitionsToTxnResponse())
-    else:
-        broker.slices.add(_add_each(request.transactions, context, broker))
+    transaction = AddPartitionsToTxnTransaction(
+        transactional_id=request.v3_and_below_transactional_id,
+        producer_id=request.v3_and_below_producer_id,
+        producer_epoch=request.v3_and_below_producer_epoch,
+        topics=request.v3_and_below_topics,
+    )
+    _add(transaction, context.api_version, broker, respond)
     return DEFERRED
 
 
-def _add_each(
-    transactions: list[AddPartitionsToTxnTransaction], context: RequestContext, broker: BrokerServices
-) -> Iterator[None]:
+def _add_each(transactions: list[AddPartitionsToTxnTransaction], context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
     results: list[AddPartitionsToTxnResult] = []
 
     def collect(transactional_id: str, topics: list[AddPartitionsToTxnTopicResult]) -> None:
@@ -63,6 +60,7 @@ def _add_each(
         _add(transaction, context.api_version, broker, partial(collect, transaction.transactional_id))
         if number % TRANSACTIONS_PER_STEP == 0:
             yield
+    return DEFERRED if transactions else AddPartitionsToTxnResponse()
 
 
 def _add(transaction: AddPartitionsToTxnTransaction, version: int, broker: BrokerServices, on_results: OnResults) -> None:
