@@ -221,6 +221,7 @@ class Broker:
             on_peer_lost=self._peer_lost,
             in_doubt=self.doors.in_doubt,
         )
+        self.metadata.subscribe(self.services.lately_fenced.follow)
         self._make_transactions(replicas)
         self.acceptor = Acceptor(config, world.clock, world.network, self.services)
         self._make_upkeep(replicas)

@@ -21,6 +21,7 @@ from tinykraft.metadata.publisher import MetadataPublisher
 from tinykraft.raft.driver import RaftDriver
 from tinykraft.replication.manager import ReplicaManager
 from tinykraft.server.fetch_sessions import FetchSessions
+from tinykraft.server.lately_fenced import LatelyFenced
 from tinykraft.server.missing import MissingFeatures
 from tinykraft.server.producer_ids import ProducerIds
 from tinykraft.server.refusals import Refusals
@@ -83,6 +84,10 @@ class BrokerServices:
     @cached_property
     def missing(self) -> MissingFeatures:
         return MissingFeatures(self.clock)
+
+    @cached_property
+    def lately_fenced(self) -> LatelyFenced:
+        return LatelyFenced(self.clock, self.config.broker_session_timeout_ms)
 
     @property
     def node_id(self) -> int:

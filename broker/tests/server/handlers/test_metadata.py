@@ -8,10 +8,11 @@ from tinykraft.server.authorized_operations import CLUSTER_OPERATIONS, NOT_ASKED
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.create_topics import CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest
 from tinykraft_wire.protocol.messages.describe_topic_partitions import DescribeTopicPartitionsRequest
+from tinykraft_wire.protocol.messages.find_coordinator import FindCoordinatorRequest
 from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 
 from ..world import Node, running
-from .brokers import heartbeat, register
+from .brokers import enter, heartbeat, register
 
 
 def asked(*names: str | None, ids: list[uuid.UUID] | None = None, **options: Any) -> MetadataRequest:
@@ -170,3 +171,23 @@ def test_replicas_of_a_fenced_broker_are_offline(node: Node) -> None:
     assert offline() == [[2], [2]]
     heartbeat(node, 2, epoch)
     assert offline() == [[], []]
+
+
+def test_producers_of_transactions_see_a_fenced_broker_for_one_more_session() -> None:
+    def listed(request: MetadataRequest) -> list[int]:
+        response = node.ask(request)
+        assert response.controller_id == 1
+        return [broker.node_id for broker in response.brokers]
+
+    with running(**{"transaction.state.log.num.partitions": "1"}) as node:
+        node.topic("t")
+        of_a_producer = asked("t", allow_auto_topic_creation=True)
+        register(node, 2)
+        assert heartbeat(node, 0, enter(node, 0), want_fence=True).is_fenced
+        assert listed(of_a_producer) == [1]
+        node.ask(FindCoordinatorRequest(coordinator_keys=["id"], key_type=1))
+        node.until(lambda: "__transaction_state" in node.services.metadata.image.topics)
+        assert listed(of_a_producer) == [0, 1]
+        assert listed(asked("t")) == listed(everything(allow_auto_topic_creation=True)) == [1]
+        node.pass_time(node.services.config.broker_session_timeout_ms)
+        assert listed(of_a_producer) == [1]

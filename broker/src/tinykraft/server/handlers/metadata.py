@@ -73,14 +73,17 @@ def _answer(request: MetadataRequest, context: RequestContext, broker: BrokerSer
         topics.append(topic)
         count += 1 + len(topic.partitions)
     image = broker.metadata.image
+    # A producer names its topics, and allows their creation.
+    may_use_transactions = request.topics and request.allow_auto_topic_creation and topic_names.TRANSACTION_STATE in image.topics
     brokers = []
     for _, registered in sorted(image.brokers.items()):
         endpoint = registered.endpoint(context.listener_name)
-        if endpoint is not None and not registered.fenced:
+        is_kept = may_use_transactions and registered.broker_id in broker.lately_fenced
+        if endpoint is not None and (is_kept or not registered.fenced):
             brokers.append(
                 MetadataResponseBroker(node_id=registered.broker_id, host=endpoint.host, port=endpoint.port, rack=registered.rack)
             )
-    controller = brokers[0].node_id if brokers else -1
+    controller = next((one.node_id for one in brokers if not image.brokers[one.node_id].fenced), -1)
     response = MetadataResponse(brokers=brokers, cluster_id=broker.cluster_id, controller_id=controller, topics=topics)
     if request.include_cluster_authorized_operations:
         response.cluster_authorized_operations = CLUSTER_OPERATIONS

@@ -1,0 +1,29 @@
+"""The brokers that were fenced less than a session ago, which Metadata still lists for producers (docs/adr/0014).
+
+librdkafka caches the coordinator of a group for `send_offsets_to_transaction`. It looks for another one when it cannot connect,
+but waits for ever when that broker has left the list of brokers first. Kafka lists a dead broker until its session has expired,
+and so leaves it time; we fence within milliseconds.
+"""
+
+from tinykraft.clock.port import Clock
+from tinykraft.metadata.image import MetadataImage
+
+
+class LatelyFenced:
+    """One entry for each registered broker at most."""
+
+    def __init__(self, clock: Clock, session_timeout_ms: int) -> None:
+        self._clock = clock
+        self._session_timeout_ms = session_timeout_ms
+        self._until_ms: dict[int, int] = {}
+
+    def follow(self, before: MetadataImage, after: MetadataImage) -> None:
+        if after.brokers is before.brokers:
+            return
+        self._until_ms = {node_id: until_ms for node_id, until_ms in self._until_ms.items() if node_id in after.brokers}
+        for node_id, known in after.brokers.items():
+            if known.fenced and node_id in before.brokers and not before.brokers[node_id].fenced:
+                self._until_ms[node_id] = self._clock.monotonic_ms() + self._session_timeout_ms
+
+    def __contains__(self, node_id: int) -> bool:
+        return node_id in self._until_ms and self._clock.monotonic_ms() < self._until_ms[node_id]
