@@ -6,12 +6,15 @@ fences a worker, and each of the two has fixed partitions. It aborts some transa
 
 import asyncio
 import itertools
+import signal
 import sys
 
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
 
 ABORT_EVERY = 7
 WORK_SECONDS = 0.05
+# aiokafka asks a dead coordinator again and again, and never looks for the new one.
+WATCHDOG_SECONDS = 10
 WORKERS, PARTITIONS = 2, 3
 
 
@@ -27,6 +30,7 @@ async def main(bootstrap_servers: str, number: str) -> None:
         consumer.assign([TopicPartition("in", index) for index in range(int(number), PARTITIONS, WORKERS)])
         transactions = itertools.count(1)
         while True:
+            signal.alarm(WATCHDOG_SECONDS)
             batches = await consumer.getmany(timeout_ms=1000, max_records=100)
             if not batches:
                 continue

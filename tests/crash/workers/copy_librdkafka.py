@@ -4,6 +4,7 @@ Arguments: bootstrap servers, the worker's number. It aborts some transactions o
 """
 
 import itertools
+import signal
 import sys
 import time
 from collections.abc import Callable
@@ -13,6 +14,8 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Message,
 ABORT_EVERY = 7
 BATCH_MAX = 100
 WORK_SECONDS = 0.05
+# librdkafka can block for ever when it sends offsets (docs/transactions.md, Limits).
+WATCHDOG_SECONDS = 15
 
 
 def retried(call: Callable[[], object]) -> None:
@@ -46,7 +49,11 @@ def copy(producer: Producer, consumer: Consumer, messages: list[Message]) -> Non
         positions[message.partition()] = TopicPartition("in", message.partition(), message.offset() + 1)
         for topic in ("out-a", "out-b"):
             producer.produce(topic, message.value(), message.key())
-    retried(lambda: producer.send_offsets_to_transaction(list(positions.values()), consumer.consumer_group_metadata()))
+    signal.alarm(WATCHDOG_SECONDS)
+    try:
+        retried(lambda: producer.send_offsets_to_transaction(list(positions.values()), consumer.consumer_group_metadata()))
+    finally:
+        signal.alarm(0)
     producer.flush()
     time.sleep(WORK_SECONDS)
 
