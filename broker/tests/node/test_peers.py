@@ -90,7 +90,7 @@ def test_those_that_gather_leave_as_one_and_get_their_own_results(three: Machine
     three.until(lambda: bool(held.producers))
     outcomes += [send(three, 2, one) for one in (2, 3, 2, 4)]
     for count in (1, 2, 3):
-        three.until(lambda count=count: len(held.producers) == count)  # type: ignore[misc]
+        three.until(lambda count=count: len(held.producers) == count)
         held.answer()
     three.until(lambda: all(outcomes))
     assert held.producers == [[1], [2, 3], [2, 4]], "a producer is in a request once"
