@@ -28,7 +28,6 @@ from tinykraft.log.partition_log import PartitionLog
 from tinykraft.log.producer_state import ProducerState
 from tinykraft.network import names
 from tinykraft.node import doors
-from tinykraft.node.broker import Broker
 from tinykraft.node.coordinator_log import NodeCoordinatorLog
 from tinykraft.raft.election_store import ElectionState, ElectionStore
 from tinykraft.replication.fetcher import ReplicaFetcher
@@ -195,8 +194,7 @@ def a_topic_is_hidden_from_one_client(patch: pytest.MonkeyPatch) -> None:
 
 
 def old_findings_fence(patch: pytest.MonkeyPatch) -> None:
-    """A new controller fences those that its node could not reach before, without another look, and whomever it reaches."""
-    patch.setattr(Broker, "_reaches_a_majority", True)
+    """A new controller fences those that its node could not reach before, without another look."""
     patch.setattr(doors.Doors, "confirm", doors.Doors._closed)
 
 

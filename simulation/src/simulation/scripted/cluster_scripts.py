@@ -20,6 +20,8 @@ ROUND_MS = 900
 GROUP = "mail"
 # Enough for several snapshots of the metadata.
 CHANGES_MAX = 300
+# For a race that a script cannot decide.
+ATTEMPTS_MAX = 20
 
 # Leaders and followers.
 
@@ -205,6 +207,14 @@ def clients_crowd_a_broker(run: ScriptedCluster) -> None:
 
 def all_are_cut_off(run: ScriptedCluster) -> None:
     """Each broker has just found the others silent when the network heals, and one of them becomes the controller."""
+    for _ in range(ATTEMPTS_MAX):
+        if _cut_all_off(run):
+            return
+    raise Stuck(f"{ATTEMPTS_MAX} times the brokers have found each other again before one became the controller")
+
+
+def _cut_all_off(run: ScriptedCluster) -> bool:
+    """Whether the new controller still took another broker for dead."""
     run.let_pass(FORGOTTEN_MS)
     epoch = run.audit.quorum_epoch
     for host in run.hosts:
@@ -216,8 +226,11 @@ def all_are_cut_off(run: ScriptedCluster) -> None:
         run.cut_connections(host, run.others(host)[1])
     run.let_pass(SILENCE_MS + 100)
     run.wires.heal()
+    run.wait_until("a controller is active", lambda: any(one.controller.active for one in brokers))
+    has_findings = any(one.controller.active and one.doors.recently_closed() for one in brokers)
     run.wait_until("there is a new controller", lambda: run.audit.quorum_epoch > epoch)
     run.let_pass(ROUND_MS)
+    return has_findings
 
 
 def _cut_repeatedly(run: ScriptedCluster, one: Host, other: Host) -> None:
