@@ -140,8 +140,15 @@ class Machines:
 
     def produce(self, name: str = "t", acks: int = -1, timeout_ms: int = 5000) -> ErrorCode:
         """One record to the leader, which must be there, as soon as it knows that it leads."""
+
+        def leads() -> bool:
+            # A broker that has just come back may be named, and lose the partition before it has opened it.
+            named = self.partition(name).leader
+            partition = self[named].broker.services.replicas.partitions.get((name, 0)) if named >= 0 else None
+            return partition is not None and partition.is_leader
+
+        self.until(leads)
         leader = self.partition(name).leader
-        self.until(lambda: self[leader].broker.services.replicas.find(name, 0).is_leader)
         image = self.up[0].broker.metadata.image
         data = PartitionProduceData(index=0, records=build_batch([(b"k", b"v")], 1_700_000_000_000))
         topic = TopicProduceData(topic_id=image.topics[name].topic_id, partition_data=[data])

@@ -41,15 +41,18 @@ class InternalLogs:
             # By then each follower has fsynced the marker, or has died and left the ISR, which keeps the marker for it.
             marker_retention_ms=2 * MARKER_FLUSH_MS + config.value("broker.session.timeout.ms"),
         )
+        self._has_logs = False
         logs.on_opened = self._opened
 
     def _opened(self, key: Key, log: PartitionLog) -> None:
         if key[0] in INTERNAL:
             log.roll_bytes = self._load_bytes[key[0]] // SEGMENTS_PER_LOAD
             log.on_rolled = self.clean
+            self._has_logs = True
 
     def clean(self) -> None:
-        self._cleaner.clean(self._replicas.high_watermark_of)
+        if self._has_logs:
+            self._cleaner.clean(self._replicas.high_watermark_of)
 
     def flush_markers(self) -> None:
         """Called every `MARKER_FLUSH_MS`. A log that knows no producer has no markers."""
