@@ -33,7 +33,7 @@ def test_the_sentence_holds_only_when_both_moments_agree(while_open: Seen, in_th
     assert (outcome.answer, outcome.holds) == (answer, holds)
 
 
-@pytest.mark.full
+@pytest.mark.soak
 def test_a_drill_that_is_ended_leaves_no_transaction_open(kafka_broker: BrokerProcess) -> None:
     def tell(text: object, **values: object) -> None:
         if text is texts.PLAIN_WRITTEN:

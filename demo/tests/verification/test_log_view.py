@@ -103,6 +103,7 @@ def test_the_topics_are_read_from_the_beginning_to_their_end() -> None:
         assert groups.valid == []
 
 
+@pytest.mark.full
 def test_verify_and_purge_come_to_an_end_that_is_a_marker() -> None:
     with BrokerThread({"transaction.state.log.num.partitions": "1"}) as broker:
         create_topics(broker.bootstrap_servers, lambda: None)

@@ -54,6 +54,8 @@ class Tail:
             "enable.partition.eof": True,
             "auto.offset.reset": "error",
             "isolation.level": isolation,
+            # The end of a partition is told when a Fetch has waited there in vain.
+            "fetch.wait.max.ms": 100,
             "log_level": 0,
         }
         self._consumer = Consumer(settings)

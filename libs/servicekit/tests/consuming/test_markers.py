@@ -2,6 +2,7 @@
 
 from contextlib import closing
 
+import pytest
 from board_events import posts
 from servicekit.consuming.log_ends import is_read, reader
 from servicekit.consuming.rebuild import rebuild
@@ -12,6 +13,7 @@ from transacting import Transacting
 from waiting import wait_until
 
 
+@pytest.mark.full
 def test_every_reader_comes_to_the_end(kafka, topic, name, diary, store, running) -> None:
     kept, aborted, *_ = posts(2)
     writer = Transacting(kafka.bootstrap_servers)
@@ -19,7 +21,7 @@ def test_every_reader_comes_to_the_end(kafka, topic, name, diary, store, running
     writer.write(topic, encode(aborted), key=aborted.subject).write(topic, b"all that is here", partition=1).abort()
     ends = {(topic, 0): 4, (topic, 1): 2, (topic, 2): 0}
 
-    with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)):
+    with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary, {"fetch.wait.max.ms": 10})):
         wait_until(lambda: kafka.committed(name) == ends, "offsets after the markers")
     assert diary.events(kept.subject) == [kept.id] and aborted.id not in diary.events(aborted.subject)
     wait_until(lambda: is_read(kafka.bootstrap_servers, [topic], store), "a projection that has read everything")

@@ -32,7 +32,7 @@ DRILLS = (
         ),
         claim=1,
         button=Text("트랜잭션 도중에 워커 끄기", "Kill a worker in its transaction"),
-        seconds=15,
+        seconds=20,
         why=Text(
             "트랜잭션이 열려 있는 동안 마지막 안정 오프셋(LSO)은 그 첫 레코드에 머물고, read_committed는 그 뒤에 트랜잭션 없이 "
             "쓴 레코드 x도 읽지 못합니다. 같은 transactional.id로 새 워커가 시작하자 코디네이터가 중단 마커를 썼고 LSO가 "

@@ -24,7 +24,7 @@ class Row:
     def age_seconds(self) -> float | None:
         began_ms = self.transaction.began_ms
         # The coordinator has another clock.
-        return None if began_ms is None else max(0, self.seen_ms - began_ms) // 1000
+        return None if began_ms is None else max(0, self.seen_ms - began_ms) / 1000
 
     @property
     def timeout_seconds(self) -> float:
