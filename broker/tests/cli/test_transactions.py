@@ -91,6 +91,12 @@ def test_force_terminate_aborts_and_fences(run: Run, producer: Producer, make_to
     assert (epoch, start_offset) == ("1", "None")
 
 
+def test_force_terminate_refuses_an_unknown_id(run: Run) -> None:
+    found = run("transactions", "forceTerminateTransaction", "--transactionalId", "misspelt")
+    assert (found.status, "'misspelt'" in found.err) == (1, True)
+    assert "misspelt" not in run("transactions", "list").out
+
+
 def test_a_hanging_transaction_is_found_and_aborted(run: Run) -> None:
     """Only a broker that does not verify lets one begin."""
     settings = {"transaction.partition.verification.enable": "false", "transaction.state.log.num.partitions": "1"}

@@ -121,6 +121,8 @@ def _describe(cluster: Cluster, options: argparse.Namespace) -> None:
 
 
 def _terminate(cluster: Cluster, options: argparse.Namespace) -> None:
+    # Kafka's tool does not ask first, so that a misspelt id is created and looks like a success.
+    admin.describe_transaction(cluster, options.transactional_id)
     admin.fence_producer(cluster, options.transactional_id)
 
 

@@ -45,7 +45,9 @@ def _refusal(request: InitProducerIdRequest, context: RequestContext, broker: Br
         return ErrorCode.NONE
     if not request.transactional_id:
         return ErrorCode.INVALID_REQUEST
-    if not 0 < request.transaction_timeout_ms <= broker.config.transaction_max_timeout_ms:
+    timeout_ms, limit_ms = request.transaction_timeout_ms, broker.config.transaction_max_timeout_ms
+    if not 0 < timeout_ms <= limit_ms:
+        broker.missing.note(context, f"transaction.timeout.ms={timeout_ms} is not in 1 to transaction.max.timeout.ms={limit_ms}")
         return ErrorCode.INVALID_TRANSACTION_TIMEOUT
     if reason := why_no_transactions(broker.metadata.image):
         broker.missing.note(context, reason)
