@@ -254,6 +254,10 @@ def test_a_partition_that_appears_during_the_wait_takes_nothing_unverified(
         (request(records(), topic=TRANSACTION_STATE), ["INVALID_TOPIC_EXCEPTION"]),
         (request(records(), acks=2), ["INVALID_REQUIRED_ACKS"]),
         (request(records()[:40]), ["INVALID_RECORD"]),
+        (request(records()[:-1]), ["INVALID_RECORD"]),
+        (request(records() + records(1)), ["INVALID_RECORD"]),
+        # In a message of magic 1, the byte with the flag is part of the timestamp.
+        (request(records()[:16] + b"\1" + records()[17:], transactional_id=None), ["INVALID_RECORD"]),
     ],
 )
 def test_what_is_refused_without_a_question(

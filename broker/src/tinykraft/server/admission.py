@@ -9,8 +9,9 @@ from typing import cast
 from tinykraft_wire.client.retriable import STALE_COORDINATOR
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
-from tinykraft_wire.record.batch import TRANSACTIONAL_FLAG, BatchHeader, Buffer, CorruptBatch, peek_attributes, read_header
+from tinykraft_wire.record.batch import MAGIC, MAGIC_POSITION, TRANSACTIONAL_FLAG, BatchHeader, Buffer, peek_attributes
 
+from tinykraft.log.validation import only_batch
 from tinykraft.log.verification import VerificationGuard
 from tinykraft.replication.partition import Partition
 from tinykraft.server.verifier import Verdict, Verdicts, Verifier
@@ -34,7 +35,8 @@ Admissions = dict[int, Admission]
 def has_transactional_batch(request: ProduceRequest) -> bool:
     for topic in request.topic_data:
         for data in topic.partition_data:
-            if data.records and peek_attributes(cast("Buffer", data.records)) & TRANSACTIONAL_FLAG:
+            records = cast("Buffer", data.records)
+            if records and peek_attributes(records) & TRANSACTIONAL_FLAG and records[MAGIC_POSITION] == MAGIC:
                 return True
     return False
 
@@ -85,10 +87,10 @@ def admit(
 
 
 def _transactional_header(data: PartitionProduceData) -> BatchHeader | None:
-    """None for any other batch, and for what is no batch: its append says so."""
+    """None for any other batch, and for what is not one whole batch: its append says so."""
     try:
-        header = read_header(cast("Buffer", data.records or b""))
-    except CorruptBatch:
+        header, _ = only_batch(cast("Buffer", data.records or b""))
+    except KafkaError:
         return None
     return header if header.is_transactional and header.producer_id >= 0 else None
 
