@@ -30,9 +30,12 @@ from tinykraft.config.entries import ConfigSource
 from tinykraft.config.sources import ANY_HOST
 from tinykraft.metadata.records import SUPPORTED_FEATURES
 from tinykraft.metadata.releases import KRAFT_FEATURE
+from tinykraft.metadata.topic_names import TRANSACTION_STATE
 
 CHECK = "check"
 KRAFT_VERSION = KRAFT_FEATURE
+# An alias for programs that import it from here.
+TRANSACTIONS = TRANSACTION_STATE
 OTHER_GROUPS = ("Consumer", "Share", "Streams")
 # Each has a default that Apache Kafka lacks, or another one there.
 TOLD_TO_KAFKA = ("node.id", "process.roles", "listeners", "controller.listener.names", "controller.quorum.voters", "log.dirs")
