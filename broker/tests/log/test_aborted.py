@@ -1,6 +1,7 @@
 """The index of aborted transactions: its bytes, what a read is told, and that no crash, damage or compaction falsifies it."""
 
 import logging
+import uuid
 
 import pytest
 from tinykraft.log.aborted import WINDOW_ENTRIES
@@ -10,7 +11,7 @@ from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
 from .directory import ROOT
 from .disk import Config
-from .transactional import Node, batches, values
+from .transactional import KEY, Node, batches, values
 
 DAY_MS = 86_400_000
 
@@ -199,3 +200,45 @@ def test_compaction_stops_at_an_open_transaction() -> None:
     node.clean()
     node.end(7, committed=False)
     assert values(node.log) == [b"old", *[b"v"] * 20]
+
+
+def test_no_snapshot_opens_a_transaction_again_whose_marker_is_gone() -> None:
+    """That of a clean stop lies in the middle of a segment. It counts again when a power cut has torn the newer ones."""
+    node = Node(Config(segment_bytes=600, cleanup_policy="compact", min_cleanable_dirty_ratio=0))
+    node.write(7)
+    node.stop()
+    node.open()
+    node.end(7, committed=True)
+    for _ in range(3):
+        node.settle(DAY_MS)
+        node.logs.expire_producers(DAY_MS)
+        node.write(-1, b"last")
+        node.clean()
+    assert not any(header.is_transactional for header, _ in batches(node.log))
+    node.die()
+    node.storage.write_atomically(node.files(".snapshot")[-1], b"")
+    node.open()
+    assert values(node.log) == [b"last"]
+
+
+@pytest.mark.parametrize("lost", [ABORTED_CHECKPOINT, ".txnindex"])
+@pytest.mark.parametrize("stop", ["clean", "power cut"])
+def test_a_full_disk_does_not_keep_a_log_closed_that_is_indexed_anew(lost: str, stop: str) -> None:
+    node = filled()
+    node.stop()
+    before = indexes(node)
+    for path in node.files(lost):
+        node.storage.remove(path)
+    node.logs = node.start()
+    node.storage.capacity_bytes = node.storage.used_bytes
+    node.log = node.logs.get_or_create(*KEY, uuid.UUID(int=5), node.config)
+    assert values(node.log) == even()
+    node.storage.capacity_bytes = None
+    if stop == "clean":
+        node.stop()
+        # Apache Kafka may be the next to open the directory.
+        assert indexes(node) == before
+    else:
+        node.die("torn")
+    node.open()
+    assert values(node.log) == even()

@@ -309,7 +309,10 @@ class Durability:
                 segment.flush_indexes()
                 # Opening makes the file of an index that has no entry yet.
                 paths += [index.file.get().path for index in (segment.offset_index, segment.time_index)]
-        paths += [index.file.get().path for one in self._segments if (index := one.aborted) is not None and not index.is_durable]
+        for segment in self._segments:
+            if segment.aborted is not None and not segment.aborted.is_durable:
+                segment.aborted.flush()
+                paths.append(segment.aborted.file.get().path)
         topic_id = f"{self._directory}/{PARTITION_METADATA}"
         if not self._names_durable and self._storage.exists(topic_id):
             paths.append(topic_id)

@@ -14,9 +14,7 @@ import sys
 from collections.abc import Callable, Sequence
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
-from tinykraft_wire.record.batch import (
-    Buffer,
-)
+from tinykraft_wire.record.batch import Buffer
 
 from tinykraft.log.durability import Durability
 from tinykraft.log.failure import LogDirFailure, is_of_directory
@@ -280,9 +278,8 @@ class LocalLog:
         """
         first = self.segments.index(old[0])
         try:
-            # Also that of the first: it may know an open transaction whose marker compaction removes.
-            for segment in old:
-                drop_snapshot(self._storage, self.directory, segment.base_offset)
+            # Also that of the first segment, or of a clean stop: it may know an open transaction whose marker compaction removes.
+            drop_snapshots_before(self._storage, self.directory, self.segments[first + len(old)].base_offset)
             new.rename(SWAP)
             for segment in old:
                 self.remove_later(segment)

@@ -88,7 +88,7 @@ def load_producers(
 
 
 def rebuild_aborted(storage: Storage, directory: str, segments: list[Segment], doubtful: Collection[Segment]) -> bool:
-    """Index the aborted transactions of some segments anew, durably; whether a transaction was met on the way."""
+    """Index the aborted transactions of some segments anew; whether a transaction was met on the way."""
     bases = {segment.base_offset for segment in doubtful}
     state, start = _snapshot_before(storage, directory, segments, min(bases))
     last_base = max(bases)
@@ -96,7 +96,6 @@ def rebuild_aborted(storage: Storage, directory: str, segments: list[Segment], d
         if segment.base_offset in bases:
             segment.reset_aborted()
             _replay(state, start, segment, indexes=True)
-            segment.fsync_aborted()
         elif segment.base_offset < last_base:
             _replay(state, start, segment, indexes=False)
     return state.has_transactions or any(segment.aborted is not None for segment in doubtful)

@@ -16,8 +16,10 @@ from typing import NamedTuple
 
 from tinykraft_wire.record.batch import TRANSACTIONAL_FLAG, BatchHeader
 
+from tinykraft.log import producer_recovery
 from tinykraft.log.aborted_checkpoint import AbortedCheckpoint
 from tinykraft.log.checkpoints import read_lines
+from tinykraft.log.failure import is_of_directory
 from tinykraft.log.file_names import (
     ABORTED_CHECKPOINT,
     CLEANED,
@@ -157,10 +159,21 @@ class LogLoader:
         if doubtful:
             log.info("%s: indexing the aborted transactions of %d segments", self._directory, len(doubtful))
             checkpoint.is_kept |= rebuild_aborted(self._storage, self._directory, loaded.segments, doubtful)
-            checkpoint.save(durable=True)
+            self._keep_aborted(checkpoint, doubtful)
         elif len(loaded.segments) > len(trusted):
             with contextlib.suppress(OSError):  # a full disk must not keep the log closed
                 checkpoint.save()
+
+    def _keep_aborted(self, checkpoint: AbortedCheckpoint, indexed: list[Segment]) -> None:
+        """On a full disk the entries stay in memory, and the log opens so that retention can make room."""
+        try:
+            for segment in indexed:
+                segment.fsync_aborted()
+            checkpoint.save(durable=True)
+        except OSError as error:
+            # The next start finds the same difference, unless only this one was told to look.
+            if is_of_directory(error) or self._may_be_unindexed:
+                raise
 
     @staticmethod
     def _reaches(segment: Segment, offset: int) -> bool:
@@ -303,3 +316,8 @@ def _agree(epochs: LeaderEpochs, segments: list[Segment]) -> bool:
 def _indexed_offsets(name: str) -> set[int]:
     """The offset in the name of an index file; nothing for another file."""
     return {offset for suffix in INDEX_SUFFIXES if (offset := offset_in_name(name, suffix)) is not None}
+
+
+# Aliases for programs that import them from here.
+RECALLED_OFFSETS = producer_recovery.RECALLED_OFFSETS
+drop_snapshot, drop_snapshots_before = producer_recovery.drop_snapshot, producer_recovery.drop_snapshots_before
