@@ -3,9 +3,10 @@
 import logging
 
 import pytest
-from tinykraft.coordinator.journal import APPEND_ERRORS
+from tinykraft.coordinator.journal import APPEND_ERRORS, Producer
+from tinykraft.group import shard as shard_module
 from tinykraft.group.classic_group import GroupState
-from tinykraft.group.records import group_record, offset_record
+from tinykraft.group.records import decode, group_record, offset_record
 from tinykraft.group.shard import PART_BYTES, Shard
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.group_records import GroupMetadataValue, MemberMetadata, OffsetCommitValue
@@ -52,6 +53,27 @@ def test_the_last_record_of_a_key_counts() -> None:
     group = shard.groups["g"]
     assert (group.state, group.generation, list(group.members), group.leader_id) == (GroupState.STABLE, 2, ["b"], "b")
     assert {key: value.offset for key, value in shard.offsets["g"].items()} == {("t", 0): 7}
+
+
+def test_a_load_decodes_only_that_one(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Decoding is two thirds of a load, and Apache Kafka leaves up to 100 MB of replaced records."""
+    decoded = []
+    monkeypatch.setattr(shard_module, "decode", lambda *record: decoded.append(record) or decode(*record))
+    loaded(*(record for number in range(9) for record in (offset("g", number), generation("g", number, "a"))))
+    assert decoded == [offset("g", 8), generation("g", 8, "a")]
+
+
+@pytest.mark.parametrize("is_legacy", [False, True])
+@pytest.mark.parametrize(("committed", "expected"), [(False, [1, 3, None]), (True, [2, 3, None])])
+def test_records_before_and_within_a_transaction_keep_their_order(committed: bool, expected: list[int], is_legacy: bool) -> None:
+    log = MemoryLog()
+    first = [offset("g", 1, partition=index) for index in range(3)]
+    log.add([(b"\0\0" + key[2:] if is_legacy else key, value) for key, value in first])
+    log.add([offset("g", 2, partition=index) for index in range(3)], producer=Producer(7, 0))
+    log.add([offset("g", 3, partition=1), offset("g", None, partition=2)])
+    log.add_marker(7, committed=committed)
+    known = shard_on(log).offsets["g"]
+    assert [known["t", index].offset if ("t", index) in known else None for index in range(3)] == expected
 
 
 def test_tombstones_leave_nothing() -> None:

@@ -69,6 +69,11 @@ def decode(key: bytes, value: bytes | None) -> OffsetRecord | GroupRecord | None
     return None
 
 
+def has_legacy_key(key: bytes) -> bool:
+    """Whether later records of the same offset have other bytes as their key."""
+    return key.startswith(b"\0\0")
+
+
 def in_parts(records: Iterable[KeyValue], part_bytes: int) -> Iterator[list[KeyValue]]:
     """Batches that have this size, or as much more as their last record."""
     part: list[KeyValue] = []

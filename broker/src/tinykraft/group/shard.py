@@ -1,6 +1,6 @@
 """The groups and offsets of one partition of `__consumer_offsets`: what its records and markers mean.
 
-Invariants: offsets change only by replay, in log order; `committed_offsets` leaves out what a failover could still take back.
+Invariants: offsets change only by replay, each in log order; `committed_offsets` leaves out what a failover could take back.
 A classic group is ahead of its records, which are therefore replayed only by a load; its tombstone deletes it at once.
 Leaves out: loading and writing (`coordinator`). Source: ``GroupCoordinatorShard``.
 """
@@ -9,6 +9,7 @@ import logging
 from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
 
+from tinykraft_wire.protocol.codec import MalformedMessage
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.group_records import OffsetCommitValue
 from tinykraft_wire.record.batch import NO_PRODUCER_ID
@@ -19,7 +20,7 @@ from tinykraft.coordinator.ports import KeyValue
 from tinykraft.coordinator.runtime import RECORDS_PER_STEP
 from tinykraft.group.classic_group import ClassicGroup, GroupState
 from tinykraft.group.pending import PendingOffsets, TopicPartition
-from tinykraft.group.records import GroupRecord, OffsetRecord, decode, in_parts
+from tinykraft.group.records import GroupRecord, OffsetRecord, decode, has_legacy_key, in_parts
 
 log = logging.getLogger("tinykraft.group")
 # What is cleared up goes into batches of about this size, half of what max.message.bytes allows by default.
@@ -38,10 +39,32 @@ class Shard:
         # The latest changes of `offsets`, oldest first: where the log ended then, whose offset it was, and its value before.
         self._changes: deque[tuple[int, str, TopicPartition, OffsetCommitValue | None]] = deque()
         self._is_loaded = False
+        # A load decodes only the last record of a key; but all of them from where a transaction has written to that key.
+        self._undecoded: dict[bytes, Record] = {}
+        self._keys_of_transactions: set[bytes] = set()
 
     # Replaying.
 
     def replay(self, record: Record, producer_id: int) -> None:
+        key = record.key
+        assert key is not None
+        if not self._is_loaded:
+            if producer_id != NO_PRODUCER_ID:
+                self._keys_of_transactions.add(key)
+                if key in self._undecoded:
+                    self._apply_late(self._undecoded.pop(key))
+            elif key not in self._keys_of_transactions and not has_legacy_key(key):
+                self._undecoded[key] = record
+                return
+        self._apply(record, producer_id)
+
+    def _apply_late(self, record: Record) -> None:
+        try:
+            self._apply(record, NO_PRODUCER_ID)
+        except MalformedMessage as error:
+            log.warning("skipped record %d of %s: %s", record.offset, self.journal, error)
+
+    def _apply(self, record: Record, producer_id: int) -> None:
         assert record.key is not None
         decoded = decode(record.key, record.value)
         if isinstance(decoded, OffsetRecord):
@@ -92,7 +115,11 @@ class Shard:
 
     def finish_loading(self) -> Iterator[None]:
         """Offsets without a group are those of a consumer that assigns partitions to itself."""
-        self._is_loaded = True
+        for number, record in enumerate(self._undecoded.values(), start=1):
+            self._apply_late(record)
+            if number % RECORDS_PER_STEP == 0:
+                yield
+        self._is_loaded, self._undecoded, self._keys_of_transactions = True, {}, set()
         for number, group_id in enumerate([*self.offsets, *self.pending.groups], start=1):
             self.group(group_id, create=True)
             if number % RECORDS_PER_STEP == 0:
