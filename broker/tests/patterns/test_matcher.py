@@ -88,3 +88,8 @@ def test_a_pattern_that_backtracks_for_ever_takes_steps_in_proportion_to_the_tex
     steps = [sum(1 for _ in Pattern("(a+)+b").matches("a" * length)) for length in (20_000, 40_000)]
     assert steps == [10, 20]
     assert not matches("(a+)+b", "a" * 20_000)
+
+
+def test_a_step_tries_a_large_class_on_few_characters() -> None:
+    text = "".join(map(chr, range(0x4E00, 0x4E00 + 40)))
+    assert sum(1 for _ in Pattern(f"[^{'a' * 1900}]*").matches(text)) >= len(text) // 2

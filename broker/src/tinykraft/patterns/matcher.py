@@ -18,6 +18,7 @@ class Pattern:
 
     def __init__(self, text: str) -> None:
         self._program = translate(text)
+        self._length = len(text)
         self._has_positions = any(instruction.at for instruction in self._program)
         self._known: dict[tuple[Ways, str, str], Ways] = {}
         self._remembered = 0
@@ -57,7 +58,8 @@ class Pattern:
                 pending += reached
             elif character and (passed[takes] if takes in passed else passed.setdefault(takes, takes(character))):
                 following.append(index + 1)
-        self._work += len(seen) + len(passed)
+        # The test of a class tries each of its members, and the pattern's length bounds those of all classes.
+        self._work += len(seen) + self._length
         self._remembered += len(seen)
         if self._remembered > REMEMBERED_MAX:
             self._known, self._remembered = {}, len(seen)

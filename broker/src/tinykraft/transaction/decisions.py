@@ -89,7 +89,7 @@ def init_producer_id(situation: Situation, timeout_ms: int, expected: Producer) 
         if expected != NO_PRODUCER and expected.producer_id != current.producer_id and not was_replaced:
             raise KafkaError(ErrorCode.PRODUCER_FENCED)
     if current.state is State.ONGOING:
-        # The retry raises the epoch once more, so nobody ever holds the one of these markers.
+        # The producer gets its epoch by asking again, when these markers are written.
         return Result(Answer(ErrorCode.CONCURRENT_TRANSACTIONS), [_fenced(situation, current)])
     producer_id, epoch, last_epoch = current.producer_id, current.producer_epoch, current.last_epoch
     if expected == NO_PRODUCER or epoch in (NO_PRODUCER_EPOCH, expected.epoch):
