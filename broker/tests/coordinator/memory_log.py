@@ -42,6 +42,9 @@ class MemoryLog:
     def leader_id(self, partition: int) -> int:
         return self.leaders.get(partition, NODE_ID)
 
+    def leader_epoch(self, partition: int) -> int:
+        return 0
+
     def append(self, partition: int, epoch: int, batch: bytes, guard: object = None) -> int:
         if self.refuse is not None:
             code, self.refuse = self.refuse, None

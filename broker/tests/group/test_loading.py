@@ -62,7 +62,7 @@ class World:
         self.manager = GroupManager(self.clock, Slices(self.clock), Randomness(1), BrokerConfig(SHIPPED), self.log)
 
     def elect(self) -> None:
-        self.manager.runtime.on_elected(0, 0)
+        self.manager.on_elected(0)
 
     def run(self, milliseconds: int = 0) -> None:
         self.clock.run_until(self.clock.now_ms + milliseconds)
@@ -108,7 +108,7 @@ def test_a_list_of_groups_is_whole_or_refused() -> None:
     world = World(RECORDS_PER_STEP + 1)
     world.log.add([offset_record("other", "t", 0, OffsetCommitValue(offset=1, commit_timestamp=0))], partition=1)
     assert world.listed == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "it leads both, and has begun with neither"
-    world.manager.runtime.on_elected(1, 0)
+    world.manager.on_elected(1)
     world.commit()
     assert world.listed == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "its turn has not come"
     world.elect()
@@ -121,7 +121,7 @@ def test_a_list_of_groups_is_whole_or_refused() -> None:
     world.commit()
     assert world.listed == ["g", "other"]
     world.log.leaders[0] = NODE_ID + 1
-    world.manager.runtime.on_resigned(0)
+    world.manager.on_resigned(0)
     assert world.listed == ["other"], "another node has the rest"
 
 
@@ -131,7 +131,7 @@ def test_another_one_takes_over_meanwhile(when: str) -> None:
     world.elect()
     if when == "while it waits":
         world.run()
-    world.manager.runtime.on_resigned(0)
+    world.manager.on_resigned(0)
     world.run()
     world.commit()
     assert world.answer is ErrorCode.NOT_COORDINATOR
@@ -168,6 +168,6 @@ def test_what_cannot_be_read_is_another_ones_by_now() -> None:
     world = World()
     world.log.failures = 1
     world.elect()
-    world.manager.runtime.on_resigned(0)
+    world.manager.on_resigned(0)
     world.run(10 * LOAD_RETRY_MS)
     assert (world.log.waiting, world.answer) == ([], ErrorCode.NOT_COORDINATOR)

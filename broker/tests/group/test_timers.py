@@ -18,10 +18,7 @@ def silent() -> list[str]:
 
 @pytest.fixture
 def timers(clock: SimulatedClock, silent: list[str]) -> GroupTimers:
-    return GroupTimers(
-        lambda delay_ms, callback: clock.call_at(clock.now_ms + delay_ms, callback),
-        lambda _, member: silent.append(member.member_id),
-    )
+    return GroupTimers(clock, lambda _, member: silent.append(member.member_id))
 
 
 def joined(group: ClassicGroup, name: str, session_ms: int = 6000) -> Member:

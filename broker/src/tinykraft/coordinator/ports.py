@@ -51,6 +51,8 @@ class CoordinatorLog(Protocol):
     def leader_id(self, partition: int) -> int:
         """-1 when nobody leads it."""
 
+    def leader_epoch(self, partition: int) -> int: ...
+
     def append(self, partition: int, epoch: int, batch: bytes, guard: VerificationGuard | None = None) -> int:
         """Append as the leader of `epoch`; the offset of the first record. KafkaError, with nothing written."""
 

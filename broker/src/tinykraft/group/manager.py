@@ -35,9 +35,9 @@ from tinykraft.group.classic_group import ClassicGroup, GroupState, Member, Repl
 from tinykraft.group.membership import Client, Membership
 from tinykraft.group.offsets import Offsets, commit_error
 from tinykraft.group.rebalance import join_error
-from tinykraft.group.shard import Shard
+from tinykraft.group.shard import Shard, log
 
-__all__ = ["LOAD_RETRY_MS", "Coordinator", "GroupManager", "partition_of"]
+__all__ = ["LOAD_RETRY_MS", "Coordinator", "GroupManager", "log", "partition_of"]
 
 CLASSIC = "classic"
 GROUP_ID_NOT_FOUND_IN_DESCRIBE_SINCE = 6
@@ -95,6 +95,14 @@ class GroupManager:
 
     def start(self) -> None:
         self._schedule_expiry()
+
+    def on_elected(self, partition: int) -> None:
+        """This node leads the partition: load its groups in slices."""
+        self.runtime.on_elected(partition, self.runtime.topic.leader_epoch(partition))
+
+    def on_resigned(self, partition: int) -> None:
+        """Another node leads it: waiting requests fail with NOT_COORDINATOR."""
+        self.runtime.on_resigned(partition)
 
     def close(self) -> None:
         if self._timer is not None:

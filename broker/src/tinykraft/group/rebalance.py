@@ -48,7 +48,7 @@ class Rebalance:
         self._shard = shard
         self._clock = clock
         self._initial_delay_ms: int = config.value("group.initial.rebalance.delay.ms")
-        self.timers = GroupTimers(shard.journal.after, lambda group, member: self.remove(group, member, "its session expired"))
+        self.timers = GroupTimers(clock, lambda group, member: self.remove(group, member, "its session expired"), shard.journal)
 
     # The join phase.
 
@@ -126,7 +126,7 @@ class Rebalance:
                 # Its members are gone either way; after a restart they are found gone a session later.
                 log.warning("failed to write that group %s is empty: %s", group.group_id, code.name)
 
-        self._shard.journal.write([group_record(group.group_id, group.to_value())], written)
+        self._shard.write([group_record(group.group_id, group.to_value())], written)
 
     @staticmethod
     def answer_join(group: ClassicGroup, member: Member, response: JoinGroupResponse) -> None:
@@ -152,7 +152,7 @@ class Rebalance:
             group.move_to(GroupState.STABLE, self._clock.wall_ms())
             self.tell_assignments(group)
 
-        self._shard.journal.write([group_record(group.group_id, group.to_value(assignments))], written)
+        self._shard.write([group_record(group.group_id, group.to_value(assignments))], written)
 
     def tell_assignments(self, group: ClassicGroup) -> None:
         for member in list(group.members.values()):

@@ -15,8 +15,8 @@ from tinykraft_wire.protocol.messages.group_records import OffsetCommitValue
 from tinykraft_wire.record.batch import NO_PRODUCER_ID
 from tinykraft_wire.record.records import Record
 
-from tinykraft.coordinator.journal import Journal
-from tinykraft.coordinator.ports import KeyValue
+from tinykraft.coordinator.journal import APPEND_ERRORS, Journal  # noqa: F401 - the released place of APPEND_ERRORS
+from tinykraft.coordinator.ports import Done, KeyValue
 from tinykraft.coordinator.runtime import RECORDS_PER_STEP
 from tinykraft.group.classic_group import ClassicGroup, GroupState
 from tinykraft.group.pending import PendingOffsets, TopicPartition
@@ -42,6 +42,10 @@ class Shard:
         # A load decodes only the last record of a key; but all of them from where a transaction has written to that key.
         self._undecoded: dict[bytes, Record] = {}
         self._keys_of_transactions: set[bytes] = set()
+
+    @property
+    def partition(self) -> int:
+        return self.journal.partition
 
     # Replaying.
 
@@ -140,6 +144,10 @@ class Shard:
         known = self.offsets.get(group_id, {})
         before = {key: value for _, whose, key, value in reversed(self._changes) if whose == group_id}
         return {key: value for key, value in (known | before).items() if value is not None} if before else known
+
+    def write(self, records: Sequence[KeyValue], done: Done) -> None:
+        """Append and replay the records. `done` gets the error code of the response."""
+        self.journal.write(records, done)
 
     def write_in_parts(self, records: Sequence[KeyValue]) -> None:
         """Append records that need not hold together, in batches of a bounded size. Once one is refused the rest stays undone."""

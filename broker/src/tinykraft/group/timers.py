@@ -5,7 +5,8 @@ Each timer checks the group before it acts, so that one that fires too late does
 
 from collections.abc import Callable
 
-from tinykraft.clock.port import Timer
+from tinykraft.clock.port import Clock, Timer
+from tinykraft.coordinator.journal import Journal
 from tinykraft.group.classic_group import ClassicGroup, Member
 
 # A new member gets its first answer when the others have rejoined; until then it need not send heartbeats (Kafka's constant).
@@ -13,13 +14,20 @@ NEW_MEMBER_JOIN_TIMEOUT_MS = 5 * 60_000
 
 
 class GroupTimers:
-    """Sets and cancels them. `on_silent(group, member)` is called for a member whose session is over."""
+    """Sets and cancels them. `on_silent(group, member)` is called for a member whose session is over.
 
-    def __init__(
-        self, after: Callable[[int, Callable[[], None]], Timer], on_silent: Callable[[ClassicGroup, Member], None]
-    ) -> None:
-        self.after = after
+    With a `journal` they end when it is closed.
+    """
+
+    def __init__(self, clock: Clock, on_silent: Callable[[ClassicGroup, Member], None], journal: Journal | None = None) -> None:
+        self._clock = clock
         self._on_silent = on_silent
+        self._journal = journal
+
+    def after(self, delay_ms: int, callback: Callable[[], None]) -> Timer:
+        if self._journal is not None:
+            return self._journal.after(delay_ms, callback)
+        return self._clock.call_at(self._clock.monotonic_ms() + delay_ms, callback)
 
     def restart_session(self, group: ClassicGroup, member: Member) -> None:
         """The member sent a request: restart its session."""

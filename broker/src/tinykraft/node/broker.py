@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
 from tinykraft_wire.protocol.messages.broker_registration import BrokerRegistrationRequest
+from tinykraft_wire.protocol.types import UUID
 
 from tinykraft.client import PEER_CONNECT_MS, ClientConnection
 from tinykraft.clock.port import Clock
@@ -458,3 +459,8 @@ class Broker:
         names = [endpoint.name for endpoint in self.config.broker_listeners]
         advertised = self.metadata.image.brokers[self.config.node_id]
         return ",".join(f"{one.host}:{one.port}" for one in advertised.endpoints if one.name in names)
+
+
+def topic_id_of(image: MetadataImage, name: str) -> UUID | None:
+    topic = image.topics.get(name)
+    return topic.topic_id if topic is not None else None

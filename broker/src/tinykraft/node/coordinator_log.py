@@ -121,6 +121,9 @@ class NodeCoordinatorLog:
     def leader_id(self, partition: int) -> int:
         return self._metadata.image.topics[self.name].partitions[partition].leader
 
+    def leader_epoch(self, partition: int) -> int:
+        return self._metadata.image.topics[self.name].partitions[partition].leader_epoch
+
     def append(self, partition: int, epoch: int, batch: bytes, guard: VerificationGuard | None = None) -> int:
         found = self._replicas.find(self.name, partition)
         if found.leader_epoch != epoch:
