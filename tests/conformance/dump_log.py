@@ -78,7 +78,9 @@ def dump_log_problems(*data_dirs: Path | str, compacted: Collection[str] = ()) -
         logs = [(path, batches) for path, batches in sorted(dump.batches.items()) if path.parent == directory]
         segments = [(path, batches) for path, batches in logs if path.suffix == ".log"]
         problems += overlap_problems(segments)
-        problems += epoch_problems(directory, [batch for _, batches in segments for batch in batches])
+        # The epochs of deleted records are forgotten, though their segment may stay.
+        start = log_start_offset(directory)
+        problems += epoch_problems(directory, [one for _, batches in segments for one in batches if one.base_offset >= start])
     return problems
 
 
@@ -96,6 +98,13 @@ def record_counts(data_dir: Path | str) -> dict[tuple[str, int], int]:
 def topic_partition(path: Path) -> tuple[str, int]:
     topic, _, partition = path.parent.name.rpartition("-")
     return topic, int(partition)
+
+
+def log_start_offset(directory: Path) -> int:
+    """Of a partition, as `log-start-offset-checkpoint` has it."""
+    checkpoint = directory.with_name("log-start-offset-checkpoint")
+    entries = [line.split(" ") for line in checkpoint.read_text().splitlines()[2:]] if checkpoint.exists() else []
+    return next((int(offset) for topic, index, offset in entries if f"{topic}-{index}" == directory.name), 0)
 
 
 def log_files(root: Path) -> list[Path]:

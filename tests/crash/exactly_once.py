@@ -32,7 +32,9 @@ class Feeder(threading.Thread):
         super().__init__(daemon=True)
         self.sent: Counter[bytes] = Counter()
         self._failures: list[KafkaError] = []
-        self._producer = Producer({"bootstrap.servers": bootstrap_servers, "enable.idempotence": True, **QUIET})
+        # With several requests in flight librdkafka may raise its epoch after a failover, and write a record twice.
+        once = {"enable.idempotence": True, "max.in.flight": 1}
+        self._producer = Producer({"bootstrap.servers": bootstrap_servers, **once, **QUIET})
         self._ended = threading.Event()
 
     def run(self) -> None:
