@@ -33,6 +33,11 @@ def offsets(broker: Broker) -> dict[int, int]:
     return {index: value.offset for (_, index), value in coordinator(broker).shard.committed_offsets("g").items()}
 
 
+def markers(broker: Broker) -> list[int]:
+    batches = broker.services.groups.runtime.topic.read_batches(0)
+    return [header.base_offset for header, _ in batches if header.is_control and header.records_count]
+
+
 def commit(broker: Broker, index: int, offset: int | None, producer: Producer = NO_PRODUCER, metadata: str = "") -> None:
     value = (
         None
@@ -122,6 +127,33 @@ def test_a_log_with_one_large_segment_becomes_short(machine: Machine) -> None:
     assert offsets(started(machine)) == {0: COMMITS - 1, 1: 5}
 
 
+def test_so_does_one_that_nobody_commits_to(machine: Machine) -> None:
+    broker = started(machine, offsets_load_buffer_size=str(2**30))
+    for number in range(COMMITS):
+        commit(broker, 0, number)
+    machine.stop(broker)
+    broker = started(machine, log_cleaner_backoff_ms="500")
+    machine.run()
+    assert log_of(broker).size_bytes < LIMIT
+    machine.kill()
+    assert offsets(started(machine)) == {0: COMMITS - 1}
+
+
+def test_markers_that_were_cleaned_with_a_retention_of_a_day_go_as_soon(machine: Machine) -> None:
+    """As Apache Kafka leaves them."""
+    broker = started(machine, broker_session_timeout_ms=str(24 * 3600_000))
+    for number in range(2 * COMMITS):
+        transaction(broker, number)
+    machine.run()
+    machine.stop(broker)
+    broker = started(machine)
+    assert len(markers(broker)) == 2 * COMMITS
+    for number in range(COMMITS // 4):
+        commit(broker, 0, number)
+        machine.run(BETWEEN_COMMITS_MS)
+    assert log_of(broker).size_bytes < LIMIT
+
+
 def test_a_marker_is_fsynced_within_seconds(machine: Machine) -> None:
     broker = started(machine)
     transaction(broker, 0)
@@ -158,3 +190,61 @@ def test_followers_compact_and_one_that_was_away_finds_its_marker() -> None:
     three.wait(coordinating)
     assert coordinating() == [away]
     assert offsets(three.nodes[away]) == {0: COMMITS // 2 - 2}
+
+
+def coordinated_by_three() -> tuple[Three, Broker, int]:
+    """The cluster, its coordinator, and the replica that is elected after it."""
+    three = Three(offsets_topic_replication_factor="3", log_cleaner_backoff_ms="100", **SETTINGS)
+    three.nodes[1].services.groups.ensure_topic()
+    three.wait(lambda: any(node.services.groups.runtime.machines for node in three.nodes.values()))
+    first, second, _ = three.nodes[1].metadata.image.topics[CONSUMER_OFFSETS].partitions[0].replicas
+    return three, three.nodes[first], second
+
+
+def is_in_sync(leader: Broker) -> bool:
+    return not leader.services.replicas.is_under_replicated((CONSUMER_OFFSETS, 0))
+
+
+@pytest.mark.full
+def test_a_marker_stays_until_a_replica_that_has_returned_can_have_fsynced_it() -> None:
+    """After a power cut it would else keep the aborted offset, and commit it with the producer's next transaction."""
+    three, leader, away = coordinated_by_three()
+
+    def work(pause_ms: int) -> None:
+        for number in range(COMMITS // 8):
+            commit(leader, 0, number)
+            three.time.run_until(three.time.now_ms + pause_ms)
+
+    commit(leader, 1, 6, Producer(7, 0))
+    three.wait(lambda: log_of(three.nodes[away]).persisted_end_offset)
+    three.kill(away)
+    three.wait(lambda: not is_in_sync(leader))
+    end(leader, 7, committed=False)
+    transaction(leader, 0)
+    work(BETWEEN_COMMITS_MS)
+    three.start(away)
+    disk = three.machines[away].storage
+    three.wait(lambda: (CONSUMER_OFFSETS, 0) in three.nodes[away].logs.logs)
+    disk.delay_fsyncs(MARKER_FLUSH_MS)
+    three.wait(lambda: is_in_sync(leader))
+    work(10)
+    assert log_of(three.nodes[away]).persisted_end_offset <= 1
+    assert 1 in markers(leader)
+    work(BETWEEN_COMMITS_MS)
+    assert 1 not in markers(leader)
+
+
+@pytest.mark.full
+def test_the_markers_of_an_outage_go_soon_after_it() -> None:
+    """Not only when as much has been written again."""
+    three, leader, away = coordinated_by_three()
+    three.kill(away)
+    for number in range(2 * COMMITS):
+        transaction(leader, number)
+        three.time.run_until(three.time.now_ms + 10)
+    assert len(markers(leader)) == 2 * COMMITS
+    three.start(away)
+    for number in range(COMMITS // 4):
+        commit(leader, 0, number)
+        three.time.run_until(three.time.now_ms + BETWEEN_COMMITS_MS)
+    assert [log_of(node).size_bytes < LIMIT for node in three.nodes.values()] == [True] * 3

@@ -24,7 +24,8 @@ RETRY_MS = 600_000
 class LogCleaner:
     """See the module. `left_out`: topics that others keep short. Under-replicated partitions keep tombstones and markers.
 
-    `only`: the topics to clean, if not all. `marker_retention_ms`: how long markers stay, if not for delete.retention.ms.
+    `only`: the topics to clean, if not all. `marker_retention_ms`: how long markers stay, if not for delete.retention.ms. A log
+    that is mostly such markers is then cleaned again when their time is over, however little of it is dirty.
     """
 
     def __init__(
@@ -45,6 +46,8 @@ class LogCleaner:
         self._is_under_replicated = is_under_replicated
         self._is_cleaning = False
         self._rests_until_ms: WeakKeyDictionary[PartitionLog, int] = WeakKeyDictionary()
+        # When that is, by the wall clock. Until its first round it is not known what a log has.
+        self._markers_due_ms: WeakKeyDictionary[PartitionLog, int | None] = WeakKeyDictionary()
 
     def clean(self, high_watermark_of: Callable[[Key], int]) -> None:
         """Clean one log after the other until none is dirty enough. Called every log.cleaner.backoff.ms."""
@@ -80,8 +83,10 @@ class LogCleaner:
                 continue
             if self._rests_until_ms.get(one, 0) > clock.monotonic_ms():
                 continue
+            hastens = self._marker_retention_ms is not None and not self._is_under_replicated(key)
+            due_ms = self._markers_due_ms.get(one, 0) if hastens else None
             try:
-                part = dirty_part(one, high_watermark_of(key), clock.wall_ms())
+                part = dirty_part(one, high_watermark_of(key), clock.wall_ms(), due_ms=due_ms)
             except (OSError, KafkaError) as error:
                 self._failed(one, error)
                 continue
@@ -99,6 +104,7 @@ class LogCleaner:
                     return
             except StopIteration:
                 self._logs.write_recovery_points()
+                self._note_markers(cleaning)
                 ended()
                 return
             except (OSError, KafkaError) as error:
@@ -107,6 +113,11 @@ class LogCleaner:
             yield
         cleaning.discard()
         ended()
+
+    def _note_markers(self, cleaning: Cleaning) -> None:
+        if self._marker_retention_ms is not None:
+            are_most = 2 * cleaning.spare_marker_bytes > cleaning.log.size_bytes
+            self._markers_due_ms[cleaning.log] = self._slices.clock.wall_ms() + self._marker_retention_ms if are_most else None
 
     def _failed(self, one: PartitionLog, error: OSError | KafkaError) -> None:
         self._rests_until_ms[one] = self._slices.clock.monotonic_ms() + RETRY_MS

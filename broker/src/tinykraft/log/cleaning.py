@@ -53,8 +53,11 @@ class DirtyPart(NamedTuple):
         return self.dirty_bytes / (self.clean_bytes + self.dirty_bytes)
 
 
-def dirty_part(log: PartitionLog, high_watermark: int, now_ms: int) -> DirtyPart | None:
-    """The part of a log that is to be cleaned; None when there is too little. `now_ms` is wall time."""
+def dirty_part(log: PartitionLog, high_watermark: int, now_ms: int, *, due_ms: int | None = None) -> DirtyPart | None:
+    """The part of a log that is to be cleaned; None when there is too little. `now_ms` is wall time.
+
+    However little is enough when it has a record that was written at `due_ms` or later.
+    """
     start = max(log.first_dirty_offset, log.log_start_offset)
     bound = min(log.last_stable_offset(high_watermark), log.persisted_end_offset)
     config = log.config
@@ -70,6 +73,7 @@ def dirty_part(log: PartitionLog, high_watermark: int, now_ms: int) -> DirtyPart
         end = following.base_offset
         dirty_bytes += segment.size
         is_overdue = is_overdue or (overdue_before_ms > 0 and 0 < segment.first_batch_timestamp() < overdue_before_ms)
+        is_overdue = is_overdue or (due_ms is not None and segment.largest_timestamp() >= due_ms)
     if not dirty_bytes:
         return None
     found = DirtyPart(start, end, clean_bytes, dirty_bytes, is_overdue)
@@ -90,6 +94,8 @@ class Cleaning:
         marker_retention_ms: int | None = None,
     ) -> None:
         self.log = log
+        # When the steps are done: see `Compaction`.
+        self.spare_marker_bytes = 0
         self._keeps_tombstones = keeps_tombstones
         self._marker_retention_ms = marker_retention_ms
         self._aborted = AbortedLookup(log.aborted_among)
@@ -145,6 +151,7 @@ class Cleaning:
         while due:
             yield from self._rewrite(due, compaction)
         log.first_dirty_offset = newest.end_offset
+        self.spare_marker_bytes = compaction.spare_marker_bytes
 
     def _take_keys(self, newest: NewestOffsets, header: BatchHeader, batch: Buffer) -> Iterator[None]:
         return newest.add(header, batch, is_aborted=self._aborted.find(header) is not None)

@@ -115,6 +115,9 @@ class Compaction:
         self._epochs = epochs or {}
         self._new_horizon_ms = min(now_ms + delete_retention_ms, LATEST_MS)
         self._marker_horizon_ms = self._new_horizon_ms if marker_retention_ms is None else now_ms + marker_retention_ms
+        self._hastens_markers = marker_retention_ms is not None
+        # Of the markers that remain though no batch of their transactions does.
+        self.spare_marker_bytes = 0
         # Producers of which a batch remains since their last marker, even an empty one: a start reads it as an open transaction.
         self._in_transaction: set[int] = set()
 
@@ -153,6 +156,10 @@ class Compaction:
             horizon_ms = None
         elif horizon_ms is None and header.next_offset <= self._newest.end_offset:
             horizon_ms = self._marker_horizon_ms
+        elif horizon_ms is not None and self._hastens_markers:
+            # Apache Kafka may have given it a day.
+            horizon_ms = min(horizon_ms, self._marker_horizon_ms)
+        self.spare_marker_bytes += 0 if is_needed else header.size
         if horizon_ms == header.delete_horizon_ms:
             return batch
         return (yield from _rebuilt(header, list(iter_records(batch, header)), horizon_ms))

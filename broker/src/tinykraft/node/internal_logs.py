@@ -5,6 +5,7 @@ never wait behind a large topic. Markers go after seconds, and tombstones after 
 """
 
 from collections.abc import Callable
+from contextlib import suppress
 
 from tinykraft.clock.slices import Slices
 from tinykraft.config import BrokerConfig
@@ -28,6 +29,11 @@ class InternalLogs:
     ) -> None:
         self._logs = logs
         self._replicas = replicas
+        self._clock = slices.clock
+        # By then each follower has fsynced a marker, or has died and left the ISR, which keeps the marker for it.
+        self._marker_retention_ms: int = 2 * MARKER_FLUSH_MS + config.value("broker.session.timeout.ms")
+        # The partition epoch that was seen last, and since when.
+        self._epochs: dict[Key, tuple[int, int]] = {}
         self._load_bytes: dict[str, int] = {
             CONSUMER_OFFSETS: config.value("offsets.load.buffer.size"),
             TRANSACTION_STATE: config.value("transaction.state.log.load.buffer.size"),
@@ -36,10 +42,9 @@ class InternalLogs:
             logs,
             slices,
             (),
-            lambda key: replicas.is_under_replicated(key) or is_loading(key),
+            lambda key: self._may_lack_markers(key) or is_loading(key),
             only=INTERNAL,
-            # By then each follower has fsynced the marker, or has died and left the ISR, which keeps the marker for it.
-            marker_retention_ms=2 * MARKER_FLUSH_MS + config.value("broker.session.timeout.ms"),
+            marker_retention_ms=self._marker_retention_ms,
         )
         self._has_logs = False
         logs.on_opened = self._opened
@@ -50,9 +55,25 @@ class InternalLogs:
             log.on_rolled = self.clean
             self._has_logs = True
 
+    def _may_lack_markers(self, key: Key) -> bool:
+        """Whether a replica is outside the ISR, or has not been in it for long enough: it has only just fetched old markers."""
+        partition = self._replicas.partitions.get(key)
+        if partition is None or partition.image is None or self._replicas.is_under_replicated(key):
+            return True
+        epoch, now_ms = partition.image.partition_epoch, self._clock.monotonic_ms()
+        if key not in self._epochs or self._epochs[key][0] != epoch:
+            self._epochs[key] = epoch, now_ms
+        return now_ms - self._epochs[key][1] < self._marker_retention_ms
+
     def clean(self) -> None:
-        if self._has_logs:
-            self._cleaner.clean(self._replicas.high_watermark_of)
+        if not self._has_logs:
+            return
+        for (topic, _), log in self._logs.logs.items():
+            # Apache Kafka leaves up to 100 MB in the active segment. Without room the next append tries, and reports it.
+            if topic in INTERNAL and log.active.size > self._load_bytes[topic] and not log.durability.closed:
+                with suppress(OSError):
+                    log.roll(self._clock.wall_ms())
+        self._cleaner.clean(self._replicas.high_watermark_of)
 
     def flush_markers(self) -> None:
         """Called every `MARKER_FLUSH_MS`. A log that knows no producer has no markers."""
