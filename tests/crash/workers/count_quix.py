@@ -23,7 +23,8 @@ def main(bootstrap_servers: str, number: str, directory: str) -> None:
         commit_interval=0.2,
         state_dir=directory,
         consumer_extra_config={"group.instance.id": number, "session.timeout.ms": 6000, "heartbeat.interval.ms": 500},
-        producer_extra_config={"transaction.timeout.ms": 10_000},
+        # Else librdkafka forgets all brokers when all are down, and blocks for ever (docs/transactions.md, Limits).
+        producer_extra_config={"transaction.timeout.ms": 10_000, "metadata.recovery.strategy": "none"},
         loglevel="WARNING",
     )
     counts = application.dataframe(application.topic("in", value_deserializer="bytes")).apply(count, stateful=True)
