@@ -229,12 +229,19 @@ def the_oldest_value_of_each_key_stays(patch: pytest.MonkeyPatch) -> None:
 
 def the_active_segment_is_compacted(patch: pytest.MonkeyPatch) -> None:
     """What is appended to it meanwhile is not in the segment that takes its place."""
-    prepare = Cleaning.__init__
+    prepare, exchange = Cleaning.__init__, PartitionLog.replace
 
     def eager(self: Cleaning, files: Any, log: PartitionLog, part: DirtyPart, *rest: Any, **options: Any) -> None:
         prepare(self, files, log, part._replace(end_offset=log.log_end_offset), *rest, **options)
         self._segments = list(log.segments)
 
+    def roll_and_exchange(self: PartitionLog, old: Any, new: Any) -> None:
+        # An exchange needs a segment behind the old ones.
+        if old[-1] is self.active:
+            self.roll(self.active.created_ms)
+        exchange(self, old, new)
+
+    patch.setattr(PartitionLog, "replace", roll_and_exchange)
     patch.setattr(Cleaning, "__init__", eager)
     patch.setattr(Cleaning, "_has_room", lambda self, cleaned, segment: False)
 
