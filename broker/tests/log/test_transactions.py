@@ -171,3 +171,14 @@ def test_a_snapshot_from_before_the_start_of_the_log_opens_no_transaction() -> N
     node.storage.write_atomically(old, content)
     node.open()
     assert node.log.last_stable_offset(3) == 3
+
+
+def test_an_unreplicated_marker_counts_after_a_restart_although_its_producer_has_expired() -> None:
+    node = Node()
+    node.write(7)
+    node.end(7, committed=True)
+    node.settle()
+    node.logs.expire_producers(1)
+    node.stop(high_watermark=1)
+    node.open()
+    assert (len(node.log.producers), node.log.last_stable_offset(1)) == (0, 0)

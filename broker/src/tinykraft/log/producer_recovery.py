@@ -104,7 +104,7 @@ def rebuild_aborted(storage: Storage, directory: str, segments: list[Segment], d
 def recall_unreplicated(storage: Storage, directory: str, segments: list[Segment], state: ProducerState, offset: int) -> None:
     """Let `state` count the transactions whose markers are at `offset` or after it, if its snapshot has hidden some."""
     seen_from = state.transactions.seen_from
-    if offset >= seen_from or not state.has_transactions:
+    if offset >= seen_from:
         return
     headers = (header for segment in _from(segments, offset) for _, header in _headers(segment, offset))
     if next((header.base_offset for header in headers if header.is_control), seen_from) >= seen_from:

@@ -148,7 +148,8 @@ class LogLoader:
         )
         self._removed |= removed
         self._check_aborted(loaded, trusted)
-        recall_unreplicated(storage, directory, segments, loaded.producers, self._high_watermark)
+        if loaded.aborted_checkpoint.is_kept:
+            recall_unreplicated(storage, directory, segments, loaded.producers, self._high_watermark)
 
     def _check_aborted(self, loaded: Loaded, trusted: list[Segment]) -> None:
         """Index anew those segments that were not checked, and for whose aborted transactions the checkpoint does not vouch."""
