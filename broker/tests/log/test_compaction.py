@@ -158,6 +158,9 @@ def test_a_marker_goes_some_time_after_the_records_of_its_transaction() -> None:
     # A follower that still has the record of the transaction copies the marker.
     _, copied = compacted([transactional(b"1", 0), bytes(marked)], now_ms=later)
     assert copied is not None and read_header(copied).delete_horizon_ms is None
+    # Nor does it go in the clean part while a batch of its transaction is left.
+    _, needed = compacted([transactional(b"1", 0), bytes(marked)], newest, later)
+    assert needed is not None and read_header(needed).records_count == 1
 
 
 def test_of_the_markers_of_a_producer_only_that_of_its_epoch_stays() -> None:
