@@ -1,12 +1,16 @@
 """kafka-features.sh and `tinykraft features` say the same, to our broker and to Apache Kafka, while the levels change."""
 
 import re
+import shutil
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
-from peers.apache_kafka import ApacheKafka
+from peers.apache_kafka import CLUSTER_ID, ApacheKafka, KafkaNode, tool
 from repeats import soak_after
+from tinykraft.cli import main as cli
 from tinykraft.testing import BrokerProcess
+from tinykraft.testing.ports import free_ports
 from waiting import wait_until
 
 from .conftest import Target
@@ -35,9 +39,9 @@ def said(target: Target, arguments: str, status: int = 0) -> list[str]:
     return lines(found[0])
 
 
-def wait_for(target: Target, feature: str, level: int) -> None:
+def wait_for(target: Target, feature: str, level: int | str) -> None:
     row = re.compile(rf"Feature: {feature} .* FinalizedVersionLevel: {level} ")
-    wait_until(lambda: any(map(row.match, output(ours("features", target, "describe")))), f"{feature} {level}")
+    wait_until(lambda: any(map(row.match, lines(ours("features", target, "describe").stdout))), f"{feature} {level}")
 
 
 def test_levels_go_down_and_up(own: Target) -> None:
@@ -81,3 +85,39 @@ def test_releases_and_dependencies(own: Target) -> None:
         assert said(own, f"version-mapping --release-version {release}")[0].endswith(f" ({release})")
     assert said(own, "version-mapping")[0] == "metadata.version=30 (4.3-IV0)"
     assert len(said(own, f"feature-dependencies --feature {ELR}=1 --feature metadata.version=7 --feature kraft.version=1")) == 4
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("by", ["tinykraft", "kafka-storage"])
+def test_both_brokers_begin_with_the_levels_that_either_tool_has_formatted(tmp_path: Path, by: str) -> None:
+    """Apache Kafka then reads what our controller has written at an early level, and raises it."""
+    settings = {"process.roles": "broker,controller", "controller.listener.names": "CONTROLLER", "node.id": "1"}
+    port, controller_port = free_ports(2)
+    controller = f"127.0.0.1:{controller_port}"
+    settings |= {
+        "controller.quorum.voters": f"1@{controller}",
+        "listeners": f"PLAINTEXT://127.0.0.1:{port},CONTROLLER://{controller}",
+    }
+    broker, kafka = BrokerProcess(settings, tmp_path, port=port), KafkaNode(tmp_path)
+    file, target = tmp_path / "server.properties", Target(by, broker.bootstrap_servers)
+    file.write_text("".join(f"{name}={value}\n" for name, value in broker.settings.items()))
+    arguments = ["format", "-t", CLUSTER_ID, "-c", str(file), "--release-version", "3.6", "--feature", "transaction.version=1"]
+    for first in ("Apache Kafka", "ours"):
+        shutil.rmtree(broker.data, ignore_errors=True)
+        assert (cli.main(arguments) if by == "tinykraft" else tool("storage", *arguments).returncode) == 0
+        if first == "ours":
+            with broker:
+                output(ours("topics", target, "--create", "--topic", "early"))
+                wait_for(target, "metadata.version", "3.6-IV2")
+                assert output(theirs("features", target, "upgrade", "--release-version", "3.8")) == [
+                    "metadata.version was upgraded to 20."
+                ]
+                assert "does not support this feature" in theirs("features", target, "upgrade", "--release-version", "4.3").stdout
+        kafka.start()
+        try:
+            wait_for(target, "metadata.version", "3.8-IV0" if first == "ours" else "3.6-IV2")
+            wait_for(target, "transaction.version", 1)
+            assert ("early" in output(ours("topics", target, "--list"))) == (first == "ours")
+            output(ours("features", target, "upgrade", "--metadata", "4.3"))
+        finally:
+            kafka.kill()

@@ -1,0 +1,133 @@
+"""Three brokers of an earlier commit are restarted on today's code one by one, under load, and one command raises the level."""
+
+import subprocess
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
+from pathlib import Path
+
+import pytest
+from crash import chaos_load
+from crash.chaos_check import settle
+from crash.chaos_load import TOPIC, Load
+from crash.stepwise import PARTITIONS, Librdkafka, visible
+from tinykraft.cli import main as cli
+from tinykraft.cli.cluster import Cluster as Connections
+from tinykraft.testing import Cluster
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
+from waiting import wait_until
+
+pytestmark = [pytest.mark.soak, pytest.mark.timeout(900)]
+ROOT = Path(__file__).resolve().parents[2]
+SOURCES = ("broker/src", "libs/wire/src")
+UPGRADE = ("features", "upgrade", "--feature", "transaction.version=2")
+ORDERS = "orders"
+Earlier = Callable[[], AbstractContextManager[None]]
+
+
+@pytest.fixture(params=["7c3e7dc", "fffcb6d"])
+def earlier(request: pytest.FixtureRequest, tmp_path: Path) -> Earlier:
+    """Brokers that are started within `earlier()` run the code of that commit."""
+    command = ["git", "archive", request.param, *SOURCES]
+    archive = subprocess.run(command, cwd=ROOT, capture_output=True, timeout=60, check=True).stdout
+    subprocess.run(["tar", "-x", "-C", tmp_path], input=archive, timeout=60, check=True)
+
+    @contextmanager
+    def code() -> Iterator[None]:
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("PYTHONPATH", ":".join(str(tmp_path / one) for one in SOURCES))
+            yield
+
+    return code
+
+
+@pytest.fixture
+def cluster(earlier: Earlier) -> Iterator[Cluster]:
+    made = Cluster(3)
+    with earlier():
+        made.__enter__()
+    try:
+        yield made
+    finally:
+        made.__exit__(None, None, None)
+
+
+@pytest.fixture
+def run(cluster: Cluster, capsys: pytest.CaptureFixture[str]) -> Callable[..., str]:
+    """What a command says, after its exit status."""
+
+    def run_command(command: str, *arguments: str, node_id: int = 1) -> str:
+        capsys.readouterr()
+        status = cli.main([command, "--bootstrap-server", cluster.brokers[node_id].bootstrap_servers, *arguments])
+        return " ".join(f"{status}: {''.join(capsys.readouterr())}".split())
+
+    return run_command
+
+
+def restart(cluster: Cluster, node_id: int) -> None:
+    cluster.restart(node_id)
+    cluster.wait_until_in_sync()
+
+
+def transact(cluster: Cluster, value: str, end: str) -> None:
+    producers = Librdkafka(cluster.bootstrap_servers)
+    producers.do("upgraded", "begin")
+    for index in range(PARTITIONS):
+        producers.do("upgraded", "send", ORDERS, index, value)
+    producers.do("upgraded", end)
+
+
+def test_a_rolling_restart_and_one_command(cluster: Cluster, run: Callable[..., str], earlier: Earlier) -> None:
+    for topic, partitions in ((TOPIC, chaos_load.PARTITIONS), (ORDERS, PARTITIONS)):
+        assert run("topics", "--create", "--topic", topic, "--partitions", str(partitions)).startswith("0: ")
+    assert "restart every node on this release first" in run(*UPGRADE)
+    load = Load(cluster.bootstrap_servers)
+    load.start()
+    try:
+        wait_until(lambda: min(load.committed) > 0, "clients write, and the group commits")
+        first, *others = sorted(cluster.ids, key=cluster.controller_id().__eq__)
+        restart(cluster, first)
+        assert run(*UPGRADE, node_id=first).startswith("1: Could not upgrade transaction.version to 2. ")
+        with Connections(cluster.brokers[first].bootstrap_servers, "early") as connections:
+            request = FindCoordinatorRequest(key_type=1, coordinator_keys=["early"])
+            (found,) = connections.any().ask(request, FindCoordinatorResponse).coordinators
+        assert found.error_code == ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+        assert "has no transactions" in cluster.brokers[first].log_path.read_text()
+        for node_id in others:
+            restart(cluster, node_id)
+        assert "transaction.version SupportedMinVersion: 0 SupportedMaxVersion: 2 FinalizedVersionLevel: 0 " in run(
+            "features", "describe"
+        )
+
+        # There and back: no transaction has been used yet.
+        wait_until(lambda: run(*UPGRADE) == "0: transaction.version was upgraded to 2.", "all controllers have registered")
+        assert run("features", "disable", "--feature", "transaction.version") == "0: transaction.version was disabled."
+        with earlier():
+            restart(cluster, first)
+        assert f"Broker {first} does not support this feature." in run(*UPGRADE, node_id=others[0])
+        restart(cluster, first)
+
+        transact(cluster, "at level 0", "commit")
+        wait_until(lambda: run(*UPGRADE) == "0: transaction.version was upgraded to 2.", "all controllers have registered")
+        transact(cluster, "aborted", "abort")
+        transact(cluster, "at level 2", "commit")
+        expected = [["at level 0", "at level 2"]] * PARTITIONS
+        wait_until(lambda: visible(cluster.bootstrap_servers, ORDERS) == expected, "the committed records")
+        settle(cluster, load)
+    finally:
+        load.end()
+
+
+def test_a_voter_of_the_earlier_release_joins_a_new_cluster(earlier: Earlier, capsys: pytest.CaptureFixture[str]) -> None:
+    cluster = Cluster(3)
+    try:
+        cluster.start(1, 2)
+        with earlier():
+            cluster.start(3)
+        assert (
+            cli.main(["features", "--bootstrap-server", cluster.brokers[cluster.controller_id()].bootstrap_servers, "describe"])
+            == 0
+        )
+        assert "SupportedMaxVersion: 2 FinalizedVersionLevel: 0 " in " ".join(capsys.readouterr().out.split())
+    finally:
+        cluster.__exit__(None, None, None)
