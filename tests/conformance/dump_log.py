@@ -207,7 +207,8 @@ def overlap_problems(segments: Sequence[tuple[Path, list[Batch]]]) -> Iterator[s
 def epoch_problems(directory: Path, batches: Sequence[Batch]) -> Iterator[str]:
     """`leader-epoch-checkpoint`: well-formed, ascending, and the epoch of every batch is the one it gives."""
     path = directory / "leader-epoch-checkpoint"
-    if not path.exists():
+    # Apache Kafka creates it empty, and leaves it so on a follower that has no record.
+    if not path.exists() or not (batches or path.stat().st_size):
         if batches:
             yield f"{path}: it is missing"
         return

@@ -1,5 +1,7 @@
 """What the crash tests share: the jars of Apache Kafka, whose dump-log judges the directories."""
 
+import gc
+
 import pytest
 from peers.fixtures import jars  # noqa: F401 - the fixture kafka_jars
 
@@ -7,3 +9,8 @@ from peers.fixtures import jars  # noqa: F401 - the fixture kafka_jars
 def pytest_configure(config: pytest.Config) -> None:
     # kafka-python leaves sockets whose connection was refused to the garbage collector, here and at the end of the session.
     config.addinivalue_line("filterwarnings", r"ignore:unclosed <socket\.socket .*laddr=\('0\.0\.0\.0':ResourceWarning")
+
+
+def pytest_sessionfinish() -> None:
+    # pytest's own last collection comes when that filter has ended.
+    gc.collect()
