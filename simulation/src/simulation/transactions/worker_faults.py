@@ -73,4 +73,5 @@ class WorkerFaults:
             self._later(REACHED_MS, worker.kill)
         elif fault == "worker-is-replaced":
             self._later(REACHED_MS, lambda: self._application.replace(number))
-        self._later((REACHED_MS[1], 2 * TIMEOUT_MS), lambda: setattr(worker, "stops_at", None))
+        # Also after the last fault: a run may need more commits.
+        self._simulation.later(self._rng.randint(REACHED_MS[1], 2 * TIMEOUT_MS), lambda: setattr(worker, "stops_at", None))
