@@ -215,6 +215,7 @@ PARTS_AT_START = {
     "tinykraft.server.connection_quotas",
     "tinykraft.server.fetch_sessions",
     "tinykraft.server.frames",
+    "tinykraft.server.lately_fenced",
     "tinykraft.server.local",
     "tinykraft.server.metrics_listener",
     "tinykraft.server.missing",
