@@ -120,7 +120,8 @@ def survive(command: Sequence[str], faults: Sequence[Fault], directory: Path) ->
                 print(*(f"worker {number}: {application.workers.log_tail(number)}" for number in range(WORKERS)), sep="\n")
                 raise
         cluster.wait_until_in_sync()
-    assert directory_problems(cluster) == []
+    # Kafka Streams deletes what it has read of a repartition topic, and each replica removes those segments in its own time.
+    assert [problem for problem in directory_problems(cluster) if "-repartition-" not in problem] == []
     indexes = [aborted_transactions(cluster.brokers[one].data) for one in cluster.ids]
     assert indexes == [indexes[0]] * len(indexes)
     return cluster
