@@ -28,8 +28,8 @@ class Calm:
         # Since when all machines are well, and the epoch of the quorum when the network was first seen in order again.
         self._well_since_ms = 0
         self._healed_in: int | None = None
-        # The epochs of brokers that were unfenced at the last check.
-        self._alive: dict[int, int] = {}
+        # Each broker's epoch at the last check, and how often it had been fenced: a fence may be over before the next.
+        self._seen: dict[int, tuple[int, int]] = {}
 
     def look(self) -> None:
         """InvariantBroken when a broker was fenced without a reason."""
@@ -43,9 +43,9 @@ class Calm:
         elif self._healed_in is None:
             self._healed_in = self._view.quorum_epoch
         for node_id, broker in self._view.brokers.items():
-            if not broker.fenced:
-                self._alive[node_id] = broker.epoch
-            elif self._alive.pop(node_id, None) == broker.epoch and not self._is_excused(broker, now):
+            epoch, times_fenced = self._seen.get(node_id, (None, 0))
+            self._seen[node_id] = broker.epoch, broker.times_fenced
+            if epoch == broker.epoch and times_fenced < broker.times_fenced and not self._is_excused(broker, now):
                 raise broken(f"broker {node_id} was fenced, though it was alive and reachable for {now - self._since_ms} ms")
 
     def _is_excused(self, broker: BrokerView, now_ms: int) -> bool:

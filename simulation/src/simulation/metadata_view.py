@@ -51,6 +51,7 @@ class BrokerView:
     leaving: bool = False
     # The epoch of the quorum in which it was fenced last.
     fenced_in: int = 0
+    times_fenced: int = 0
 
 
 @dataclass
@@ -107,6 +108,7 @@ class MetadataView:
         if record.fenced == FENCED and not known.fenced:
             self.occurred["broker fenced"] += 1
             self.fenced.append(record.broker_id)
+            known.times_fenced += 1
         known.fenced = {FENCED: True, UNFENCED: False}.get(record.fenced, known.fenced)
         known.leaving = known.leaving or record.in_controlled_shutdown == 1
 
