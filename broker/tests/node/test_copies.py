@@ -76,6 +76,12 @@ def test_a_copy_does_not_join_the_quorum_of_the_original(machines: Machines, quo
         copy.start()
 
 
+def test_a_copy_is_known_after_a_power_cut(machines: Machines) -> None:
+    machines[2].kill("torn")
+    with pytest.raises(DirectoryError, match="is a copy of"):
+        copy_of(machines, (2,), voters(b=IDS))[2].start()
+
+
 def test_a_backup_is_restored_in_the_place_of_its_node(machines: Machines) -> None:
     machines[2].kill()
     restored = copy_of(machines, (2,), voters(b=IDS))[2]

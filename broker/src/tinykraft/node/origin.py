@@ -51,7 +51,7 @@ def check_origin(config: BrokerConfig, storage: Storage) -> None:
                 f"To run a copy, name only copies in controller.quorum.voters. If the node has moved here for good, remove {path}"
             )
     try:
-        storage.write_atomically(path, json.dumps(asdict(now)).encode(), durable=False)
+        storage.write_atomically(path, json.dumps(asdict(now)).encode())
     except OSError as error:
         # A broker starts on a full disk, too.
         log.warning("failed to write %s: %s", path, error)
@@ -74,7 +74,7 @@ def _address(host: str, port: int) -> str:
 
 
 def _read(storage: Storage, path: str) -> Origin | None:
-    """None when there is no file, or a power cut has torn it."""
+    """None when there is no file, or it is damaged."""
     try:
         found = json.loads(storage.read(path))
         return Origin(found["directory"], found["formatted_ms"], [*map(str, found["own"])], [*map(str, found["others"])])
