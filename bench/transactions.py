@@ -4,6 +4,7 @@ librdkafka speaks the older protocol, and the Java client (Commits.java) version
 """
 
 import os
+import statistics
 import threading
 import time
 from collections import defaultdict
@@ -27,6 +28,7 @@ from measurements import (
     percentile,
     read_all,
 )
+from memory import resident_free_memory
 from peers.java import compiled, run_program
 from table import Figures
 from tinykraft.cli.cluster import Cluster as Connections
@@ -39,7 +41,7 @@ JAVA_SOURCE = Path(__file__).with_name("Commits.java")
 RECORDS, RECORD_BYTES = 100, 100
 # Of the transactions that are written to be read.
 LARGE_RECORDS, LARGE_RECORD_BYTES = 1000, 1000
-ABORT_EVERY = 10
+ABORT_EVERY, READINGS = 10, 5
 # The first transactions of a producer open its connections.
 UNCOUNTED_SECONDS = 1.0
 WARM_UP_PRODUCERS, WARM_UP_SECONDS = 8, 15.0
@@ -143,9 +145,12 @@ def read_committed(broker: Broker, topic: str, total_bytes: int) -> Figures:
         for number in range(total_bytes // (LARGE_RECORDS * LARGE_RECORD_BYTES)):
             committer.write(LARGE_RECORDS, value, commit=not aborts or number % ABORT_EVERY != 0)
         records = LARGE_RECORDS * len(committer.commits)
-        # The first reading warms the broker up for the second.
+        # The first reading warms the broker up for the others.
         _read_committed(broker, own, records)
-        figures[name] = records * LARGE_RECORD_BYTES / 1e6 / _read_committed(broker, own, records)
+        # Most of the time goes to the client's first use of its memory.
+        with resident_free_memory(2 * total_bytes):
+            seconds = statistics.median(_read_committed(broker, own, records) for _ in range(READINGS))
+        figures[name] = records * LARGE_RECORD_BYTES / 1e6 / seconds
         delete_topic(broker, own)
     return figures
 
