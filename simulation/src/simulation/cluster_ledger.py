@@ -15,11 +15,10 @@ from uuid import UUID
 
 from tinykraft.coordinator.runtime import partition_of
 from tinykraft.storage.simulated import CrashMode
-from tinykraft_wire.record.records import Record
 
 from simulation.audit import Audit
 from simulation.disk_view import OFFSETS_TOPIC, Key
-from simulation.ledger import NO_EPOCH, NO_OFFSET, Commits, InvariantBroken, Ledger, Topic, broken
+from simulation.ledger import NO_OFFSET, Commits, InvariantBroken, Ledger, Topic, broken
 from simulation.replicas import COMPACTED
 from simulation.world import Host
 
@@ -33,12 +32,11 @@ class ClusterLedger(Ledger):
     def __init__(self, note: Callable[[str, str], None], audit: Audit, offsets_partitions: int) -> None:
         super().__init__(note)
         self.audit = audit
-        self.answers_lag = True
+        self.answers_lag = self.new_leaders_catch_up = True
         # Whether retention is limited: then records missing at the start of a log are not lost.
         self.expires = False
         self._offsets_partitions = offsets_partitions
         self._leaders: dict[tuple[UUID, int, int], int] = {}
-        self._high_watermarks: dict[tuple[UUID, int, int], int] = {}
         # The offsets of the records of idempotent producers, by partition.
         self._places: dict[Key, dict[bytes, int]] = {}
         self._requested_partitions: dict[str, set[int]] = {}
@@ -86,25 +84,6 @@ class ClusterLedger(Ledger):
         partition.acknowledged.discard(offset)
         partition.reused.add(offset)
         self.audit.committed.get(key, {}).pop(offset, None)
-
-    def high_watermark(self, topic_id: UUID, index: int, epoch: int = NO_EPOCH) -> int:
-        return self._high_watermarks.get((topic_id, index, epoch), 0) if epoch != NO_EPOCH else 0
-
-    def fetched(
-        self,
-        group: str,
-        topic_id: UUID,
-        index: int,
-        records: Iterable[Record],
-        *,
-        high_watermark: int,
-        floor: int,
-        epoch: int = NO_EPOCH,
-    ) -> None:
-        known = (topic_id, index, epoch)
-        if epoch != NO_EPOCH:
-            self._high_watermarks[known] = max(self._high_watermarks.get(known, 0), high_watermark)
-        super().fetched(group, topic_id, index, records, high_watermark=high_watermark, floor=floor, epoch=epoch)
 
     def place_of(self, topic_id: UUID, index: int, value: bytes) -> int | None:
         self.audit.look()

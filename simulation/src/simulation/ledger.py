@@ -110,6 +110,9 @@ class Ledger:
     idempotent: set[str] = field(default_factory=set)
     # Whether a broker may answer with outdated metadata, because other brokers decide.
     answers_lag: bool = False
+    # Whether a new leader may begin with a lower high watermark, since it waits for followers or for an fsync.
+    new_leaders_catch_up: bool = False
+    high_watermarks_by_epoch: dict[tuple[UUID, int, int], int] = field(default_factory=dict)
     # Whether a machine died, and its broker has not been ready since.
     machine_died: bool = False
     machine_deaths: int = 0
@@ -143,6 +146,8 @@ class Ledger:
 
     def high_watermark(self, topic_id: UUID, index: int, epoch: int = NO_EPOCH) -> int:
         """The highest that consumers have seen: responses to later fetches from the leader must not show less."""
+        if self.new_leaders_catch_up:
+            return self.high_watermarks_by_epoch.get((topic_id, index, epoch), 0)
         return self.partition(topic_id, index).high_watermark
 
     def fetched(
@@ -161,6 +166,9 @@ class Ledger:
         if high_watermark < floor:
             raise broken(f"{where}: the high watermark went back from {floor} to {high_watermark}")
         partition.high_watermark = max(partition.high_watermark, high_watermark)
+        if epoch != NO_EPOCH:
+            known = (topic_id, index, epoch)
+            self.high_watermarks_by_epoch[known] = max(self.high_watermarks_by_epoch.get(known, 0), high_watermark)
         done = self.processed.setdefault(group, {}).setdefault((topic_id, index), set())
         for record in records:
             if record.offset >= high_watermark:

@@ -52,6 +52,7 @@ class TransactionsAlone(Alone):
 
     def __init__(self, simulation: Simulation, kind: str) -> None:
         super().__init__(simulation, kind, SETTINGS | FLUSHED)
+        self.ledger.new_leaders_catch_up = True
 
 
 def house_of(simulation: Simulation, kind: str) -> Cluster | Alone:
