@@ -56,9 +56,18 @@ class WithoutHints(ast.NodeTransformer):
         return self.generic_visit(node)
 
 
+def without_columns(tree: ast.Module) -> ast.Module:
+    """A traceback needs columns only to underline a source, which the page has not. They compress badly."""
+    for node in ast.walk(tree):
+        if hasattr(node, "col_offset"):
+            vars(node).update(col_offset=-1, end_col_offset=-1, end_lineno=vars(node)["lineno"])
+    return tree
+
+
 def compiled(name: str, source: bytes) -> bytes:
     """With a hash that nobody checks in the place of a time: the same source gives the same bytes."""
-    code = compile(WithoutHints().visit(ast.parse(source, name)), name, "exec", dont_inherit=True, optimize=2)
+    tree = without_columns(WithoutHints().visit(ast.parse(source, name)))
+    code = compile(tree, name, "exec", dont_inherit=True, optimize=2)
     return bytes(_code_to_hash_pyc(code, b"\0" * 8, False))
 
 
