@@ -27,6 +27,7 @@ from tinykraft.config import BrokerConfig
 from tinykraft.log.file_slice import FileSlice
 from tinykraft.metrics import RequestFigures
 from tinykraft.network.port import Network
+from tinykraft.principal import ANONYMOUS
 from tinykraft.server import frames, requests
 from tinykraft.server.api_table import NODES
 from tinykraft.server.frames import FrameReader
@@ -73,6 +74,8 @@ class Connection(asyncio.BufferedProtocol):
         self._listener_kind = listener_kind
         self._transport: asyncio.Transport | None = None
         self.client_host = "?"
+        # Until a TLS handshake or a login has proven another.
+        self.principal = ANONYMOUS
         self._frames = FrameReader(
             acceptor.scratch, acceptor.budget, acceptor.clock, acceptor.config.socket_request_max_bytes, self._throttle
         )
@@ -233,7 +236,9 @@ class Connection(asyncio.BufferedProtocol):
                 return
             self._answer(slot, parts)
 
-        context = RequestContext(version, client_id, self.client_host, self.listener_name, respond, is_peer=self._peer_found)
+        context = RequestContext(
+            version, client_id, self.client_host, self.listener_name, respond, is_peer=self._peer_found, principal=self.principal
+        )
         if api.listeners == NODES or counted_as == FETCH_FOLLOWER:
             self._is_node = True
         slot = Slot(api.key, self._acceptor.requests[counted_as], len(frame), arrived_ms, queued_ms)

@@ -18,6 +18,7 @@ from tinykraft.group.manager import GroupManager
 from tinykraft.log.log_manager import LogManager
 from tinykraft.metadata.image import BrokerImage, EndpointImage, PartitionImage
 from tinykraft.metadata.publisher import MetadataPublisher
+from tinykraft.principal import ANONYMOUS, Principal
 from tinykraft.raft.driver import RaftDriver
 from tinykraft.replication.manager import ReplicaManager
 from tinykraft.server.fetch_sessions import FetchSessions
@@ -132,6 +133,7 @@ class RequestContext:
     is_peer: Callable[[int], None] = lambda node_id: None
     # Set by a handler whose steps hold decompressed records: they wait for one of the `decoders`.
     decodes: bool = False
+    principal: Principal = ANONYMOUS
 
 
 class Deferred:
