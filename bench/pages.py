@@ -3,9 +3,13 @@
 CPU time is that of the process that serves a page, as a multiple of the cost of its own /livez in the same round, which is what
 Django and the web server need for any response. So figures of two machines are comparable, and other programs may run meanwhile.
 Memory is the proportional set size: a memory page that several processes share counts once in the sum.
+
+Each file `pages_NAME.py` beside this one adds rows, and `--only NAME` runs it alone. It has `BOUNDS`, and one or both of
+`measure(board, rounds)`, on the seeded board, and `measure_alone(rounds)`, when that is down. Both return a list of figures.
 """
 
 import argparse
+import importlib
 import statistics
 import subprocess
 import sys
@@ -13,6 +17,7 @@ import tempfile
 import time
 from dataclasses import dataclass
 from pathlib import Path
+from types import ModuleType
 
 import document
 import requests
@@ -210,11 +215,21 @@ def report(title: str, explanation: str, made: list[tuple[str, ...]], *, write: 
         document.write_section(title, explanation, document.circumstances() + ".", document.table(HEADER, made, numbers=1))
 
 
+def parts() -> dict[str, ModuleType]:
+    """The files that add rows, by name. They are imported late, so that they can use what is here."""
+    paths = sorted(Path(__file__).parent.glob("pages_*.py"))
+    return {path.stem.removeprefix("pages_"): importlib.import_module(path.stem) for path in paths}
+
+
 def main(argv: list[str]) -> int:
     parser = argparse.ArgumentParser(prog="./board bench pages", description="Measure what the board's pages and upkeep cost.")
     parser.add_argument("--rounds", type=int, default=ROUNDS, help=f"of {REQUESTS} requests for each page (default {ROUNDS})")
     parser.add_argument("--starts", type=int, default=STARTS, help=f"with and without web (default {STARTS})")
-    parser.add_argument("--only", choices=("reading", "upkeep"), help="upkeep: backup, restore, republish, purge and verify")
+    parser.add_argument(
+        "--only",
+        choices=("reading", "upkeep", *parts()),
+        help="upkeep: backup, restore, republish, purge and verify; the others are parts of reading, and are only printed",
+    )
     parser.add_argument(
         "--posts", type=int, nargs=2, default=upkeep.SIZES, metavar="N", help="the two sizes for upkeep (default %(default)s)"
     )
@@ -222,8 +237,13 @@ def main(argv: list[str]) -> int:
     options = parser.parse_args(argv)
     if not 0 < options.posts[0] < options.posts[1]:
         parser.error("argument --posts: a smaller and a larger number above 0 are needed")
+    if options.only in parts():
+        part = parts()[options.only]
+        report(TITLE, EXPLANATION, rows(one_part(part, options.rounds), part.BOUNDS), write=False)
+        return 0
     if options.only != "upkeep":
-        report(TITLE, EXPLANATION, rows(reading(options), BOUNDS), write=not options.no_write)
+        bounds = BOUNDS | {name: bound for part in parts().values() for name, bound in part.BOUNDS.items()}
+        report(TITLE, EXPLANATION, rows(reading(options), bounds), write=not options.no_write)
     if options.only != "reading":
         explanation = f"{upkeep.EXPLANATION} The sizes are {options.posts[0]:,} and {options.posts[1]:,} posts."
         report(upkeep.TITLE, explanation, rows([upkeep.measure(options.posts)], upkeep.BOUNDS), write=not options.no_write)
@@ -238,6 +258,19 @@ def reading(options: argparse.Namespace) -> list[Figures]:
             board.must("seed")
             console.print("reading")
             found = [*costs(board, options.rounds), round_trips(board), sent_again(board), likes_seen(board), memory(board)]
+            for part in parts().values():
+                found += part.measure(board, options.rounds) if hasattr(part, "measure") else []
         console.print("starting it again, with and without web")
         found += starts(board, options.starts)
+    for part in parts().values():
+        found += part.measure_alone(options.rounds) if hasattr(part, "measure_alone") else []
     return found
+
+
+def one_part(part: ModuleType, rounds: int) -> list[Figures]:
+    found: list[Figures] = []
+    if hasattr(part, "measure"):
+        with tempfile.TemporaryDirectory(prefix="board-bench-") as directory, embedded_board(Path(directory)) as board:
+            board.must("seed")
+            found += part.measure(board, rounds)
+    return found + (part.measure_alone(rounds) if hasattr(part, "measure_alone") else [])
