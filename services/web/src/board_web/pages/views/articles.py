@@ -81,10 +81,10 @@ def write(request: HttpRequest, user: User, slug: str) -> HttpResponse:
         else:
             OwnWrites(request.session).wrote(article)
             return see_other(f"/a/{article['id']}")
-    return form_page(request, "pages/write.html", form, board=shown, preview=_preview(request, form))
+    return form_page(request, "pages/write.html", form, board=shown, preview=preview_of(request, form))
 
 
-def _preview(request: HttpRequest, form: Form) -> str | None:
+def preview_of(request: HttpRequest, form: Form) -> str | None:
     """The text to show as it would look, when that is what the button said and the text is within its limits."""
     return form.cleaned_data.get("content") if PREVIEW in request.POST else None
 
@@ -115,7 +115,7 @@ def edit(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
                 if newer is not None:
                     form = EditForm(form.cleaned_data | {"version": newer["version"]})
                 form.add_refusal(refusal)
-    return form_page(request, "pages/edit.html", form, article_id=article_id, newer=newer, preview=_preview(request, form))
+    return form_page(request, "pages/edit.html", form, article_id=article_id, newer=newer, preview=preview_of(request, form))
 
 
 @require_http_methods(["GET", "HEAD", "POST"])

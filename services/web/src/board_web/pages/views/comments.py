@@ -19,7 +19,7 @@ from board_web.pages.forms import CommentEditForm, CommentForm, ReasonForm
 from board_web.pages.own_writes import OwnWrites
 from board_web.pages.upstream import Refused
 from board_web.pages.views.answers import form_page, see_other
-from board_web.pages.views.articles import COMMENTS
+from board_web.pages.views.articles import COMMENTS, PREVIEW, preview_of
 from board_web.pages.views.errors import HIDDEN, is_about_the_post
 from board_web.pages.views.signed_in import signed_in, user_of
 
@@ -97,7 +97,7 @@ def write(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
     if request.method != "POST":
         return see_other(f"/a/{article_id}#comments")
     form, parent_id = CommentForm(request.POST), request.POST.get("parent_id") or None
-    if form.is_valid():
+    if form.is_valid() and PREVIEW not in request.POST:
         content, key = form.cleaned_data["content"], form.cleaned_data["key"]
         key = OwnWrites(request.session).comment_key([article_id, parent_id, content], key)
         _require_article(article_id, user)
@@ -113,7 +113,9 @@ def write(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
                 form.add_refusal(error)
         else:
             return see_other(f"/c/{comment['id']}")
-    return form_page(request, "pages/reply.html", form, parent_id=parent_id, article_id=article_id)
+    return form_page(
+        request, "pages/reply.html", form, parent_id=parent_id, article_id=article_id, preview=preview_of(request, form)
+    )
 
 
 def _require_article(article_id: int, user: User) -> None:
@@ -152,7 +154,7 @@ def edit(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
         form = CommentEditForm(initial=comment)
     else:
         form = CommentEditForm(request.POST)
-        if form.is_valid():
+        if form.is_valid() and PREVIEW not in request.POST:
             try:
                 board.comment_edit(user, comment_id, **form.cleaned_data)
                 OwnWrites(request.session).comment_edited()
@@ -166,7 +168,9 @@ def edit(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
                 if newer is not None:
                     form = CommentEditForm(form.cleaned_data | {"version": newer["version"]})
                 form.add_refusal(refusal)
-    return form_page(request, "pages/edit_comment.html", form, comment_id=comment_id, newer=newer)
+    return form_page(
+        request, "pages/edit_comment.html", form, comment_id=comment_id, newer=newer, preview=preview_of(request, form)
+    )
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
