@@ -105,8 +105,8 @@ def test_a_segment_rolls_after_hours(given: dict[str, str], expected: int) -> No
         ({"listeners": "PLAINTEXT://:65536,CONTROLLER://:9093"}, r"^listeners=PLAINTEXT://:65536 is not of the form"),
         ({"listeners": "PLAINTEXT://host,CONTROLLER://:9093"}, r"^listeners=PLAINTEXT://host is not of the form"),
         (
-            {"listener_security_protocol_map": "PLAINTEXT:SSL,CONTROLLER:PLAINTEXT"},
-            r"^listener\.security\.protocol\.map=PLAINTEXT:SSL is not supported yet: PLAINTEXT is the only protocol",
+            {"listener_security_protocol_map": "PLAINTEXT:TLS,CONTROLLER:PLAINTEXT"},
+            r"^listener\.security\.protocol\.map=PLAINTEXT:TLS is not allowed: it takes PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL",
         ),
         (
             {"listener_security_protocol_map": "PLAINTEXT:PLAINTEXT"},
@@ -177,7 +177,7 @@ def test_what_tunes_only_apache_kafka_is_accepted_and_told() -> None:
     ]
 
 
-@pytest.mark.parametrize("name", ["authorizer.class.name", "ssl.keystore.location", "create.topic.policy.class.name"])
+@pytest.mark.parametrize("name", ["authorizer.class.name", "ssl.engine.factory.class", "create.topic.policy.class.name"])
 def test_what_somebody_relies_on_is_refused(name: str) -> None:
     with pytest.raises(ConfigError, match=rf"^{re.escape(name)} is not a setting of this broker"):
         BrokerConfig(SHIPPED | {name: "1"})

@@ -109,11 +109,13 @@ def test_every_setting_is_sound(setting: object) -> None:
     from tinykraft.config.setting import Setting
 
     assert isinstance(setting, Setting)
-    assert setting.type in {"boolean", "int", "long", "double", "string", "list"}
+    assert setting.type in {"boolean", "int", "long", "double", "string", "list", "password"}
     assert setting.doc.endswith(".")
     assert re.fullmatch(r"[a-z]+(\.[a-z0-9]+)*", setting.name)
     if setting.default is None:
         assert BY_NAME[setting.coarser].unit_ms >= setting.unit_ms
+    elif setting.type == "password":
+        assert setting.parse("") == setting.default
     elif setting.name != "node.id":  # it has no default
         assert setting.parse(setting.render(setting.default)) == setting.default
 

@@ -89,7 +89,7 @@ def test_what_kafka_4_ignores_in_an_older_file_is_ignored_and_named() -> None:
 
 
 def test_a_listener_named_after_a_protocol_has_that_protocol() -> None:
-    with pytest.raises(ConfigError, match="SSL:SSL is not supported yet"):
+    with pytest.raises(ConfigError, match=r"CONTROLLER has no security protocol: .*map=SSL:SSL,CONTROLLER:SSL$"):
         BrokerConfig(SHIPPED | {"listeners": "SSL://:9092,CONTROLLER://:9093"})
 
 

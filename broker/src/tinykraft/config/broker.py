@@ -11,13 +11,16 @@ from typing import Any
 
 from tinykraft.config.definitions import BROKER_SETTINGS, BY_NAME, TOPIC_ONLY, TOPIC_SETTINGS, find, parse_topic
 from tinykraft.config.later import DYNAMIC_TUNING, TUNING, can_do_without, is_ignored_by_kafka
+from tinykraft.config.listeners import PROTOCOL_MAP, find_override, is_override_of, override_name, security_protocols
+from tinykraft.config.security import SecurityProtocol
 from tinykraft.config.setting import ConfigError, Setting, shown
 from tinykraft.config.sources import BOOTSTRAP_SERVERS, SHIPPED
 
 log = logging.getLogger("tinykraft.config")
 WARNINGS_MAX = 1000
-PLAINTEXT = "PLAINTEXT"
-PROTOCOLS = (PLAINTEXT, "SSL", "SASL_PLAINTEXT", "SASL_SSL")
+# Aliases for programs that import them from here.
+PLAINTEXT, PROTOCOLS = SecurityProtocol.PLAINTEXT, tuple(SecurityProtocol)
+INTER_BROKER_PROTOCOL = "security.inter.broker.protocol"
 PATHS = ("log.dirs", "log.dir", "metadata.log.dir")
 # What a shell would have made something else of, and how to write it instead.
 NOT_EXPANDED = (
@@ -102,8 +105,9 @@ class BrokerConfig:
         self.given: dict[str, Any] = {}
         for name, text in settings.items():
             if name not in self._done_without and name not in self._ignored:
-                self.given[name] = _find(name, text).parse(text)
-        values = {setting.name: self._value_of(setting) for setting in (*BROKER_SETTINGS, *TOPIC_ONLY)}
+                setting = _find(name, text)
+                self.given[setting.name] = setting.parse(text)
+        values = self.given | {setting.name: self._value_of(setting) for setting in (*BROKER_SETTINGS, *TOPIC_ONLY)}
         if values["queued.max.request.bytes"] <= 0:
             # In Kafka that is no bound; here everything has one.
             values["queued.max.request.bytes"] = BY_NAME["queued.max.request.bytes"].default
@@ -125,20 +129,20 @@ class BrokerConfig:
         """A copy with the values that were set at run time."""
         values = dict(self._values)
         for name, text in dynamic.items():
-            setting = BY_NAME.get(name) or DYNAMIC_TUNING.get(name)
+            setting = BY_NAME.get(name) or DYNAMIC_TUNING.get(name) or find_override(name)
             if setting is None or not setting.dynamic:
                 _warn_once(f"{name} cannot be changed at run time")
             elif setting.without_effect:
                 _warn_once(f"{name}: {setting.without_effect}")
-            else:
-                values[name] = _read(setting.parse_change, text, values[name])
+            elif (value := _read(setting.parse_change, text, None)) is not None:
+                values[setting.name] = value
         changed = copy.copy(self)
         changed._take(values)
         return changed
 
     def given_text(self, name: str) -> str | None:
         """The value that a setting was given at the start, also one that has no effect."""
-        return BY_NAME[name].render(self.given[name]) if name in self.given else self._done_without.get(name)
+        return _find(name, "").render(self.given[name]) if name in self.given else self._done_without.get(name)
 
     def _value_of(self, setting: Setting) -> Any:
         """The given value, in this unit or a larger one, or the default. A negative value means no limit, in any unit."""
@@ -152,8 +156,10 @@ class BrokerConfig:
         """Settings that were given but have no effect, with the reason; without those in Kafka's shipped files."""
         found = []
         for name, value in self.given.items():
-            setting = BY_NAME[name]
-            if setting.without_effect and setting.render(value) not in (setting.render(setting.default), SHIPPED.get(name)):
+            setting = _find(name, "")
+            if name not in BY_NAME and not any(is_override_of(name, listener) for listener in self._protocols):
+                found.append(f"{name} has no effect: the listeners are {', '.join(self._protocols).lower()}")
+            elif setting.without_effect and setting.render(value) not in (setting.render(setting.default), SHIPPED.get(name)):
                 found.append(f"{name}={setting.render(value)} has no effect: {setting.without_effect}")
         if tuning := sorted(TUNING.intersection(self._done_without)):
             found.append(f"these settings have no effect, as only Apache Kafka has their features: {', '.join(tuning)}")
@@ -169,6 +175,16 @@ class BrokerConfig:
     def value(self, name: str) -> Any:
         """The typed value of the setting with Kafka's name; the most common are attributes as well."""
         return self._values[name]
+
+    def listener_value(self, listener: str, name: str, mechanism: str = "") -> Any:
+        """As `value`, unless `listener.name.…` overrides it for this listener, or for this SASL mechanism of it."""
+        for key in (override_name(listener, name, mechanism), override_name(listener, name)):
+            if key in self._values:
+                return self._values[key]
+        return self._values[name]
+
+    def security_protocol(self, listener: str) -> SecurityProtocol:
+        return self._protocols[listener]
 
     def _check(self) -> None:
         if self.node_id < 0:
@@ -195,7 +211,8 @@ class BrokerConfig:
                 f"listeners={_listed(self.value('listeners'))} is not allowed: each listener needs a name of its own"
             )
         self._check_advertised(names)
-        self._check_protocols(names)
+        self._protocols = security_protocols(self.value(PROTOCOL_MAP), names)
+        self._check_protocols()
 
     def _check_metadata_directory(self) -> None:
         directory = self.value("metadata.log.dir")
@@ -213,19 +230,19 @@ class BrokerConfig:
             if endpoint.host in ("0.0.0.0", "::"):
                 raise ConfigError(f"advertised.listeners={text} is not allowed: it takes an address that clients can reach")
 
-    def _check_protocols(self, names: list[str]) -> None:
-        """Check only the configured listeners: Kafka's shipped file maps more."""
-        pairs = self.value("listener.security.protocol.map")
-        protocols = {
-            name.strip().upper(): protocol.strip().upper() for name, _, protocol in (pair.partition(":") for pair in pairs)
-        }
-        for name in names:
-            if protocols and name not in protocols:
-                raise ConfigError(f"listener.security.protocol.map={_listed(pairs)} is not allowed: it lacks the listener {name}")
-            protocol = protocols.get(name, name if name in PROTOCOLS else PLAINTEXT)
-            if protocol != PLAINTEXT:
-                pair = f"{name}:{protocol}"
-                raise ConfigError(f"listener.security.protocol.map={pair} is not supported yet: {PLAINTEXT} is the only protocol")
+    def _check_protocols(self) -> None:
+        for listener, protocol in self._protocols.items():
+            if protocol.uses_tls or protocol.uses_sasl:
+                raise ConfigError(f"{PROTOCOL_MAP}={listener}:{protocol} is not supported yet")
+        name, names = self.inter_broker_listener_name, [endpoint.name for endpoint in self.broker_listeners]
+        if name not in names and set(self._protocols.values()) != {PLAINTEXT}:
+            raise ConfigError(f"inter.broker.listener.name={name} is not allowed: it takes one of {', '.join(names)}")
+        wanted, protocol = self.given.get(INTER_BROKER_PROTOCOL), self._protocols.get(name, PLAINTEXT)
+        if wanted not in (None, protocol):
+            raise ConfigError(
+                f"{INTER_BROKER_PROTOCOL}={wanted} is not allowed: the listener between brokers, {name}, has {protocol}; "
+                f"add a listener with {wanted}, or set inter.broker.listener.name alone"
+            )
 
     def _check_voters(self) -> None:
         ids = [voter.node_id for voter in self.voters]
@@ -268,8 +285,15 @@ class BrokerConfig:
 
     @property
     def inter_broker_listener_name(self) -> str:
-        """The listener for other brokers: the first one for clients, unless a setting names another."""
-        return str(self.value("inter.broker.listener.name") or self.broker_listeners[0].name).upper()
+        """The listener for other brokers: the one named, or one with the protocol between brokers, or the first for clients."""
+        if name := self.value("inter.broker.listener.name"):
+            return str(name).upper()
+        names = [endpoint.name for endpoint in self.broker_listeners]
+        protocol = self.value(INTER_BROKER_PROTOCOL)
+        fitting = [name for name in names if self._protocols[name] == protocol]
+        if INTER_BROKER_PROTOCOL not in self.given and PLAINTEXT not in fitting:
+            return names[0]
+        return (fitting or names)[0]
 
     @property
     def advertised(self) -> dict[str, Endpoint]:
@@ -363,7 +387,7 @@ def _warn_once(problem: str) -> None:
 
 def _find(name: str, text: str) -> Setting:
     try:
-        return find(name)
+        return find_override(name) or find(name)
     except ConfigError as error:
         raise ConfigError(f"{error} (given was {name}={shown(name, text)})") from None
 

@@ -6,6 +6,7 @@ that this broker lacks are in `later`: none is silently ignored. Leaves out: rea
 
 from typing import Any
 
+from tinykraft.config.security import SECURITY_SETTINGS, SecurityProtocol
 from tinykraft.config.setting import ConfigError, Setting, nearest
 
 LONG_MAX = 2**63 - 1
@@ -22,15 +23,14 @@ BROKER_SETTINGS = (
     Setting("process.roles", "list", ("broker", "controller"), "The roles of this process.", choices=("broker", "controller")),
     Setting("listeners", "list", ("PLAINTEXT://:9092", "CONTROLLER://:9093"), "Where to listen: NAME://host:port."),
     Setting("advertised.listeners", "list", (), "The addresses that clients connect to; default: listeners."),
-    Setting("listener.security.protocol.map", "list", (), "NAME:PROTOCOL; PLAINTEXT is the only protocol so far."),
+    Setting("listener.security.protocol.map", "list", (), "NAME:PROTOCOL, with PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL."),
     Setting("inter.broker.listener.name", "string", "", "The listener other brokers use."),
     Setting(
         "security.inter.broker.protocol",
         "string",
         "PLAINTEXT",
-        "The protocol between brokers.",
-        choices=("PLAINTEXT",),
-        without_effect="it is the only protocol so far",
+        "The protocol between brokers; it chooses their listener when inter.broker.listener.name does not.",
+        choices=tuple(protocol.value for protocol in SecurityProtocol),
     ),
     Setting("controller.listener.names", "list", ("CONTROLLER",), "The listeners of the controller."),
     Setting("controller.quorum.voters", "list", (), "id@host:port of every voter."),
@@ -374,7 +374,13 @@ BROKER_SETTINGS = (
     Setting("queued.max.request.bytes", "long", 256 * 2**20, "Bytes of large requests in memory; -1 or 0: the default.", low=-1),
     Setting("connections.max.idle.ms", "long", 600_000, "Idle time after which a connection is closed.", low=1),
     Setting(
-        "max.connections", "int", 10_000, "Client connections before the least recently used are closed.", low=1, dynamic=True
+        "max.connections",
+        "int",
+        10_000,
+        "Client connections before the least recently used are closed.",
+        low=1,
+        dynamic=True,
+        per_listener=True,
     ),
     Setting(
         "max.connections.per.ip",
@@ -394,6 +400,7 @@ BROKER_SETTINGS = (
         "Threads that read and write.",
         low=1,
         dynamic=True,
+        per_listener=True,
         without_effect="one event loop does the work",
     ),
     Setting(
@@ -526,6 +533,7 @@ BROKER_SETTINGS = (
         low=0,
     ),
     Setting("broker.session.timeout.ms", "int", 9000, "Time without a heartbeat after which a broker is fenced.", low=1),
+    *SECURITY_SETTINGS,
 )
 BY_NAME = {setting.name: setting for setting in BROKER_SETTINGS}
 # Topic settings for which a broker has no default of its own.

@@ -7,6 +7,7 @@ from enum import IntEnum
 from tinykraft.config.broker import BrokerConfig
 from tinykraft.config.definitions import BROKER_SETTINGS, BY_NAME, TOPIC_SETTINGS
 from tinykraft.config.later import DYNAMIC_TUNING
+from tinykraft.config.listeners import find_override
 from tinykraft.config.setting import Setting
 
 
@@ -20,7 +21,7 @@ class ConfigSource(IntEnum):
     DEFAULT = 5
 
 
-TYPE_NUMBERS = {"boolean": 1, "string": 2, "int": 3, "long": 5, "double": 6, "list": 7}
+TYPE_NUMBERS = {"boolean": 1, "string": 2, "int": 3, "long": 5, "double": 6, "list": 7, "password": 9}
 
 
 @dataclass(frozen=True)
@@ -28,7 +29,7 @@ class Synonym:
     """One source that sets the value, or would without a higher one."""
 
     name: str
-    value: str
+    value: str | None
     source: ConfigSource
 
 
@@ -43,6 +44,8 @@ class ConfigEntry:
     doc: str
     read_only: bool = False
     synonyms: list[Synonym] = field(default_factory=list)
+    # A password: its value is None, and so are those of its synonyms.
+    sensitive: bool = False
 
 
 @dataclass(frozen=True)
@@ -66,9 +69,10 @@ def topic_entries(broker: BrokerConfig, overrides: Mapping[str, str], dynamic: D
 
 
 def broker_entries(broker: BrokerConfig, dynamic: DynamicSettings) -> list[ConfigEntry]:
-    """Every setting of a broker, by name."""
+    """Every setting of a broker, and those that are set for single listeners, by name."""
     found = []
-    for setting in sorted((*BROKER_SETTINGS, *DYNAMIC_TUNING.values()), key=lambda setting: setting.name):
+    overrides = filter(None, map(find_override, {*broker.given, *dynamic.own, *dynamic.cluster}))
+    for setting in sorted((*BROKER_SETTINGS, *DYNAMIC_TUNING.values(), *overrides), key=lambda setting: setting.name):
         value = None if setting.default is None else setting.render(setting.default)
         synonyms = _broker_synonyms(broker, setting, dynamic)
         found.append(_entry(setting.name, setting, value, synonyms, read_only=not setting.dynamic))
@@ -99,7 +103,7 @@ def _static_synonyms(broker: BrokerConfig, setting: Setting) -> list[Synonym]:
     found = []
     if (given := broker.given_text(setting.name)) is not None:
         found.append(Synonym(setting.name, given, ConfigSource.STATIC_BROKER))
-    if setting.default is not None:
+    if setting.default is not None and setting.type != "password":
         found.append(Synonym(setting.name, setting.render(setting.default), ConfigSource.DEFAULT))
     return found
 
@@ -107,4 +111,7 @@ def _static_synonyms(broker: BrokerConfig, setting: Setting) -> list[Synonym]:
 def _entry(name: str, setting: Setting, default: str | None, synonyms: list[Synonym], *, read_only: bool = False) -> ConfigEntry:
     """`default`: the value without any synonym."""
     value, source = (synonyms[0].value, synonyms[0].source) if synonyms else (default, ConfigSource.DEFAULT)
-    return ConfigEntry(name, value, source, TYPE_NUMBERS[setting.type], setting.doc, read_only, synonyms)
+    sensitive = setting.type == "password"
+    if sensitive:
+        value, synonyms = None, [replace(synonym, value=None) for synonym in synonyms]
+    return ConfigEntry(name, value, source, TYPE_NUMBERS[setting.type], setting.doc, read_only, synonyms, sensitive)

@@ -82,11 +82,8 @@ share.coordinator.snapshot.update.records.per.snapshot share.coordinator.state.t
 share.coordinator.state.topic.num.partitions share.coordinator.state.topic.prune.interval.ms
 share.coordinator.state.topic.segment.bytes share.coordinator.threads share.coordinator.write.timeout.ms
 share.fetch.purgatory.purge.interval.requests socket.connection.setup.timeout.max.ms socket.connection.setup.timeout.ms
-socket.listen.backlog.size ssl.allow.dn.changes ssl.allow.san.changes ssl.cipher.suites ssl.client.auth
-ssl.enabled.protocols ssl.endpoint.identification.algorithm ssl.engine.factory.class ssl.key.password
-ssl.keymanager.algorithm ssl.keystore.certificate.chain ssl.keystore.key ssl.keystore.location ssl.keystore.password
-ssl.keystore.type ssl.principal.mapping.rules ssl.protocol ssl.provider ssl.secure.random.implementation
-ssl.trustmanager.algorithm ssl.truststore.certificates ssl.truststore.location ssl.truststore.password ssl.truststore.type
+socket.listen.backlog.size ssl.engine.factory.class ssl.keymanager.algorithm ssl.provider
+ssl.secure.random.implementation ssl.trustmanager.algorithm
 telemetry.max.bytes transaction.two.phase.commit.enable unstable.api.versions.enable
 unstable.feature.versions.enable
 """
@@ -95,10 +92,10 @@ _RELIED_ON = """
 alter.config.policy.class.name authorizer.class.name client.quota.callback.class config.providers
 controller.quorum.auto.join.enable cordoned.log.dirs create.topic.policy.class.name delegation.token.secret.key
 max.connection.creation.rate max.connections.per.ip.overrides
-principal.builder.class remote.log.storage.system.enable security.providers
+principal.builder.class remote.log.storage.system.enable security.providers ssl.engine.factory.class ssl.provider
 """
 LATER = frozenset(_NAMES.split())
-TUNING = frozenset(name for name in LATER if not name.startswith(("sasl.", "ssl."))).difference(_RELIED_ON.split())
+TUNING = frozenset(name for name in LATER if not name.startswith("sasl.")).difference(_RELIED_ON.split())
 # Kafka's defaults of the refused settings, where they are not empty.
 _DEFAULTS = """
 controller.quorum.auto.join.enable=false max.connection.creation.rate=2147483647
@@ -116,9 +113,6 @@ sasl.oauthbearer.jwks.endpoint.retry.backoff.ms=100
 sasl.oauthbearer.jwt.retriever.class=org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever
 sasl.oauthbearer.jwt.validator.class=org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator
 sasl.oauthbearer.scope.claim.name=scope sasl.oauthbearer.sub.claim.name=sub sasl.server.max.receive.size=524288
-ssl.allow.dn.changes=false ssl.allow.san.changes=false ssl.client.auth=none ssl.enabled.protocols=TLSv1.2,TLSv1.3
-ssl.endpoint.identification.algorithm=https ssl.keymanager.algorithm=SunX509 ssl.keystore.type=JKS
-ssl.principal.mapping.rules=DEFAULT ssl.protocol=TLSv1.3 ssl.trustmanager.algorithm=PKIX ssl.truststore.type=JKS
 """
 DEFAULTS = dict(pair.split("=") for pair in _DEFAULTS.split())
 # Those of TUNING that Kafka changes at run time: name, type, default, lowest value.

@@ -3,11 +3,12 @@
 import difflib
 import re
 import sys
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 # Signs of a password in a name or a value; an @ ends the password in a URL.
 _SECRET = re.compile(r"passw|passphrase|secret|jaas|token|credential|certificate|keystore\.key|@", re.IGNORECASE)
+HIDDEN = "[hidden]"
 
 
 class ConfigError(Exception):
@@ -15,8 +16,21 @@ class ConfigError(Exception):
 
 
 @dataclass(frozen=True)
+class Password:
+    """The value of a setting of type password. Only `value` gives it away: as text it is Kafka's placeholder."""
+
+    value: str = field(repr=False)
+
+    def __str__(self) -> str:
+        return HIDDEN
+
+    def __bool__(self) -> bool:
+        return bool(self.value)
+
+
+@dataclass(frozen=True)
 class Setting:
-    """One setting. `type` is Kafka's: boolean, int, long, double, string, list. `topic`: its name for a topic, if it has one."""
+    """One setting. `type` is Kafka's: boolean, int, long, double, string, list, password. `topic`: its name for a topic."""
 
     name: str
     type: str
@@ -35,10 +49,17 @@ class Setting:
     without_effect: str = ""
     # Why no value but the default can be set for a topic or at run time.
     unsupported: str = ""
+    # Whether its choices may be written in capitals as well.
+    any_case: bool = False
+    # Whether `listener.name.LISTENER.` may stand before its name, and whether `listener.name.LISTENER.MECHANISM.` may too.
+    per_listener: bool = False
+    per_mechanism: bool = False
 
     def parse(self, text: str) -> Any:
         """The typed value; ConfigError says what is allowed."""
-        text = text.strip()
+        text = text.strip().lower() if self.any_case else text.strip()
+        if self.type == "password":
+            return Password(text)
         if self.type == "boolean":
             if text.lower() not in ("true", "false"):
                 raise self._refusal(text, "true or false")
@@ -90,7 +111,7 @@ class Setting:
         return ConfigError(f"{self.name}={text} is not allowed: it takes {allowed}")
 
     def render(self, value: Any) -> str:
-        """The value in the format of a properties file."""
+        """The value in the format of a properties file; a password is hidden."""
         if isinstance(value, bool):
             return str(value).lower()
         if isinstance(value, float):
@@ -100,7 +121,7 @@ class Setting:
 
 def shown(name: str, text: str) -> str:
     """The value of an unknown setting for a message; Kafka's placeholder when it may be a password."""
-    return "[hidden]" if _SECRET.search(f"{name}={text}") else text
+    return HIDDEN if _SECRET.search(f"{name}={text}") else text
 
 
 def nearest(name: str, known: list[str]) -> str:

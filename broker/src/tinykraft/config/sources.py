@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping
 from tinykraft.config.definitions import BY_NAME
 from tinykraft.config.files import parse_properties
 from tinykraft.config.later import LATER, can_do_without
+from tinykraft.config.listeners import LISTENER_PREFIX, find_override
 from tinykraft.config.setting import ConfigError, nearest, shown
 
 # The values of Kafka's shipped server.properties that differ from the built-in defaults. `__transaction_state`
@@ -34,8 +35,6 @@ BITNAMI_PREFIX = "KAFKA_CFG_"
 # The id of the cluster: in the images of Apache and Confluent, and in Bitnami's. The first one that is set applies.
 CLUSTER_IDS = ("CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID", "KAFKA_CLUSTER_ID")
 OLD_NODE_ID = "broker.id"
-# The settings of one listener: listener.name.internal.ssl.keystore.password.
-LISTENER_PREFIX = "listener.name."
 # Variables of the images' own scripts, which are not settings (KafkaDockerWrapper), and KAFKA_HOME.
 NOT_SETTINGS = frozenset(
     {
@@ -98,9 +97,9 @@ def _meant(environment: Mapping[str, str]) -> dict[str, str]:
     for name, key in _keys(environment).items():
         text = environment[name]
         # Compose makes `${UNSET}` an empty variable, which is a value of texts and lists only.
-        if not _is_known(key) or (text == "" and (key not in BY_NAME or BY_NAME[key].type not in ("string", "list"))):
+        if not _is_known(key) or (text == "" and not _may_be_empty(key)):
             continue
-        if key not in BY_NAME and key != OLD_NODE_ID and not can_do_without(key, text):
+        if key not in BY_NAME and key != OLD_NODE_ID and not find_override(key) and not can_do_without(key, text):
             raise ConfigError(
                 f"{key} is a setting of Apache Kafka that is not supported yet; it comes from the environment variable {name}: "
                 f"`unset {name}` to do without"
@@ -132,7 +131,12 @@ def combine(file_text: str | None, environment: Mapping[str, str], overrides: It
 
 def _counts_when_empty(name: str) -> bool:
     """Whether an empty value is looked at; else the setting has its default, or is unknown."""
-    return name in BY_NAME and (BY_NAME[name].type in ("string", "list") or name in SHIPPED)
+    return _may_be_empty(name) or name in SHIPPED
+
+
+def _may_be_empty(name: str) -> bool:
+    setting = BY_NAME.get(name) or find_override(name)
+    return setting is not None and setting.type in ("string", "list") and not setting.any_case
 
 
 def _own_voter(given: Mapping[str, str]) -> str:

@@ -19,7 +19,9 @@ from tinykraft_wire.protocol.messages.metadata_records import ClearElrRecord, Co
 from tinykraft.config import ConfigError, TopicConfig
 from tinykraft.config.definitions import find, find_topic, parse_topic
 from tinykraft.config.later import DYNAMIC_TUNING, LATER, TUNING
-from tinykraft.config.setting import Setting
+from tinykraft.config.listeners import find_override
+from tinykraft.config.security import STORE_SETTINGS
+from tinykraft.config.setting import Password, Setting
 from tinykraft.controller.context import DecisionContext
 from tinykraft.core import Result
 from tinykraft.metadata.features import has_elr, metadata_version
@@ -116,6 +118,8 @@ def _alter(resource: AlterConfigsResource, context: DecisionContext) -> list[Rec
     kind, name = resource.resource_type, resource.resource_name
     _check_names(resource.configs)
     _check_resource(kind, name, context)
+    if kind == BROKER_RESOURCE:
+        _check_stores(name, [item.name for item in resource.configs if item.config_operation != Operation.DELETE])
     current = dict(context.image.config(kind, name))
     after: dict[str, str | None] = {**current}
     changed: list[Record] = []
@@ -158,6 +162,17 @@ def _check_minimum(kind: int, resource: str, name: str, value: str | None) -> No
             raise KafkaError(ErrorCode.INVALID_CONFIG, f"Cluster-level {name} cannot be removed while ELR is enabled.")
 
 
+def _check_stores(broker: str, names: Sequence[str]) -> None:
+    """Key stores and trust stores change for one listener of one broker. Source: ``DynamicBrokerConfig.validateConfigs``."""
+    stores = tuple(setting.name for setting in STORE_SETTINGS)
+    if bare := ", ".join(name for name in names if name in stores):
+        problem = f"These security configs can be dynamically updated only per-listener using the listener prefix: [{bare}]"
+        raise KafkaError(ErrorCode.INVALID_REQUEST, problem)
+    if not broker and (shared := ", ".join(name for name in names if name.endswith(stores))):
+        problem = f"Cannot update these configs at default cluster level, broker id must be specified: [{shared}]"
+        raise KafkaError(ErrorCode.INVALID_REQUEST, problem)
+
+
 def _check_names(items: Sequence[AlterableConfig]) -> None:
     names = [item.name for item in items]
     if len(set(names)) < len(names):
@@ -190,7 +205,7 @@ def _setting(kind: int, name: str) -> Setting:
             return find_topic(name)
         if name in LATER and name not in TUNING:
             raise ConfigError(f"{name} is not supported yet")
-        setting = DYNAMIC_TUNING.get(name) if name in TUNING else find(name)
+        setting = DYNAMIC_TUNING.get(name) if name in TUNING else find_override(name) or find(name)
     except ConfigError as error:
         raise KafkaError(ErrorCode.INVALID_CONFIG, str(error)) from error
     if setting is None or not setting.dynamic:
@@ -215,7 +230,7 @@ def _new_value(kind: int, item: AlterableConfig, current: dict[str, str], contex
         # Kafka's brokers answer for their own settings in another way than the controller for those of topics.
         code = ErrorCode.INVALID_CONFIG if kind == TOPIC_RESOURCE else ErrorCode.INVALID_REQUEST
         raise KafkaError(code, str(error)) from error
-    return setting.render(value)
+    return value.value if isinstance(value, Password) else setting.render(value)
 
 
 def _listed(setting: Setting, item: AlterableConfig, current: dict[str, str], context: DecisionContext, *, append: bool) -> str:

@@ -40,7 +40,7 @@ def registration_request(
     # Other nodes would look for their leader on their own machine.
     known_as = _voter_host(config) if len(config.voters) > 1 else LOCAL_HOST
     listeners = [
-        Listener(name=name, host=host, port=port)
+        Listener(name=name, host=host, port=port, security_protocol=config.security_protocol(name).id)
         for name, host, port in _advertised(config, [one.name for one in config.broker_listeners], ports, known_as)
     ]
     return BrokerRegistrationRequest(
@@ -67,7 +67,7 @@ def controller_registration_request(
         incarnation_id=incarnation_id,
         zk_migration_ready=False,
         listeners=[
-            controllers.Listener(name=name, host=host, port=port)
+            controllers.Listener(name=name, host=host, port=port, security_protocol=config.security_protocol(name).id)
             for name, host, port in _advertised(config, config.controller_listener_names, ports, _voter_host(config))
         ],
         features=[

@@ -1,0 +1,84 @@
+"""The settings that secure a node, as data, and the four security protocols of a listener.
+
+Names and defaults are those of Apache Kafka 4.3 (``SslConfigs``, ``BrokerSecurityConfigs``). Leaves out: which listener has
+which value (`listeners`).
+"""
+
+from enum import StrEnum
+from typing import Any
+
+from tinykraft.config.setting import Password, Setting
+
+
+class SecurityProtocol(StrEnum):
+    """What a listener speaks, in the order of Kafka's ids."""
+
+    PLAINTEXT = "PLAINTEXT"
+    SSL = "SSL"
+    SASL_PLAINTEXT = "SASL_PLAINTEXT"
+    SASL_SSL = "SASL_SSL"
+
+    @property
+    def id(self) -> int:
+        """Its number in registrations."""
+        return list(SecurityProtocol).index(self)
+
+    @property
+    def uses_tls(self) -> bool:
+        return self in (SecurityProtocol.SSL, SecurityProtocol.SASL_SSL)
+
+    @property
+    def uses_sasl(self) -> bool:
+        return self in (SecurityProtocol.SASL_PLAINTEXT, SecurityProtocol.SASL_SSL)
+
+
+def _of_store(name: str, kind: str, default: Any, doc: str) -> Setting:
+    """A setting of a key store or trust store: these can be changed at run time, for one listener of one broker."""
+    return Setting(name, kind, default, doc, dynamic=True, per_listener=True)
+
+
+NO_PASSWORD = Password("")
+STORE_SETTINGS = (
+    _of_store("ssl.keystore.type", "string", "JKS", "PEM or PKCS12; the content of the file decides."),
+    _of_store("ssl.keystore.location", "string", "", "The file with the private key and its certificate chain."),
+    _of_store("ssl.keystore.password", "password", NO_PASSWORD, "The password of a PKCS12 key store."),
+    _of_store("ssl.key.password", "password", NO_PASSWORD, "The password of an encrypted private key."),
+    _of_store("ssl.keystore.key", "password", NO_PASSWORD, "The private key in PEM, instead of a file."),
+    _of_store("ssl.keystore.certificate.chain", "password", NO_PASSWORD, "The certificate chain in PEM, instead of a file."),
+    _of_store("ssl.truststore.type", "string", "JKS", "PEM or PKCS12; the content of the file decides."),
+    _of_store("ssl.truststore.location", "string", "", "The file with the trusted certificates; default: those of the system."),
+    _of_store("ssl.truststore.password", "password", NO_PASSWORD, "The password of a PKCS12 trust store."),
+    _of_store("ssl.truststore.certificates", "password", NO_PASSWORD, "The trusted certificates in PEM, instead of a file."),
+)
+TLS_SETTINGS = (
+    *STORE_SETTINGS,
+    Setting(
+        "ssl.client.auth",
+        "string",
+        "none",
+        "Whether clients must show a certificate (required), may (requested), or are not asked (none).",
+        choices=("required", "requested", "none"),
+        any_case=True,
+        per_listener=True,
+    ),
+    Setting(
+        "ssl.principal.mapping.rules",
+        "string",
+        "DEFAULT",
+        "How the subject of a client's certificate becomes its user name: RULE:pattern/replacement/[LU], or DEFAULT.",
+        per_listener=True,
+    ),
+    Setting("ssl.enabled.protocols", "list", ("TLSv1.2", "TLSv1.3"), "The versions of TLS that are allowed.", per_listener=True),
+    Setting("ssl.protocol", "string", "TLSv1.3", "The highest version of TLS towards other nodes.", per_listener=True),
+    Setting("ssl.cipher.suites", "list", (), "The allowed cipher suites; default: those of Python.", per_listener=True),
+    Setting(
+        "ssl.endpoint.identification.algorithm",
+        "string",
+        "https",
+        "https: the certificate of another node must name its host. Empty: it need not.",
+        per_listener=True,
+    ),
+    Setting("ssl.allow.dn.changes", "boolean", False, "Whether a renewed certificate may have another subject."),
+    Setting("ssl.allow.san.changes", "boolean", False, "Whether a renewed certificate may name fewer hosts."),
+)
+SECURITY_SETTINGS = (*TLS_SETTINGS,)

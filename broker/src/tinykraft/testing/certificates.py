@@ -1,0 +1,115 @@
+"""A certificate authority for tests, and the certificates that it issues, as PEM files.
+
+Keys are on the curve P-256: every client takes them, and one is made in under a millisecond. Needs `tinykraft[tls]`.
+"""
+
+import ipaddress
+import os
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+try:
+    from cryptography import x509
+    from cryptography.hazmat.primitives import hashes, serialization
+    from cryptography.hazmat.primitives.asymmetric import ec
+except ImportError as error:
+    raise ImportError("certificates are made with the library cryptography: pip install 'tinykraft[tls]'") from error
+
+LOCAL_HOSTS = ("localhost", "127.0.0.1", "::1")
+VALID_DAYS = 365
+# A certificate is valid from a day before it is made, for clocks that differ.
+BACKDATED = timedelta(days=1)
+_PEM = serialization.Encoding.PEM
+
+
+@dataclass(frozen=True)
+class Certificate:
+    """`path` has key and certificate, which is Kafka's PEM key store; librdkafka and Python take them as two files."""
+
+    subject: str
+    path: Path
+    certificate_path: Path
+    key_path: Path
+    authority_path: Path
+
+    @property
+    def settings(self) -> dict[str, str]:
+        """The stores of a broker or a Java client that shows this certificate, and trusts its authority."""
+        return {
+            "ssl.keystore.type": "PEM",
+            "ssl.keystore.location": str(self.path),
+            "ssl.truststore.type": "PEM",
+            "ssl.truststore.location": str(self.authority_path),
+        }
+
+
+class CertificateAuthority:
+    """A new authority. Its certificate is the file `path` in `directory`; its key stays in memory."""
+
+    def __init__(self, directory: str | Path, name: str = "tinykraft test CA") -> None:
+        self.directory = Path(directory).absolute()
+        self.directory.mkdir(parents=True, exist_ok=True)
+        self.path = self.directory / "ca.crt"
+        self._key = ec.generate_private_key(ec.SECP256R1())
+        self._name = _common_name(name)
+        # Signs certificates (key_cert_sign) and lists of revoked ones (crl_sign), and nothing else.
+        usage = x509.KeyUsage(*[False] * 5, key_cert_sign=True, crl_sign=True, encipher_only=False, decipher_only=False)
+        builder = self._builder(self._name, self._key, VALID_DAYS).add_extension(usage, critical=True)
+        builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
+        _write(self.path, builder.sign(self._key, hashes.SHA256()).public_bytes(_PEM))
+
+    def issue(
+        self, name: str, hosts: Sequence[str] = LOCAL_HOSTS, *, subject: str = "", days: int = VALID_DAYS, password: str = ""
+    ) -> Certificate:
+        """A certificate for servers at `hosts` and for clients. Issuing a name again replaces its files, as a renewal does.
+
+        `subject`: in RFC 2253, by default CN=name. With negative `days` it has expired. `password` encrypts the key.
+        """
+        key = ec.generate_private_key(ec.SECP256R1())
+        owner = x509.Name.from_rfc4514_string(subject) if subject else _common_name(name)
+        uses = x509.ExtendedKeyUsage([x509.ExtendedKeyUsageOID.SERVER_AUTH, x509.ExtendedKeyUsageOID.CLIENT_AUTH])
+        builder = self._builder(owner, key, days).add_extension(uses, critical=False)
+        if hosts:
+            builder = builder.add_extension(x509.SubjectAlternativeName([_host(host) for host in hosts]), critical=False)
+        certificate = builder.sign(self._key, hashes.SHA256()).public_bytes(_PEM)
+        encryption = serialization.BestAvailableEncryption(password.encode()) if password else serialization.NoEncryption()
+        key_text = key.private_bytes(_PEM, serialization.PrivateFormat.PKCS8, encryption)
+        stem = re.sub(r"[^\w.-]", lambda found: f"%{ord(found[0]):02x}", name)
+        paths = [self.directory / f"{stem}.{ending}" for ending in ("pem", "cert.pem", "key.pem")]
+        for path, content in zip(paths, (key_text + certificate, certificate, key_text), strict=True):
+            _write(path, content)
+        return Certificate(owner.rfc4514_string(), paths[0], paths[1], paths[2], self.path)
+
+    def _builder(self, subject: x509.Name, key: ec.EllipticCurvePrivateKey, days: int) -> x509.CertificateBuilder:
+        """With the identifiers of both keys, which Python requires since 3.13."""
+        now = datetime.now(UTC)
+        end = now + timedelta(days=days)
+        return (
+            x509.CertificateBuilder(self._name, subject, key.public_key(), x509.random_serial_number())
+            .not_valid_before(min(now, end) - BACKDATED)
+            .not_valid_after(end)
+            .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
+            .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key()), critical=False)
+        )
+
+
+def _common_name(name: str) -> x509.Name:
+    return x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)])
+
+
+def _host(host: str) -> x509.GeneralName:
+    try:
+        return x509.IPAddress(ipaddress.ip_address(host))
+    except ValueError:
+        return x509.DNSName(host)
+
+
+def _write(path: Path, content: bytes) -> None:
+    """For the owner alone, and all at once: a broker may be watching the file."""
+    new = path.with_name(f"{path.name}.new")
+    with open(new, "wb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+        file.write(content)
+    new.replace(path)
