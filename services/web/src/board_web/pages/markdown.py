@@ -19,14 +19,22 @@ from board_web.pages.remembering import remembered
 
 REMEMBERED_BYTES = 32 << 20
 TAGS = {
-    *("p", "br", "hr", "strong", "em", "s", "code", "pre", "blockquote", "ul", "ol", "li", "a"),
+    *("p", "br", "hr", "strong", "em", "s", "code", "pre", "blockquote", "ul", "ol", "li", "a", "img"),
     *("h2", "h3", "h4", "h5", "h6", "table", "thead", "tbody", "tr", "th", "td"),
 }
-ATTRIBUTES = {"*": {"dir"}, "a": {"href", "title"}, "ol": {"start"}, "li": {"value"}}
+ATTRIBUTES = {
+    "*": {"dir"},
+    "a": {"href", "title"},
+    "img": {"src", "alt", "title", "width", "height", "loading"},
+    "ol": {"start"},
+    "li": {"value"},
+}
 SCHEMES = {"http", "https", "mailto"}
 # Word processors end a line within a paragraph with a vertical tab.
 _LINE_END = re.compile("\r\n?|[\v\f\x85\u2028\u2029]")
-_TAG = re.compile(r'<(/?\w+)(?: (?:start|value)="(\d+)"| \w+="[^"]*")*>')
+_TAG = re.compile(r'<(/?\w+)(?: (?:start|value)="(\d+)"| alt="([^"]*)"| \w+="[^"]*")*>')
+# A service has cut the text off within the address of a picture.
+_CUT_PICTURE = re.compile(r"!\[([^][]*)\]\(/p[\w/.-]*$")
 _parser = parser.make()
 
 
@@ -52,7 +60,7 @@ def _formatted(text: str, top_heading: int) -> str:
 
 
 def excerpt(text: str) -> str:
-    """The beginning of what `render` shows, in one line, with the numbers of its lists."""
+    """The beginning of what `render` shows, in one line, with the numbers of its lists and the texts of its pictures."""
     # The next number of each open list; None for one with bullets.
     numbers: list[int | None] = []
 
@@ -65,9 +73,9 @@ def excerpt(text: str) -> str:
             number = int(tag[2] or numbers[-1])
             numbers[-1] = number + 1
             return f"{number}. "
-        return ""
+        return f"{tag[3] or '…'} " if tag[1] == "img" else ""
 
-    shown = unescape(_TAG.sub(in_place_of, render(text)))
+    shown = unescape(_TAG.sub(in_place_of, render(_CUT_PICTURE.sub(r"\1", text))))
     return excerpts.excerpt(shown.lstrip()) or excerpts.excerpt(direction.one_line(text))
 
 

@@ -21,7 +21,7 @@ _LITERAL = re.compile(
         | iter | next | enter | exit | [gs]et(?:item|attr) | slots | future | pycache | version | import | builtins | proto
         | del | tests | FILE | LINE | func | attribute )__              # other words are __bold__
     | (?<=\])\((?=[ ]{0,9}\))                                           # handlers[0]()
-    | (?<=[\w!?~])!(?=\[)                                               # 축하![사진](…) is no image
+    | (?<=[\w!?~])!(?=\[)(?![^\]\n]{0,310}\]\(/pictures/)               # 축하![사진](…) is no image
     | \\{2,} | (?<=¯)\\ | \\(?=\*\.\w)                                  # \\server ¯\_(ツ)_/¯ logs\*.txt
     | (?<!\d)\\(?=[.)]) | \\(?![-*_~`\[\]#>|+!<.)])                     # \(^o^)/ escapes nothing that is a mark here
     """,

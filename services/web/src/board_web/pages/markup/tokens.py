@@ -12,6 +12,7 @@ from board_web.pages.direction import RIGHT_TO_LEFT, direction_of
 from board_web.pages.markup import links
 from board_web.pages.markup.budget import spend
 from board_web.pages.markup.masks import unmask
+from board_web.pictures import addresses as pictures
 
 HEADING_MAX = 6
 # Finding the end of an address takes a step for so many characters.
@@ -56,7 +57,7 @@ def _inlines(state: StateCore) -> None:
 
 
 def _with_links(tokens: list[Token], env: Any) -> Iterator[Token]:
-    """Images become links, because pages load nothing from elsewhere; within a link, as badges are, their text alone."""
+    """Images from elsewhere become links, because pages load none; within a link, as badges are, their text alone."""
     link, depth = None, 0
     for index, token in enumerate(tokens):
         depth += token.nesting
@@ -72,7 +73,9 @@ def _with_links(tokens: list[Token], env: Any) -> Iterator[Token]:
             if tokens[index - 1] is link or (tokens[index - 2] is link and tokens[index - 1].content.isspace()):
                 yield _text(str(link.attrs["href"]))
             link = None
-        if token.type == "image":
+        if token.type == "image" and (picture := pictures.parse(str(token.attrs["src"]))):
+            yield from _picture(picture, token, is_in_link=link is not None)
+        elif token.type == "image":
             address = str(token.attrs["src"])
             text = token.content.strip() or address
             yield from [_text(text)] if link is not None else _link(text, address, token.attrs.get("title"))
@@ -80,6 +83,16 @@ def _with_links(tokens: list[Token], env: Any) -> Iterator[Token]:
             yield from _bare_links(token.content, env)
         else:
             yield token
+
+
+def _picture(picture: pictures.Address, token: Token, *, is_in_link: bool) -> list[Token]:
+    """The version for pages, which leads to the whole one; not without a text, which is the name of that link."""
+    (width, height), alt = picture.page_size, token.content.strip()
+    token.attrs |= {"src": picture.page_path, "width": width, "height": height, "loading": "lazy"}
+    token.children = [_text(alt)]
+    if is_in_link or not alt:
+        return [token]
+    return [Token("link_open", "a", 1, attrs={"href": picture.path}), token, Token("link_close", "a", -1)]
 
 
 def _bare_links(text: str, env: Any) -> Iterator[Token]:
