@@ -30,6 +30,8 @@ x-service-environment: &service-environment
   COMMENT_URL: http://comment:8000
   POPULAR_URL: http://popular:8000
   READ_VIEW_URL: http://read-view:8000
+  SEARCH_URL: http://search:8000
+  NOTIFICATION_URL: http://notification:8000
   TOKEN_PUBLIC_KEY_FILE: /keys/public/public.pem
   ALLOWED_HOSTS: "*"
   BOARD_COMPARE_SECONDS: ${BOARD_COMPARE_SECONDS:-600}

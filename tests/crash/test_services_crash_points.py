@@ -228,7 +228,7 @@ def the_letter_is_there(board: EmbeddedBoard, author: Author) -> None:
         ]
         assert len({(letter["dlt.partition"], letter["dlt.offset"]) for letter in letters}) == 1
         counts.append(len(letters))
-    assert sorted(counts) == [1, 2]
+    assert sorted(counts) == [1] * (len(GROUPS) - 1) + [2]
 
 
 def created_ids(board: EmbeddedBoard, author: Author) -> list[str]:

@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 import requests
+from board_topics import READERS_OF_USERS
 from confluent_kafka import Consumer, Producer, TopicPartition
 from demo.groups import group_positions, wait_for_groups
 from demo.services import GROUPS
@@ -20,7 +21,7 @@ from running_board import RunningBoard
 from servicekit.consuming.dead_letters import dead_letter_topic
 from waiting import TIMEOUT_SECONDS, wait_until
 
-# What is about articles, and read by both groups.
+# What is about articles, and read by all groups.
 TOPICS = (ARTICLE_TOPIC, COMMENT_TOPIC)
 # What an article is apart from its counts; the same wherever it is read.
 CONTENT = ("id", "board_id", "title", "content", "writer_id", "created_at", "modified_at", "version")
@@ -218,7 +219,7 @@ def test_every_group_comes_to_the_end_of_its_topics(board: RunningBoard) -> None
         published(board, topic, article_id, 1)
     groups_at_the_end(board)
     rows = [row for row in group_positions(board.bootstrap_servers) if row.group in GROUPS]
-    reads = {"popular": TOPICS, "read-view": (*TOPICS, USER_TOPIC)}
+    reads = {group: (*TOPICS, USER_TOPIC) if group in READERS_OF_USERS else TOPICS for group in GROUPS}
     assert {(row.group, row.topic, row.partition) for row in rows} == {
         (group, topic, number) for group, topics in reads.items() for topic in topics for number in range(PARTITIONS)
     }
@@ -226,10 +227,10 @@ def test_every_group_comes_to_the_end_of_its_topics(board: RunningBoard) -> None
     # Each has gone its own way through every record there is.
     for topic in TOPICS:
         count = len(records(board, topic))
-        assert [sum(row.committed or 0 for row in rows if (row.group, row.topic) == (group, topic)) for group in GROUPS] == [
-            count,
-            count,
-        ]
+        committed = {
+            group: sum(row.committed or 0 for row in rows if (row.group, row.topic) == (group, topic)) for group in GROUPS
+        }
+        assert committed == dict.fromkeys(GROUPS, count)
 
 
 def test_events_of_one_article_are_in_one_partition_in_their_order(board: RunningBoard) -> None:

@@ -1,6 +1,7 @@
 """What the launcher's commands say of a board that runs, on our broker."""
 
 import pytest
+from board_topics import READERS_OF_USERS
 from demo.groups import wait_for_groups
 from demo.services import GROUPS
 from peers.apache_kafka import tool
@@ -39,4 +40,4 @@ def test_kafkas_own_tool_shows_the_same_offsets(quiet_board: EmbeddedBoard) -> N
     assert done.returncode == 0, done.stderr
     theirs, ours = rows(done.stdout), rows(quiet_board.must("groups"))
     assert ours == theirs
-    assert len(ours) == 2 * 2 * 3 + 3  # popular does not read user-topic
+    assert len(ours) == (2 * len(GROUPS) + len(READERS_OF_USERS & set(GROUPS))) * 3

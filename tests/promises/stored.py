@@ -61,7 +61,10 @@ class Services:
             "DATABASE_URL": self.databases[service],
             "KAFKA_BOOTSTRAP_SERVERS": nowhere,
             "VALKEY_URL": f"redis://{nowhere}/0",
-            **{f"{name}_URL": f"http://{nowhere}" for name in ("ARTICLE", "COMMENT", "POPULAR", "READ_VIEW")},
+            **{
+                f"{name}_URL": f"http://{nowhere}"
+                for name in ("ARTICLE", "COMMENT", "POPULAR", "READ_VIEW", "SEARCH", "NOTIFICATION")
+            },
             **{variable: str(self.keys / name) for variable, name in KEY_FILES.items()},
             **addresses,
         }

@@ -37,7 +37,8 @@ from demo import containers, lock, origin
 
 pytestmark = pytest.mark.full
 FIXTURE = TESTDATA / "backup-1.zip"
-OWNERS = [name for name, service in SERVICES.items() if service.database]
+# Those whose rows are the origin of events.
+OWNERS = [name for name, service in SERVICES.items() if service.database and service.topics]
 EVENT = "INSERT INTO outbox_event (topic, key, value, created_at) VALUES ('turns', '{}', {}, '2026-03-01 09:00:00')"
 BOARD = (sys.executable, "-P", "-m", "demo")
 

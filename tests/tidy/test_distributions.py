@@ -63,7 +63,7 @@ def test_a_new_service_is_in_the_root_by_being_there(tmp_path: Path, monkeypatch
     checkout = copy_sources(tmp_path)
     new = shutil.copytree(checkout / "services/popular", checkout / "services/trending")
     (new / "src/popular").rename(new / "src/trending")
-    text = (new / "pyproject.toml").read_text("utf-8").replace("popular", "trending").replace("port = 3", "port = 5")
+    text = (new / "pyproject.toml").read_text("utf-8").replace("popular", "trending").replace("port = 3", "port = 9")
     (new / "pyproject.toml").write_text(
         text.replace("dependencies = [", 'dependencies = ["numpy>=2,<3", "board-events", "Board_Servicekit>=0.1", '), "utf-8"
     )
@@ -75,5 +75,5 @@ def test_a_new_service_is_in_the_root_by_being_there(tmp_path: Path, monkeypatch
     monkeypatch.setattr("sys.path", [str(tmp_path / "site")])
     found = installed()
     trending = found.pop("trending")
-    assert (trending.package, trending.port, (trending.directory / "manage.py").is_file()) == ("trending", 5, True)
+    assert (trending.package, trending.port, (trending.directory / "manage.py").is_file()) == ("trending", 9, True)
     assert found == SERVICES

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from demo.services import ROOT, SERVICES, TOPICS, BadManifest, load
+from demo.services import GROUPS, ROOT, SERVICES, TOPICS, BadManifest, load
 from events.catalog import CATALOG
 
 from demo import compose
@@ -51,7 +51,7 @@ def copy(tmp_path: Path) -> Path:
     shutil.copytree(tmp_path / "services" / "popular", new)
     (new / "src" / "popular").rename(new / "src" / "trending")
     manifest = (new / "pyproject.toml").read_text("utf-8")
-    manifest = manifest.replace("popular", "trending").replace("port = 3", "port = 5")
+    manifest = manifest.replace("popular", "trending").replace("port = 3", "port = 9")
     (new / "pyproject.toml").write_text(manifest, "utf-8")
     return tmp_path
 
@@ -61,18 +61,18 @@ def test_a_new_service_is_found_by_everything(copy: Path) -> None:
     done = subprocess.run([sys.executable, "-c", FOUND], env=environment, capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == 0, done.stderr
     found: dict[str, Any] = json.loads(done.stdout)
-    assert {found["processes"][name] for name in ("trending", "trending worker", "trending jobs")} == {8005, 8015, 8025}
+    assert {found["processes"][name] for name in ("trending", "trending worker", "trending jobs")} == {8009, 8019, 8029}
     assert "services/trending" in found["suites"]
     assert "types of services/trending/src (mypy --strict)" in found["checks"]
     assert found["layers"].count("\n    trending\n") == found["layers"].count("\n    popular\n") > 1
-    for part in ("  trending:\n", "  trending-worker:\n", "  trending-jobs:\n", "for group in popular read-view trending;"):
+    for part in ("  trending:\n", "  trending-worker:\n", "  trending-jobs:\n", f"for group in {' '.join(GROUPS)} trending;"):
         assert part in found["topics"]
 
 
 def test_two_services_on_one_port_are_named(copy: Path) -> None:
     manifest = copy / "services" / "trending" / "pyproject.toml"
-    manifest.write_text(manifest.read_text("utf-8").replace("port = 5", "port = 3"), "utf-8")
-    with pytest.raises(BadManifest, match=r"services popular and trending both have port = 3; free are .*5"):
+    manifest.write_text(manifest.read_text("utf-8").replace("port = 9", "port = 3"), "utf-8")
+    with pytest.raises(BadManifest, match=r"services popular and trending both have port = 3; free are .*9"):
         load(copy / "services")
 
 
@@ -86,6 +86,6 @@ def test_two_services_on_one_port_are_named(copy: Path) -> None:
 )
 def test_a_manifest_that_says_something_else_is_refused(copy: Path, line: str, message: str) -> None:
     manifest = copy / "services" / "trending" / "pyproject.toml"
-    manifest.write_text(manifest.read_text("utf-8").replace("port = 5", line), "utf-8")
+    manifest.write_text(manifest.read_text("utf-8").replace("port = 9", line), "utf-8")
     with pytest.raises(BadManifest, match=message):
         load(copy / "services")

@@ -46,7 +46,7 @@ class Service:
     keys: bool = False
     # The topics to which it publishes.
     topics: tuple[str, ...] = ()
-    # The consumer group of its projection.
+    # Its consumer group, which reads the board's events. Such a service has `manage.py rebuild`.
     group: str | None = None
     # Where its manage.py is.
     directory: Path = field(default=Path(), compare=False)

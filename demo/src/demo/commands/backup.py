@@ -17,7 +17,7 @@ from demo.errors import DemoError
 from demo.installation import PROGRAM
 from demo.layout import Layout
 from demo.preconditions import check_restore_finished
-from demo.services import SERVICES
+from demo.services import SERVICES, Service
 from demo.terminal import Terminal
 
 Members = Iterator[tuple[str, Iterator[bytes]]]
@@ -30,8 +30,7 @@ def run(arguments: argparse.Namespace) -> int:
         _check_board(layout)
         with ExitStack() as stack:
             write = stack.enter_context(output.new_file(path, layout.data) if path else output.standard_output())
-            owners = [service for service in SERVICES.values() if service.database]
-            readers = [stack.enter_context(databases.started(layout, service, "dump_rows")) for service in owners]
+            readers = [stack.enter_context(databases.started(layout, service, "dump_rows")) for service in _owners(layout)]
             progress = stack.enter_context(terminal.progress())
             archive.write(write, _members(layout, readers, progress))
     except OSError as error:
@@ -46,11 +45,19 @@ def run(arguments: argparse.Namespace) -> int:
     return 0
 
 
+def _owners(layout: Layout) -> list[Service]:
+    """Those with a database. A consumer that came with this release has none before the first start, and needs only the log."""
+    owners = [service for service in SERVICES.values() if service.database]
+    if containers.is_inside():
+        return owners
+    return [service for service in owners if not service.group or layout.database_file(service).parent.exists()]
+
+
 def _check_board(layout: Layout) -> None:
     check_restore_finished(layout)
     if containers.is_inside():
         return
-    files = [layout.database_file(service) for service in SERVICES.values() if service.database]
+    files = [layout.database_file(service) for service in _owners(layout)]
     missing = [file for file in files if not file.exists()]
     if missing == files:
         raise DemoError(f"there is no board in {layout.data}; name its directory with --data DIR")

@@ -19,6 +19,11 @@ def service_name() -> str:
     return _needed("SERVICE", found, "a name that is unique among the projects on this Kafka cluster")
 
 
+def inbox_group() -> str:
+    """INBOX_GROUP: the consumer group of the inbox; without it, SERVICE-inbox. ImproperlyConfigured."""
+    return getattr(settings, "INBOX_GROUP", "") or f"{service_name()}-inbox"
+
+
 def bootstrap_servers() -> str:
     """KAFKA_BOOTSTRAP_SERVERS. ImproperlyConfigured."""
     return _needed("KAFKA_BOOTSTRAP_SERVERS", getattr(settings, "KAFKA_BOOTSTRAP_SERVERS", ""), "host:port, several with commas")
@@ -36,7 +41,7 @@ def kafka_options() -> dict[str, Any]:
 
 
 def outbox_creates_topics() -> bool:
-    """OUTBOX_CREATES_TOPICS: whether the relay lets the broker create a missing topic, with the broker's default settings."""
+    """OUTBOX_CREATES_TOPICS: whether relay and inbox let the broker create a missing topic, with its default settings."""
     return bool(getattr(settings, "OUTBOX_CREATES_TOPICS", True))
 
 

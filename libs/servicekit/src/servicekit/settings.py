@@ -80,5 +80,7 @@ VALKEY_URL = environment.url("VALKEY_URL", ("redis",), "redis://127.0.0.1:6379/0
 # consumer group.
 PROJECTION: str | None = None
 GROUP = ""
+# For a group that writes rows instead: the dotted name of its `servicekit.consuming.rebuild.Rebuild`, for `manage.py rebuild`.
+REBUILD: str | None = None
 # Periodic jobs: name of a Celery task -> seconds between two runs.
 JOBS: dict[str, int] = {}

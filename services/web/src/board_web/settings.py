@@ -63,6 +63,10 @@ ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.
 COMMENT_URL = environment.url("COMMENT_URL", ("http", "https"), "http://127.0.0.1:8002")
 POPULAR_URL = environment.url("POPULAR_URL", ("http", "https"), "http://127.0.0.1:8003")
 READ_VIEW_URL = environment.url("READ_VIEW_URL", ("http", "https"), "http://127.0.0.1:8004")
+SEARCH_URL = environment.url("SEARCH_URL", ("http", "https"), "http://127.0.0.1:8005")
+NOTIFICATION_URL = environment.url("NOTIFICATION_URL", ("http", "https"), "http://127.0.0.1:8007")
+# The consumer groups that handle a dead letter again when the console asks their service, and the setting with its address.
+REPLAYING = {"popular": "POPULAR_URL", "read-view": "READ_VIEW_URL", "search": "SEARCH_URL", "notification": "NOTIFICATION_URL"}
 
 LANGUAGE_CODE = "ko"
 LANGUAGES = [("ko", "한국어"), ("en", "English")]

@@ -51,6 +51,7 @@ class Projecting:
     def __init__(self, projection: DocumentProjection, store: ProjectionStore) -> None:
         self.store = store
         self.types: Container[str] = projection.handlers.keys()
+        self.topics = projection.topics
         self._projection = projection
 
     def apply(self, step: Step, envelope: Envelope) -> None:
@@ -69,6 +70,11 @@ def configured_projection() -> DocumentProjection:
     """The projection from the function that the setting PROJECTION names."""
     made: DocumentProjection = import_string(settings.PROJECTION)()
     return made
+
+
+def live_projection() -> Projecting:
+    """The projection of this service, as it is written to its live store."""
+    return configured_projection().into(live_store())
 
 
 def live_store() -> ProjectionStore:

@@ -8,17 +8,17 @@ shape than its release writes.
 import logging
 import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
+from typing import Protocol
 
 from confluent_kafka import KafkaException, Message, TopicPartition
 from django.conf import settings
 from redis.exceptions import LockError
-from redis.lock import Lock
 
 from servicekit.consuming.log_ends import TopicMissing, is_end, log_ranges, reader
-from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Step
+from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Positions, Step
 from servicekit.consuming.projecting import DocumentProjection, configured_projection, live_store
 from servicekit.consuming.records import open_record
 from servicekit.consuming.runner import BRAKE_AFTER, POLL_SECONDS, Projection, read
@@ -50,6 +50,18 @@ class Rebuilt:
     left_out: list[str] = field(default_factory=list)
 
 
+class Rebuild(Protocol):
+    """What `manage.py rebuild` runs for a service: see `rebuild`. RebuildFailed, DependencyDown, KafkaException."""
+
+    def __call__(self, *, is_republished: bool, progress: Callable[[int, int], None]) -> Rebuilt: ...
+
+
+def rebuild_documents(*, is_republished: bool, progress: Callable[[int, int], None]) -> Rebuilt:
+    """The `Rebuild` of a service with the setting PROJECTION."""
+    projection, servers = configured_projection(), settings.KAFKA_BOOTSTRAP_SERVERS
+    return rebuild(servers, projection.topics, live_store(), projection.into, is_republished=is_republished, progress=progress)
+
+
 def rebuild(
     bootstrap_servers: str,
     topics: Sequence[str],
@@ -70,9 +82,10 @@ def rebuild(
             raise RebuildFailed("another rebuild is running")
         built = live.next_generation()
         try:
-            filling = _Filling(make_projection(built), lock, stop or threading.Event(), progress)
+            filling = Filling(make_projection(built), progress, stop, lock.reacquire)
             found = filling.run(bootstrap_servers, topics)
-            _require_complete(bootstrap_servers, filling.coverages, live, is_republished)
+            replaced = replaced_topics(Topics(bootstrap_servers, "rebuild").describe(topics), live)
+            require_complete(bootstrap_servers, filling.coverages, None if is_republished else live, replaced)
         except Exception as error:
             # After these two errors another rebuild may already write to the same generation.
             if not isinstance(error, LockError | PositionMoved):
@@ -87,15 +100,14 @@ def rebuild(
         return found
 
 
-def _require_complete(
-    bootstrap_servers: str, coverages: Mapping[Partition, marks.Coverage], live: ProjectionStore, is_republished: bool
+def require_complete(
+    bootstrap_servers: str, coverages: Mapping[Partition, marks.Coverage], live: Positions | None, replaced: Container[str] = ()
 ) -> None:
-    """By the log's own marks, and by what the live projection has seen of it. RebuildFailed."""
+    """By the log's own marks, and by how far `live` has read it, except in `replaced` topics. RebuildFailed."""
     topics = sorted({topic for topic, _ in coverages})
-    replaced = replaced_topics(Topics(bootstrap_servers, "rebuild").describe(topics), live)
     lacks = [lack for (topic, _), coverage in coverages.items() if (lack := coverage.lack(is_replaced=topic in replaced))]
     # Read before the ends, which are then no lower in a log that has lost nothing.
-    positions = live.positions([partition for partition in coverages if partition[0] not in replaced and not is_republished])
+    positions = live.positions([partition for partition in coverages if partition[0] not in replaced]) if live else {}
     with closing(reader(bootstrap_servers, "rebuild")) as consumer:
         ranges = log_ranges(consumer, topics, TIMEOUT_SECONDS)
     for (topic, number), position in positions.items():
@@ -105,24 +117,34 @@ def _require_complete(
         raise RebuildFailed(f"{lacks[0]}. The projection stays as it is; {marks.REMEDY}")
 
 
-class _Filling:
-    """One run through the log. `coverages`: what the marks of each partition say."""
+class Filling:
+    """Reads the log into a projection, outside of any group. `coverages`: what the marks of each partition say."""
 
-    def __init__(self, projection: Projection, lock: Lock, stop: threading.Event, progress: Callable[[int, int], None]) -> None:
-        self._projection, self._lock, self._stop, self._progress = projection, lock, stop, progress
+    def __init__(
+        self,
+        projection: Projection,
+        progress: Callable[[int, int], None],
+        stop: threading.Event | None = None,
+        keep_lock: Callable[[], object] = lambda: None,
+    ) -> None:
+        """`keep_lock` is called after each read."""
+        self._projection, self._progress, self._keep_lock = projection, progress, keep_lock
+        self._stop = stop or threading.Event()
         self.coverages: dict[Partition, marks.Coverage] = {}
         self._found = Rebuilt()
         self._failed_in_a_row = 0
 
     def run(self, bootstrap_servers: str, topics: Sequence[str]) -> Rebuilt:
+        """Up to the present ends. Another run goes on from there. RebuildFailed, TopicMissing, and the projection's errors."""
         consumer = reader(bootstrap_servers, "rebuild", tells_end=True)
         try:
             ranges = log_ranges(consumer, topics, TIMEOUT_SECONDS)
             positions = self._projection.store.begin(ranges)
             for begun, offsets in ranges.items():
-                self.coverages[begun] = marks.Coverage(begun, offsets.start)
-                self._projection.store.skip(Step(*begun, positions[begun], offsets.start))
-                positions[begun] = offsets.start
+                if begun not in self.coverages:
+                    self.coverages[begun] = marks.Coverage(begun, offsets.start)
+                    self._projection.store.skip(Step(*begun, positions[begun], offsets.start))
+                    positions[begun] = offsets.start
             consumer.assign([TopicPartition(*partition, offset) for partition, offset in positions.items()])
             left = {partition for partition, offsets in ranges.items() if positions[partition] < offsets.stop}
             heard_at = time.monotonic()
@@ -134,7 +156,7 @@ class _Filling:
                     heard_at = time.monotonic()
                 elif time.monotonic() - heard_at > TIMEOUT_SECONDS:
                     raise RebuildFailed(f"nothing came for {TIMEOUT_SECONDS} s; still missing: {sorted(left)}")
-                self._lock.reacquire()
+                self._keep_lock()
                 for message in messages:
                     error, topic, number, offset = message.error(), message.topic(), message.partition(), message.offset()
                     if error is not None and not is_end(message):

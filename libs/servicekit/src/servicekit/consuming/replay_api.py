@@ -4,6 +4,7 @@ from typing import Any
 
 from django.conf import settings
 from django.core.exceptions import PermissionDenied
+from django.utils.module_loading import import_string
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
@@ -11,10 +12,10 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from servicekit.consuming.positions import DependencyDown
-from servicekit.consuming.projecting import configured_projection, live_store
 from servicekit.fields import StringField
 from servicekit.identity import caller_of
 from servicekit.problems import Conflict, NotFound, Unavailable
+from servicekit.project import inbox_group
 
 TOPIC_MAX = 249
 PARTITION_MAX, OFFSET_MAX = 2**31 - 1, 2**63 - 2
@@ -36,6 +37,9 @@ class ReplayOutput(serializers.Serializer[Any]):
 class ReplaysView(APIView):
     """Records that are handled again."""
 
+    # The dotted name of a function that makes the group's `servicekit.consuming.runner.Projection`, with its `topics`.
+    make_projection = "servicekit.consuming.projecting.live_projection"
+
     @extend_schema(request=ReplayInput, responses={200: ReplayOutput})
     def post(self, request: Request) -> Response:
         """Handle a record again. For staff. 409 when it fails again; it has changed nothing then."""
@@ -44,14 +48,14 @@ class ReplaysView(APIView):
         given = ReplayInput(data=request.data)
         given.is_valid(raise_exception=True)
         address = given.validated_data
-        projection = configured_projection()
+        projection = import_string(self.make_projection)()
         if address["topic"] not in projection.topics:
-            raise NotFound(f"the group {settings.GROUP} does not read {address['topic']}")
+            raise NotFound(f"the group {settings.GROUP or inbox_group()} does not read {address['topic']}")
         # Those who only read the projection need no client of Kafka.
         from servicekit.consuming.replaying import NoRecord, StillFails, replay  # noqa: PLC0415
 
         try:
-            event = replay(settings.KAFKA_BOOTSTRAP_SERVERS, projection.into(live_store()), **address)
+            event = replay(settings.KAFKA_BOOTSTRAP_SERVERS, projection, **address)
         except NoRecord as error:
             raise NotFound(str(error)) from error
         except StillFails as error:

@@ -5,7 +5,7 @@ transaction. So an event has its effect once, wherever a process dies, and also 
 """
 
 import hashlib
-from collections.abc import Callable, Container, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from typing import Any, TypeVar
 
 from django.db import transaction
@@ -16,7 +16,7 @@ from servicekit.consuming.runner import GroupConsumer
 from servicekit.envelope import Envelope, topic_of
 from servicekit.inbox.models import EVENT_ID_MAX, ConsumedEvent
 from servicekit.inbox.positions import TablePositions, guarded
-from servicekit.project import bootstrap_servers, service_name
+from servicekit.project import bootstrap_servers, inbox_group, outbox_creates_topics
 
 Handler = Callable[[Envelope], Any]
 H = TypeVar("H", bound=Handler)
@@ -38,15 +38,17 @@ def handles(event_type: str, *, topic: str | None = None) -> Callable[[H], H]:
 class Inbox:
     """The effects of these functions: see `servicekit.consuming.runner.Projection`."""
 
-    def __init__(self, handlers: Mapping[str, Sequence[Handler]]) -> None:
+    def __init__(self, handlers: Mapping[str, Sequence[Handler]], topics: Iterable[str] = ()) -> None:
         self.store = TablePositions()
         self.types: Container[str] = handlers.keys()
         self._handlers = handlers
+        self.topics = sorted(topics)
 
     def apply(self, step: Step, envelope: Envelope) -> None:
         is_new = False
         with guarded(is_in_handler=lambda: is_new), transaction.atomic():
-            self.store.take(step)
+            if not step.is_repeated:
+                self.store.take(step)
             is_new = _note(envelope)
             if is_new:
                 for handler in self._handlers[envelope.type]:
@@ -64,11 +66,17 @@ def _note(envelope: Envelope) -> bool:
     return ConsumedEvent.objects.get_or_create(event_id=digest, defaults=source)[1]
 
 
+def make_inbox() -> Inbox:
+    """With the functions of all installed apps."""
+    autodiscover_modules("consumers")
+    return Inbox(_handlers, _topics)
+
+
 def make_consumer() -> GroupConsumer | None:
     """For the worker; None when no function handles events. ImproperlyConfigured."""
-    autodiscover_modules("consumers")
-    if not _handlers:
+    inbox = make_inbox()
+    if not inbox.topics:
         return None
     # The broker creates a topic without any events yet, if its settings allow that.
-    overrides = {"allow.auto.create.topics": "true"}
-    return GroupConsumer(bootstrap_servers(), f"{service_name()}-inbox", sorted(_topics), Inbox(_handlers), overrides)
+    overrides = {"allow.auto.create.topics": "true" if outbox_creates_topics() else "false"}
+    return GroupConsumer(bootstrap_servers(), inbox_group(), inbox.topics, inbox, overrides)

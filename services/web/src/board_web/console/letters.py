@@ -54,7 +54,7 @@ class Letter:
 
 def services() -> dict[str, str]:
     """The groups that handle a record again when they are asked, and where."""
-    return {"popular": settings.POPULAR_URL, "read-view": settings.READ_VIEW_URL}
+    return {group: getattr(settings, name) for group, name in settings.REPLAYING.items()}
 
 
 def group_of(topic: str, groups: Iterable[str]) -> str:

@@ -14,7 +14,7 @@ from tinykraft_cluster.values import Broker, Cluster, Partition, Position
 # More are folded: a map is read at a glance.
 PARTITIONS_MAX = 30
 FOUND_PARTITIONS_MAX = 200
-GROUPS_MAX = 3
+GROUPS_MAX = 4
 INTERNAL = "__"
 
 
@@ -90,15 +90,15 @@ class Map:
         return sum(one.short for one in self.folded)
 
 
-def draw(cluster: Cluster, names: Collection[str] = ()) -> Map:
-    """`names` are the topics to show; without any, the board's own."""
+def draw(cluster: Cluster, names: Collection[str] = (), about: Collection[str] = ()) -> Map:
+    """`names` are the topics to show; without any, the board's own. If groups in `about` read them, only those are shown."""
     topics: dict[str, list[Partition]] = defaultdict(list)
     for partition in cluster.partitions.values():
         if not names or partition.topic in names:
             topics[partition.topic].append(partition)
     shown = _fitting(topics, topics, FOUND_PARTITIONS_MAX) if names else _shown(cluster, topics)
     places = {node_id: place for place, node_id in enumerate(sorted(cluster.brokers))}
-    groups = readers(cluster, shown)
+    groups = readers(cluster, shown, about)
     positions = {(one.group, one.topic, one.partition): one for name in groups for one in cluster.groups[name].positions}
     return Map(
         tuple(_column(cluster, cluster.brokers[node_id]) for node_id in places),
@@ -135,11 +135,11 @@ def _fitting(names: Iterable[str], topics: Mapping[str, list[Partition]], room: 
     return shown
 
 
-def readers(cluster: Cluster, topics: Iterable[str]) -> tuple[str, ...]:
-    """The groups that read most of these topics."""
+def readers(cluster: Cluster, topics: Iterable[str], about: Collection[str] = ()) -> tuple[str, ...]:
+    """The groups that read most of these topics; only those in `about`, if any of them does."""
     read = {name: len({one.topic for one in group.positions} & set(topics)) for name, group in cluster.groups.items()}
     first = sorted((name for name, count in read.items() if count), key=lambda name: (-read[name], name))
-    return tuple(sorted(first[:GROUPS_MAX]))
+    return tuple(sorted(([name for name in first if name in about] or first)[:GROUPS_MAX]))
 
 
 def _state(broker: Broker) -> str:

@@ -7,10 +7,10 @@ from typing import Any
 from confluent_kafka import KafkaException
 from django.conf import settings
 from django.core.management.base import BaseCommand, CommandError
+from django.utils.module_loading import import_string
 
 from servicekit.consuming.positions import DependencyDown
-from servicekit.consuming.projecting import configured_projection, live_store
-from servicekit.consuming.rebuild import RebuildFailed, rebuild
+from servicekit.consuming.rebuild import Rebuild, RebuildFailed, rebuild_documents
 from servicekit.management.progress import ProgressLines
 
 
@@ -27,18 +27,12 @@ class Command(BaseCommand):
         parser.add_argument("--json", action="store_true", help="print the progress and then the result as lines of JSON")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        if settings.PROJECTION is None:
+        if settings.PROJECTION is None and settings.REBUILD is None:
             raise CommandError(f"{settings.SERVICE} has no projection")
-        projection = configured_projection()
+        rebuild: Rebuild = import_string(settings.REBUILD) if settings.REBUILD else rebuild_documents
+        progress = ProgressLines(self.stdout, is_wanted=options["json"])
         try:
-            rebuilt = rebuild(
-                settings.KAFKA_BOOTSTRAP_SERVERS,
-                projection.topics,
-                live_store(),
-                projection.into,
-                is_republished=options["republished"],
-                progress=ProgressLines(self.stdout, is_wanted=options["json"]),
-            )
+            rebuilt = rebuild(is_republished=options["republished"], progress=progress)
         except (RebuildFailed, DependencyDown, KafkaException) as error:
             raise CommandError(str(error)) from error
         if options["json"]:

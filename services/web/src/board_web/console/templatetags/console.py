@@ -43,9 +43,9 @@ def listed(folded: Collection[maps.Folded]) -> list[maps.Folded]:
 
 
 @register.inclusion_tag("console/_map.html", takes_context=True)
-def cluster_map(context: template.Context, look: Look, topics: Collection[str] = ()) -> dict[str, Any]:
-    """`topics`: the names of those whose partitions are shown; without any, the board's own."""
-    request, drawn, language = context["request"], maps.draw(look.cluster, topics), get_language() or ""
+def cluster_map(context: template.Context, look: Look, topics: Collection[str] = (), about: str = "") -> dict[str, Any]:
+    """`topics`: the names of those whose partitions are shown; without any, the board's own. `about`: groups, see `maps.draw`."""
+    request, drawn, language = context["request"], maps.draw(look.cluster, topics, about.split()), get_language() or ""
     return {
         "request": request,
         "map": drawn,
