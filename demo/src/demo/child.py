@@ -5,17 +5,17 @@ killed with -9 (on Linux; elsewhere it keeps running). `supervisor` decides when
 """
 
 import contextlib
-import ctypes
 import os
 import signal
 import socket
 import subprocess
 import time
-from collections.abc import Callable
 from pathlib import Path
 
+from demo.launching import ForkServer, Process, launch
 from demo.layout import HOST, ProcessSpec
 from demo.loopback import probe
+from demo.parenthood import PR_SET_PDEATHSIG, die_with_parent  # noqa: F401 - released under these names
 from demo.state import ProcessState
 
 READY_PROBE_TIMEOUT_SECONDS = 2.0
@@ -23,17 +23,17 @@ LOG_TAIL_LINES = 8
 LOG_TAIL_BYTES = 16 * 1024
 # The exit status of a service with an invalid environment variable; the next start would end the same way.
 REFUSED_STATUS = 2
-PR_SET_PDEATHSIG = 1
 
 
 class Child:
     """One process of the board through all its restarts."""
 
-    def __init__(self, spec: ProcessSpec, log_path: Path) -> None:
+    def __init__(self, spec: ProcessSpec, log_path: Path, forks: ForkServer | None = None) -> None:
         self.spec = spec
+        self._forks = forks
         self.log_path = log_path
         self.state = ProcessState(spec.name)
-        self.process: subprocess.Popen[bytes] | None = None
+        self.process: Process | None = None
         self.started_at = 0.0
         # Where the lines of the last start begin in the log, which earlier starts share.
         self._log_begins = 0
@@ -48,17 +48,7 @@ class Child:
         self.spec.cwd.mkdir(parents=True, exist_ok=True)
         with self.log_path.open("ab") as log:
             self._log_begins = log.tell()
-            self.process = subprocess.Popen(
-                self.spec.command,
-                cwd=self.spec.cwd,
-                env=self.spec.env,
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=subprocess.STDOUT,
-                start_new_session=True,
-                pass_fds=self.spec.descriptors,
-                preexec_fn=die_with_parent(),  # noqa: PLW1509 - the supervisor has one thread
-            )
+            self.process = launch(self.spec, log, self._forks)
         self.started_at = time.monotonic()
         self.restart_at = None
         self.state.status, self.state.pid = "starting", self.process.pid
@@ -113,19 +103,3 @@ class Child:
         except OSError:
             return ""
         return "\n".join(f"    {line}" for line in lines[-LOG_TAIL_LINES:])
-
-
-def die_with_parent() -> Callable[[], None]:
-    """For `preexec_fn`: the kernel sends the child SIGKILL when this process dies for any reason (Linux only)."""
-    parent = os.getpid()
-    try:
-        prctl = ctypes.CDLL(None).prctl
-    except (OSError, AttributeError):
-        return lambda: None
-
-    def in_child() -> None:
-        prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
-        if os.getppid() != parent:  # it died before the request
-            os._exit(1)
-
-    return in_child

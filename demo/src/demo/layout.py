@@ -51,6 +51,8 @@ class ProcessSpec:
     metrics_url: str | None = None
     # Open files that it inherits.
     descriptors: tuple[int, ...] = ()
+    # Whether it may be a copy of the fork server: the command is Python, a script and its arguments.
+    forked: bool = False
 
 
 @dataclass(frozen=True)
@@ -199,6 +201,15 @@ class Layout:
                 ports[self.jobs_port(service)] = f"{service.name} jobs"
         return ports
 
+    def python_env(self) -> dict[str, str]:
+        """The part of the services' environment that Python and the C library read when a process starts."""
+        return inherited() | {
+            "PYTHONUNBUFFERED": "1",
+            # Otherwise glibc keeps a heap for each thread, and the memory once used to hash a password: twice the memory.
+            "MALLOC_ARENA_MAX": "2",
+            "MALLOC_MMAP_THRESHOLD_": str(1 << 20),
+        }
+
     def service_env(self, service: Service) -> dict[str, str]:
         """The environment of a service's processes: the same variables as in docker-compose.yml, and the control port's."""
         settings = {
@@ -207,10 +218,6 @@ class Layout:
             "TOKEN_PUBLIC_KEY_FILE": str(self.public_key_file),
             # The running board's, whatever the shell of a later command says.
             "BOARD_PUBLIC_URL": self.public_url,
-            "PYTHONUNBUFFERED": "1",
-            # Otherwise glibc keeps a heap for each thread, and the memory once used to hash a password: twice the memory.
-            "MALLOC_ARENA_MAX": "2",
-            "MALLOC_MMAP_THRESHOLD_": str(1 << 20),
         }
         settings |= {f"{one.variable}_URL": self.url(one) for one in SERVICES.values()}
         if service.database:
@@ -224,7 +231,7 @@ class Layout:
                 settings["BOARD_COOKIE_SUFFIX"] = str(self.port_base)
         # Others reach a board behind a proxy: its console is for staff, unless BOARD_CONSOLE says more.
         console = {} if self.public_url or "BOARD_PROXY" in os.environ else {"BOARD_CONSOLE": "everybody"}
-        return {**console, **inherited(), **settings}
+        return {**console, **self.python_env(), **settings}
 
     def manage(self, *arguments: str) -> tuple[str, ...]:
         return (sys.executable, "manage.py", *arguments)
@@ -302,8 +309,10 @@ class Layout:
         web = self.manage("web", "--host", HOST, "--port", str(web_port))
         worker = self.manage("worker", "--health-port", str(health_port))
         return [
-            ProcessSpec(f"{name} worker", worker, directory, env, 1, health_port, f"http://{HOST}:{health_port}/readyz"),
-            ProcessSpec(name, web, directory, env, 2, web_port, f"http://{HOST}:{web_port}/readyz"),
+            ProcessSpec(
+                f"{name} worker", worker, directory, env, 1, health_port, f"http://{HOST}:{health_port}/readyz", forked=True
+            ),
+            ProcessSpec(name, web, directory, env, 2, web_port, f"http://{HOST}:{web_port}/readyz", forked=True),
         ]
 
     def _jobs(self, service: Service) -> ProcessSpec:
@@ -312,4 +321,4 @@ class Layout:
         command = self.manage("jobs", "--health-port", str(port))
         url = f"http://{HOST}:{port}/readyz"
         directory, env = self.service_directory(service), self.service_env(service)
-        return ProcessSpec(f"{service.name} jobs", command, directory, env, 2, port, url)
+        return ProcessSpec(f"{service.name} jobs", command, directory, env, 2, port, url, forked=True)

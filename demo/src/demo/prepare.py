@@ -1,7 +1,6 @@
 """Preparations before the services start: keys, tables and topics. They can be repeated, and end at once when the board stops."""
 
 import base64
-import subprocess
 import tempfile
 import time
 import uuid
@@ -12,9 +11,10 @@ from typing import TypeVar
 from confluent_kafka import ElectionType, KafkaError, KafkaException, TopicCollection
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic, ResourceType, TopicDescription
 
-from demo.child import LOG_TAIL_LINES, die_with_parent
+from demo.child import LOG_TAIL_LINES
 from demo.errors import DemoError
-from demo.layout import Layout
+from demo.launching import ForkServer, launch
+from demo.layout import Layout, ProcessSpec
 from demo.services import GROUPS, SERVICES, TOPICS, Service
 
 PARTITIONS = 3
@@ -196,36 +196,28 @@ def _wait(future: "Future[T]", check: Check) -> T:
     return future.result()
 
 
-def make_keys(layout: Layout, check: Check) -> None:
+def make_keys(layout: Layout, check: Check, forks: ForkServer | None = None) -> None:
     """Create missing keys for signing and verifying tokens."""
     if all(path.exists() for path in (layout.public_key_file, *layout.private_key_files.values())):
         return
     for service in SERVICES.values():
         if service.keys:
             layout.public_key_file.parent.mkdir(mode=0o700, exist_ok=True)
-            _manage(layout, service, check, "keys")
+            _manage(layout, service, check, forks, "keys")
 
 
-def migrate(layout: Layout, service: Service, check: Check) -> None:
+def migrate(layout: Layout, service: Service, check: Check, forks: ForkServer | None = None) -> None:
     """Migrate the service's database to the newest schema."""
     (layout.data / service.name).mkdir(parents=True, exist_ok=True)
-    _manage(layout, service, check, "migrate", "--no-input", "--verbosity", "0")
+    _manage(layout, service, check, forks, "migrate", "--no-input", "--verbosity", "0")
 
 
-def _manage(layout: Layout, service: Service, check: Check, *arguments: str) -> None:
+def _manage(layout: Layout, service: Service, check: Check, forks: ForkServer | None, *arguments: str) -> None:
     """Run a service's manage.py; DemoError with its message when it fails."""
     what = f"manage.py {arguments[0]} of {service.name}"
+    directory, env = layout.service_directory(service), layout.service_env(service)
     with tempfile.TemporaryFile() as output:
-        process = subprocess.Popen(
-            layout.manage(*arguments),
-            cwd=layout.service_directory(service),
-            env=layout.service_env(service),
-            stdin=subprocess.DEVNULL,
-            stdout=output,
-            stderr=output,
-            start_new_session=True,
-            preexec_fn=die_with_parent(),  # noqa: PLW1509 - the supervisor has one thread
-        )
+        process = launch(ProcessSpec(what, layout.manage(*arguments), directory, env, 0, 0, forked=True), output, forks)
         deadline = time.monotonic() + MANAGE_TIMEOUT_SECONDS
         try:
             while process.poll() is None:

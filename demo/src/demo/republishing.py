@@ -11,10 +11,10 @@ from typing import Any
 from rich.progress import Progress
 
 from demo import ledger
-from demo.child import die_with_parent
 from demo.errors import DemoError
 from demo.installation import PROGRAM
 from demo.layout import Layout
+from demo.parenthood import die_with_parent
 from demo.services import SERVICES, Service
 from demo.terminal import Terminal
 

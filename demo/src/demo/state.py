@@ -36,6 +36,8 @@ class State:
     phase: str = "starting"  # starting | ready | stopping
     processes: list[ProcessState] = field(default_factory=list)
     public_url: str = ""
+    # The process of which the services are copies (`demo.fork_server`); None while there is none.
+    fork_server_pid: int | None = None
 
     def save(self, path: Path) -> None:
         temporary = path.with_suffix(".tmp")

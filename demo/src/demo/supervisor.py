@@ -18,6 +18,7 @@ from demo.control import Control
 from demo.drills import journal, turn
 from demo.errors import DemoError
 from demo.installation import PROGRAM
+from demo.launching import ForkServer
 from demo.layout import STOP_TIMEOUT_SECONDS, Layout
 from demo.preconditions import check_apache_kafka, check_brokers, check_data_directory, check_ports
 from demo.purging.record import interval_seconds
@@ -56,6 +57,7 @@ class Supervisor:
             brokers=layout.brokers,
             public_url=layout.public_url,
         )
+        self._forks = ForkServer(layout, self.raise_if_stopped, say)
         self._stop_requested = False
         self._state_is_written = True
 
@@ -102,7 +104,9 @@ class Supervisor:
         prepare.name_cluster(self.layout)
         origin.note(self.layout.data, self.layout.port_base)
         for spec in self.layout.processes():
-            self.children.append(Child(spec, self.layout.log_directory / f"{spec.name.replace(' ', '-')}.log"))
+            self.children.append(Child(spec, self.layout.log_directory / f"{spec.name.replace(' ', '-')}.log", self._forks))
+        if any(child.spec.forked for child in self.children):
+            self._forks.start()
         self.state.processes = [child.state for child in self.children]
         self._save()
         for stage in sorted({child.spec.stage for child in self.children}):
@@ -111,11 +115,11 @@ class Supervisor:
                     self.say(f"starting {child.spec.name}")
                     child.start()
             if stage == 0:
-                prepare.make_keys(self.layout, self.raise_if_stopped)
+                prepare.make_keys(self.layout, self.raise_if_stopped, self._forks)
                 for service in SERVICES.values():
                     if service.database:
                         self.say(f"migrating {service.name}")
-                        prepare.migrate(self.layout, service, self.raise_if_stopped)
+                        prepare.migrate(self.layout, service, self.raise_if_stopped, self._forks)
             self._wait_ready()
             if stage == 0:
                 self.say(f"creating topics on {self.layout.bootstrap_servers}")
@@ -143,7 +147,7 @@ class Supervisor:
     def _tick(self) -> None:
         self.raise_if_stopped()
         self._reap(starting=False)
-        if not self._state_is_written:
+        if not self._state_is_written or self.state.fork_server_pid != self._forks.pid:
             self._save()
         for child in self._note_ready():
             self.say(f"{child.spec.name} is ready again")
@@ -211,6 +215,7 @@ class Supervisor:
 
     def _stop_all(self) -> None:
         """Send SIGTERM, newest first; kill and name children that do not end in time. Never raises."""
+        self._forks.close()
         self.state.phase = "stopping"
         self._save()
         for stages in ((2, 1), (0,)):  # web and workers end together, then what they stand on
@@ -234,6 +239,7 @@ class Supervisor:
             raise Stopped
 
     def _save(self) -> None:
+        self.state.fork_server_pid = self._forks.pid
         try:
             self.state.save(self.layout.state_file)
             self._state_is_written = True

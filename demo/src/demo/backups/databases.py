@@ -13,9 +13,9 @@ from typing import IO
 
 from demo import containers
 from demo.backups.archive import CHUNK_BYTES
-from demo.child import die_with_parent
 from demo.errors import DemoError
 from demo.layout import Layout
+from demo.parenthood import die_with_parent
 from demo.services import Service
 
 SNAPSHOT_TIMEOUT_SECONDS = 120.0

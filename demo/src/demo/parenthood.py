@@ -1,0 +1,52 @@
+"""What Linux offers a parent beyond POSIX: children that die with it, and grandchildren that become its own.
+
+Imports only the standard library: the fork server needs it.
+"""
+
+import contextlib
+import ctypes
+import os
+import signal
+from collections.abc import Callable, Iterator
+
+PR_SET_PDEATHSIG = 1
+PR_SET_CHILD_SUBREAPER = 36
+
+
+def _prctl() -> Callable[[int, int], int] | None:
+    try:
+        return ctypes.CDLL(None).prctl
+    except (OSError, AttributeError):
+        return None
+
+
+def die_with_parent(parent: int | None = None) -> Callable[[], None]:
+    """For `preexec_fn`: the kernel sends the child SIGKILL when `parent`, by default this process, dies (Linux only)."""
+    expected, prctl = parent or os.getpid(), _prctl()
+    if prctl is None:
+        return lambda: None
+
+    def in_child() -> None:
+        prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
+        if os.getppid() != expected:  # it died before the request
+            os._exit(1)
+
+    return in_child
+
+
+def can_adopt() -> bool:
+    """Whether `adopting` works on this system."""
+    prctl = _prctl()
+    return prctl is not None and prctl(PR_SET_CHILD_SUBREAPER, 0) == 0
+
+
+@contextlib.contextmanager
+def adopting() -> Iterator[None]:
+    """A descendant whose parent ends meanwhile becomes a child of this process, for good. Needs `can_adopt`."""
+    prctl = _prctl()
+    assert prctl is not None
+    prctl(PR_SET_CHILD_SUBREAPER, 1)
+    try:
+        yield
+    finally:
+        prctl(PR_SET_CHILD_SUBREAPER, 0)

@@ -1,0 +1,31 @@
+"""The libraries that the fork server imports for the services: what several of their processes would import each.
+
+A module belongs here only if importing it reads no Django setting, starts no thread, and opens nothing; a test holds that. So
+the views of the REST framework are missing. The board's own code is never here: a process that is started again has your edits.
+"""
+
+MODULES = (
+    "django.contrib.admindocs.views",  # for the REST framework
+    "django.contrib.auth",
+    "django.core.management.commands.migrate",
+    "django.core.wsgi",
+    "django.db.backends.sqlite3.base",
+    "django.middleware.common",
+    "django.test",  # for drf-spectacular
+    "django.core.paginator",
+    "rest_framework.serializers",
+    "drf_spectacular.utils",
+    "celery.apps.worker",
+    "celery.app.amqp",
+    "celery.backends.base",
+    "celery.beat",
+    "celery.worker.consumer",
+    "kombu.transport.confluentkafka",
+    "confluent_kafka.admin",
+    "http.server",
+    "jsonschema",
+    "jwt",
+    "redis",
+    "requests",
+    "waitress",
+)
