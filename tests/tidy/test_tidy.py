@@ -34,6 +34,10 @@ SEAM = (
     # A thread for codecs that cannot pause. It computes, and only how long that takes depends on the machine.
     "log/decompressor.py",
     "node/runtime.py",
+    # Clients outside a broker: their socket, their nonces, their token endpoint.
+    "client/blocking.py",
+    "client/security.py",
+    "client/access_tokens.py",
     "cli/",
     "testing/",
 )

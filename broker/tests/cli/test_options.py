@@ -113,8 +113,7 @@ def test_settings_of_a_file_and_of_options(tmp_path: Path) -> None:
     [
         (["acks"], "--command-property acks is not of the form key=value"),
         (["=x"], "is not of the form key=value"),
-        (["ssl.truststore=x", "acks=1"], "ssl.truststore is not supported; supported are acks, client.id"),
-        (["security.protocol=SSL"], "security.protocol=SSL is not supported, only PLAINTEXT"),
+        (["linger.ms=5", "acks=1"], "linger.ms is not supported; supported are acks, client.id"),
     ],
 )
 def test_bad_settings(pairs: list[str], words: str) -> None:

@@ -6,6 +6,7 @@ A connection that was lost is made again when it is next needed.
 from typing import NamedTuple
 
 from tinykraft_wire.client.retriable import STALE_COORDINATOR
+from tinykraft_wire.client.security import PLAINTEXT, ClientSecurity
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 from tinykraft_wire.protocol.messages.find_coordinator import Coordinator, FindCoordinatorRequest, FindCoordinatorResponse
@@ -45,12 +46,19 @@ class Cluster:
     """
 
     def __init__(
-        self, bootstrap: str, client_id: str, request_timeout_s: float = REQUEST_TIMEOUT_S, *, option: str = BOOTSTRAP_SERVER
+        self,
+        bootstrap: str,
+        client_id: str,
+        request_timeout_s: float = REQUEST_TIMEOUT_S,
+        *,
+        option: str = BOOTSTRAP_SERVER,
+        security: ClientSecurity = PLAINTEXT,
     ) -> None:
         self._bootstrap = [_address(one, option) for one in bootstrap.split(",") if one.strip()]
         if not self._bootstrap:
             raise UsageError(f"{option} is empty: at least one host:port is needed")
         self._option = option
+        self._security = security
         self.client_id = client_id
         self.request_timeout_s = request_timeout_s
         self._nodes: dict[int, Node] = {}
@@ -120,7 +128,7 @@ class Cluster:
         if held is None or not held.usable:
             if held is not None:
                 held.close()
-            held = self._connections[address] = Connection(*address, self.client_id, self.request_timeout_s)
+            held = self._connections[address] = Connection(*address, self.client_id, self.request_timeout_s, self._security)
         return held
 
     # Topics.
@@ -185,7 +193,7 @@ class Cluster:
         if held is None or not held.usable:
             self.forget_coordinator(group)
             found = self.coordinator_node(group)
-            held = Connection(found.host, found.port, self.client_id, self.request_timeout_s)
+            held = Connection(found.host, found.port, self.client_id, self.request_timeout_s, self._security)
             self._coordinators[group] = held
         return held
 

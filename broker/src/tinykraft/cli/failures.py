@@ -1,6 +1,6 @@
 """Why a tool could not do what it was asked, as one line for a person; the exit status is then 1.
 
-`UsageError`: the options; `Unavailable`: no broker, or no answer; `KafkaError`: a broker's refusal.
+`UsageError`: the options; `Unavailable`: no broker, or no answer; `Refused`: the login; `KafkaError`: a broker's refusal.
 """
 
 from tinykraft_wire.client.retriable import error_of
@@ -56,6 +56,10 @@ class UsageError(Failure):
 
 class Unavailable(Failure):
     """A broker cannot be reached, or did not answer in time."""
+
+
+class Refused(Failure):
+    """A password or certificate is not accepted. Nothing tries again."""
 
 
 def meaning(code: int, message: str | None = None) -> str:

@@ -2,8 +2,9 @@
 
 from pathlib import Path
 
+from tinykraft_wire.client.properties import decode
+
 from tinykraft.cli.failures import UsageError
-from tinykraft.config.files import decode
 
 
 def read_text(file: str) -> str:

@@ -12,6 +12,7 @@ import time
 from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime, timedelta
 
+from tinykraft_wire.client.properties import BLANKS
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
 from tinykraft.cli.cluster import Cluster
@@ -22,7 +23,6 @@ from tinykraft.cli.groups import DEAD, EMPTY, describe_group
 from tinykraft.cli.offsets import EARLIEST, LATEST, TopicPartition, list_offsets
 from tinykraft.cli.options import partitions_of
 from tinykraft.cli.tables import print_table
-from tinykraft.config.files import BLANKS
 
 SCENARIOS = ("to_offset", "shift_by", "to_datetime", "by_duration", "to_earliest", "to_latest", "to_current", "from_file")
 DURATION = re.compile(

@@ -11,6 +11,8 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from types import FrameType
 from typing import Any, NoReturn
 
+from tinykraft_wire.client.properties import parse_properties
+from tinykraft_wire.client.security import ClientSecurity, SecurityError, is_security_setting
 from tinykraft_wire.protocol.errors import KafkaError
 
 from tinykraft import __version__
@@ -18,13 +20,13 @@ from tinykraft.cli.cluster import BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, Cluste
 from tinykraft.cli.failures import Failure, UsageError, meaning
 from tinykraft.cli.files import read_text
 from tinykraft.cli.wire import REQUEST_TIMEOUT_S
-from tinykraft.config.files import parse_properties
 
 DEFAULT_BOOTSTRAP = "localhost:9092"
 # As a shell says that a command ended by this signal.
 BY_SIGNAL = 128
 # Settings of Kafka's clients that every tool takes.
 COMMON_SETTINGS = frozenset({"client.id", "request.timeout.ms", "default.api.timeout.ms", "security.protocol"})
+SETTING_NAME = re.compile(r"[a-z.]+")
 
 
 class EndedBySignal(BaseException):
@@ -75,7 +77,7 @@ def make_parser(name: str, description: str | None, *, controllers: bool = False
     )
     if controllers:
         whom.add_argument(BOOTSTRAP_CONTROLLER, metavar="HOST:PORT[,…]", help="connect to controllers instead of brokers")
-    made.add_argument("--command-config", metavar="FILE", help="a properties file with client settings")
+    made.add_argument("--command-config", metavar="FILE", help="a properties file with client settings, such as a login")
     made.add_argument("--version", action="version", version=__version__)
     return made
 
@@ -103,9 +105,13 @@ def connect(options: argparse.Namespace, name: str, settings: Mapping[str, str])
     """The cluster of --bootstrap-server, or of --bootstrap-controller where a tool has that."""
     timeout_s = number(settings, "request.timeout.ms", int(REQUEST_TIMEOUT_S * 1000), 1) / 1000
     client_id = settings.get("client.id", f"tinykraft-{name}")
+    try:
+        security = ClientSecurity.of(settings)
+    except SecurityError as error:
+        raise UsageError(str(error)) from None
     if getattr(options, "bootstrap_controller", None) is not None:
-        return Cluster(options.bootstrap_controller, client_id, timeout_s, option=BOOTSTRAP_CONTROLLER)
-    return Cluster(options.bootstrap_server, client_id, timeout_s)
+        return Cluster(options.bootstrap_controller, client_id, timeout_s, option=BOOTSTRAP_CONTROLLER, security=security)
+    return Cluster(options.bootstrap_server, client_id, timeout_s, security=security)
 
 
 def hush_stdout() -> None:
@@ -138,16 +144,24 @@ def _end(number: int, frame: FrameType | None) -> None:
 def client_settings(
     file: str | None, pairs: list[str], known: Collection[str] = (), option: str = "--command-property"
 ) -> dict[str, str]:
-    """The settings of a client; those of options win. UsageError names what is not supported."""
-    settings = read_properties(file) | key_values(pairs, option)
-    unknown = sorted(set(settings) - COMMON_SETTINGS - set(known))
-    if unknown:
-        supported = ", ".join(sorted({*COMMON_SETTINGS, *known}))
-        raise UsageError(f"the setting {', '.join(unknown)} is not supported; supported are {supported}")
-    protocol = settings.get("security.protocol", "PLAINTEXT")
-    if protocol.upper() != "PLAINTEXT":
-        raise UsageError(f"security.protocol={protocol} is not supported, only PLAINTEXT is")
-    return settings
+    """The settings of a client; those of options win. UsageError names an option that is not supported.
+
+    One file serves many clients, so what this one does not use of it is only mentioned.
+    """
+    supported = sorted({*COMMON_SETTINGS, *known})
+
+    def unknown_among(settings: Mapping[str, str]) -> list[str]:
+        return sorted(name for name in settings if name not in supported and not is_security_setting(name))
+
+    of_file, of_options = read_properties(file), key_values(pairs, option)
+    if unknown := unknown_among(of_options):
+        names = ", ".join([*supported, "sasl.*", "ssl.*"])
+        raise UsageError(f"the setting {', '.join(unknown)} is not supported; supported are {names}")
+    if unused := unknown_among(of_file):
+        # A line that has lost its place in a JAAS entry may hold a password, even in its name.
+        shown = [name if SETTING_NAME.fullmatch(name) else "a line that is no setting" for name in unused]
+        print(f"tinykraft: ignored in {file}: {', '.join(dict.fromkeys(shown))}", file=sys.stderr)
+    return {name: value for name, value in of_file.items() if name not in unused} | of_options
 
 
 def read_properties(file: str | None) -> dict[str, str]:

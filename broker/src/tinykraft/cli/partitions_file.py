@@ -5,9 +5,10 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Any
 
+from tinykraft_wire.client.properties import BLANKS
+
 from tinykraft.cli.failures import UsageError
 from tinykraft.cli.files import read_text
-from tinykraft.config.files import BLANKS
 
 
 def read_partitions(path: str, form: str, numbers: Sequence[str] = ("partition",)) -> list[dict[str, Any]]:

@@ -8,8 +8,9 @@ reports it.
 
 from collections.abc import Iterable, Mapping
 
+from tinykraft_wire.client.properties import parse_properties
+
 from tinykraft.config.definitions import BY_NAME
-from tinykraft.config.files import parse_properties
 from tinykraft.config.later import LATER, can_do_without
 from tinykraft.config.listeners import LISTENER_PREFIX, find_override
 from tinykraft.config.setting import ConfigError, nearest, shown

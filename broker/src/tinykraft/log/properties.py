@@ -4,9 +4,8 @@ import uuid
 from dataclasses import dataclass
 from typing import ClassVar
 
+from tinykraft_wire.client.properties import decode, parse_properties, render_properties
 from tinykraft_wire.protocol.types import uuid_from_base64, uuid_to_base64
-
-from tinykraft.config.files import decode, parse_properties, render_properties
 
 
 class DirectoryError(Exception):

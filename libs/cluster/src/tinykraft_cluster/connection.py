@@ -5,12 +5,15 @@ one is the same object, so that everything made of it can be kept (`memory`).
 """
 
 import asyncio
+import time
 from collections.abc import Awaitable, Callable
 from types import TracebackType
 from typing import Self, TypeVar, cast
 
 from tinykraft_wire.client.exchange import Exchange, Outcome, RequestFailed
+from tinykraft_wire.client.security import PLAINTEXT, ClientSecurity
 from tinykraft_wire.protocol import codec
+from tinykraft_wire.protocol.api_keys import ApiKey
 from tinykraft_wire.protocol.message import Message, Request, Response
 from tinykraft_wire.protocol.types import Buffer
 
@@ -23,24 +26,42 @@ IN_FLIGHT_MAX = 16
 RESPONSES_KEPT, RESPONSE_KEPT_BYTES = 16, 1 << 20
 # The exchange wants a deadline for each request, and compares it only when its owner asks.
 NO_DEADLINE_MS = 0
+# These have secrets, and never repeat.
+LOGIN_KEYS = (ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE)
 R = TypeVar("R", bound=Response)
 M = TypeVar("M", bound=Message)
 
 
 class Connection(asyncio.Protocol):
-    """A context manager; entering it connects. OSError when the broker cannot be reached."""
+    """A context manager; entering it connects. OSError when the broker cannot be reached, ConnectionFailed when TLS fails."""
 
-    def __init__(self, host: str, port: int, on_lost: Callable[[], None] = lambda: None) -> None:
+    def __init__(
+        self, host: str, port: int, on_lost: Callable[[], None] = lambda: None, security: ClientSecurity = PLAINTEXT
+    ) -> None:
         self.memory = Memory()
         self._address = host, port
         self._on_lost = on_lost
-        self._exchange = Exchange(CLIENT_ID, in_flight_max=IN_FLIGHT_MAX, encode=self._encode, decode=self._decode)
+        self._security = security
+        self._exchange = Exchange(
+            CLIENT_ID,
+            in_flight_max=IN_FLIGHT_MAX,
+            encode=self._encode,
+            decode=self._decode,
+            login=security.login,
+            now_ms=lambda: time.monotonic_ns() // 1_000_000,
+        )
         self._transport: asyncio.Transport | None = None
         self._responses: dict[tuple[type[Message], int, bytes], Message] = {}
         self._is_writing = False
 
     async def __aenter__(self) -> Self:
-        await asyncio.get_running_loop().create_connection(lambda: self, *self._address)
+        await refresh(self._security)
+        try:
+            await asyncio.get_running_loop().create_connection(lambda: self, *self._address, ssl=self._security.tls)
+        except OSError as error:
+            if self._security.tls is None:
+                raise
+            raise self._security.failure_of(error) from error
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
@@ -90,7 +111,9 @@ class Connection(asyncio.Protocol):
             self.close()
 
     def connection_lost(self, error: Exception | None) -> None:
-        self._exchange.fail("the broker closed the connection")
+        if isinstance(error, OSError) and self._security.tls is not None:
+            self._exchange.fail(self._security.failure_of(error))
+        self._exchange.closed_by_broker()
         self._on_lost()
 
     def _write_soon(self) -> None:
@@ -108,10 +131,12 @@ class Connection(asyncio.Protocol):
     # Nothing is encoded or decoded twice.
 
     def _encode(self, message: Message, version: int) -> list[Buffer]:
+        if message.API_KEY in LOGIN_KEYS:
+            return codec.encode(message, version)
         return self.memory.of(codec.encode, message, version)
 
     def _decode(self, cls: type[M], version: int, frame: Buffer, start: int) -> M:
-        if len(frame) > RESPONSE_KEPT_BYTES:
+        if len(frame) > RESPONSE_KEPT_BYTES or cls.API_KEY in LOGIN_KEYS:
             return codec.decode(cls, version, frame, start)
         key = cls, version, bytes(frame[start:])
         found = self._responses.pop(key, None) or codec.decode(cls, version, frame, start)
@@ -119,3 +144,9 @@ class Connection(asyncio.Protocol):
         if len(self._responses) > RESPONSES_KEPT:
             del self._responses[next(iter(self._responses))]
         return cast(M, found)
+
+
+async def refresh(security: ClientSecurity) -> None:
+    """Renew an access token, without holding the loop. ConnectionFailed."""
+    if security.needs_refresh:
+        await asyncio.to_thread(security.refresh)

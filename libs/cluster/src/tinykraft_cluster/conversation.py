@@ -4,10 +4,11 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Generic, TypeVar
 
-from tinykraft_wire.client.exchange import RequestFailed
+from tinykraft_wire.client.exchange import LoginFailed, RequestFailed
+from tinykraft_wire.client.security import PLAINTEXT, ClientSecurity
 from tinykraft_wire.protocol.errors import KafkaError
 
-from tinykraft_cluster.connection import Connection
+from tinykraft_cluster.connection import Connection, refresh
 
 Address = tuple[str, int]
 T = TypeVar("T")
@@ -15,20 +16,27 @@ Question = Callable[[Connection], Awaitable[T]]
 
 
 class NoAnswer(Exception):
-    """A broker that does not answer, or none of several, and why. `hangs`: it is silent, where a dead one refuses connections."""
+    """A broker that does not answer, or none of several, and why. `hangs`: it is silent, where a dead one refuses connections.
 
-    def __init__(self, reason: str, *, hangs: bool = False) -> None:
+    `refused`: a password or certificate is not accepted, so that asking again is of no use.
+    """
+
+    def __init__(self, reason: str, *, hangs: bool = False, refused: bool = False) -> None:
         super().__init__(reason)
         self.hangs = hangs
+        self.refused = refused
 
 
 class Conversation:
     """`on_lost` is called when the broker ends the connection, as a broker that dies does."""
 
-    def __init__(self, address: Address, answer_seconds: float, on_lost: Callable[[], None]) -> None:
+    def __init__(
+        self, address: Address, answer_seconds: float, on_lost: Callable[[], None], security: ClientSecurity = PLAINTEXT
+    ) -> None:
         self.address = address
         self._answer_seconds = answer_seconds
         self._on_lost = on_lost
+        self._security = security
         self._connecting = asyncio.Lock()
         self._connection: Connection | None = None
 
@@ -41,13 +49,16 @@ class Conversation:
         except TimeoutError as error:
             self.close()
             raise NoAnswer(f"{host}:{port} does not answer within {self._answer_seconds:g} s", hangs=True) from error
+        except LoginFailed as error:
+            raise NoAnswer(f"cannot log in at {host}:{port}: {error}", refused=True) from error
         except (OSError, RequestFailed, KafkaError) as error:
             raise NoAnswer(f"{host}:{port} does not answer: {error}") from error
 
     async def _connected(self) -> Connection:
         async with self._connecting:
+            await refresh(self._security)
             if self._connection is None or not self._connection.is_open:
-                self._connection = await Connection(*self.address, self._on_lost).__aenter__()
+                self._connection = await Connection(*self.address, self._on_lost, self._security).__aenter__()
             return self._connection
 
     def close(self) -> None:
@@ -55,9 +66,9 @@ class Conversation:
             self._connection.close()
 
 
-async def ask_once(address: Address, question: Question[T], answer_seconds: float) -> T:
+async def ask_once(address: Address, question: Question[T], answer_seconds: float, security: ClientSecurity = PLAINTEXT) -> T:
     """One question on a connection of its own. NoAnswer."""
-    conversation = Conversation(address, answer_seconds, lambda: None)
+    conversation = Conversation(address, answer_seconds, lambda: None, security)
     try:
         return await conversation.ask(question)
     finally:

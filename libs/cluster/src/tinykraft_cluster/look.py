@@ -22,6 +22,7 @@ from functools import partial
 from types import TracebackType
 from typing import Any, Self
 
+from tinykraft_wire.client.security import PLAINTEXT, ClientSecurity
 from tinykraft_wire.protocol.errors import KafkaError
 
 from tinykraft_cluster import picture, questions
@@ -47,12 +48,19 @@ SELDOM_SECONDS = 3.0
 NO_AGES: dict[Place, float] = {}
 
 
-async def look(bootstrap_servers: str, answer_seconds: float = ANSWER_SECONDS, *, with_seconds: bool = True) -> Cluster:
+async def look(
+    bootstrap_servers: str,
+    answer_seconds: float = ANSWER_SECONDS,
+    *,
+    with_seconds: bool = True,
+    security: ClientSecurity = PLAINTEXT,
+) -> Cluster:
     """`bootstrap_servers` are host:port, separated by commas. NoAnswer when none answers, ValueError for a malformed one.
 
     `with_seconds`: whether positions get their `seconds_behind`, for which records have to be read.
+    `security`: TLS and the login, e.g. `ClientSecurity.from_file("client.properties")`.
     """
-    async with Watch(bootstrap_servers, answer_seconds, with_seconds=with_seconds) as watch:
+    async with Watch(bootstrap_servers, answer_seconds, with_seconds=with_seconds, security=security) as watch:
         return await watch.look()
 
 
@@ -69,11 +77,19 @@ class Watch:
     `disturbed` is set when a broker ends its connection, so that the next look need not wait for its time.
     """
 
-    def __init__(self, bootstrap_servers: str, answer_seconds: float = ANSWER_SECONDS, *, with_seconds: bool = True) -> None:
+    def __init__(
+        self,
+        bootstrap_servers: str,
+        answer_seconds: float = ANSWER_SECONDS,
+        *,
+        with_seconds: bool = True,
+        security: ClientSecurity = PLAINTEXT,
+    ) -> None:
         self.disturbed = asyncio.Event()
         self._bootstrap = [address_of(one) for one in bootstrap_servers.split(",")]
         self._answer_seconds = answer_seconds
         self._with_seconds = with_seconds
+        self._security = security
         self._conversations: dict[Address, Conversation] = {}
         # The one that described the cluster the last time.
         self._guide: Conversation | None = None
@@ -168,11 +184,15 @@ class Watch:
             # Also those that failed at the moment of the answer: asyncio logs a failure that nobody has read.
             await asyncio.gather(*asked, return_exceptions=True)
         self._guide = None
-        raise NoAnswer("; ".join(map(str, failures)), hangs=any(error.hangs for error in failures))
+        raise NoAnswer(
+            "; ".join(map(str, failures)),
+            hangs=any(error.hangs for error in failures),
+            refused=any(error.refused for error in failures),
+        )
 
     def _conversation(self, address: Address) -> Conversation:
         if address not in self._conversations:
-            self._conversations[address] = Conversation(address, self._answer_seconds, self.disturbed.set)
+            self._conversations[address] = Conversation(address, self._answer_seconds, self.disturbed.set, self._security)
         return self._conversations[address]
 
     def _to(self, broker: Broker) -> Conversation:
@@ -222,7 +242,7 @@ class Watch:
         if self._quorum_guide is None or self._quorum_guide.address != self._guide.address:
             if self._quorum_guide is not None:
                 self._quorum_guide.close()
-            self._quorum_guide = Conversation(self._guide.address, self._answer_seconds, lambda: None)
+            self._quorum_guide = Conversation(self._guide.address, self._answer_seconds, lambda: None, self._security)
         return self._quorum_guide
 
     async def _wait(self, asked: list["asyncio.Task[None]"]) -> None:

@@ -1,8 +1,11 @@
-"""The wire client of the command line tools, and of brokers for requests to each other.
+"""The wire client of the command line tools, of consoles, and of brokers for requests to each other.
 
 - `frames`            bytes into frames
 - `exchange`          one connection without its socket: versions, correlation, order, deadlines
-- `connection`        an `exchange` on the network and clock ports (the tools have a blocking one of their own, `cli.wire`)
+- `blocking`          an `exchange` on a blocking socket
+- `security`          TLS and a login, from a client's properties; `spelling`: Java's names and librdkafka's
+- `login`             the client's side of SASL; `scram`: what both sides compute; `access_tokens`: OAuth tokens
+- `properties`        properties files; `jaas`: JAAS text
 - `retriable`         which errors are worth a retry
 - `partitioner`       the partition of a key, as Kafka's clients choose it
 - `consumer_protocol` subscriptions, assignments and the range assignor of a classic group

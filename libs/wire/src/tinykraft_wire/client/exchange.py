@@ -1,18 +1,19 @@
 """One connection to a broker without its socket: requests out, bytes in, responses to callbacks.
 
-The first request is ApiVersions; others wait for its response. Each request is sent in the newest version that both sides
-support. Responses arrive in the order of the requests; any other correlation id ends the connection. Invariants: every
-request gets exactly one outcome, a response or a `RequestFailed`; at most `in_flight_max` are in flight and `WAITING_MAX`
-queued; each has a deadline.
+The first request is ApiVersions, and a login follows if there is one; others wait for both. Each request is sent in the newest
+version that both sides support. Responses arrive in the order of the requests; any other correlation id ends the connection.
+Invariants: every request gets exactly one outcome, a response or a `RequestFailed`; at most `in_flight_max` are in flight and
+`WAITING_MAX` queued; each has a deadline.
 
-Not done: TLS and SASL.
+When most of a session has passed, the next request is preceded by another login (KIP-368). TLS is below this, with the socket.
 """
 
 import sys
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
 from dataclasses import dataclass
 from functools import cache
+from typing import Protocol
 
 from tinykraft_wire import __version__
 from tinykraft_wire.client.frames import BadFrame, FrameReader
@@ -27,8 +28,10 @@ from tinykraft_wire.protocol.types import Buffer
 
 IN_FLIGHT_MAX = 5
 WAITING_MAX = 1000
-# How long a broker may take to answer ApiVersions.
+# How long a broker may take to answer ApiVersions, and each request of a login.
 HANDSHAKE_MS = 10_000
+# The part of a session after which the client logs in again, as in Kafka's client.
+RENEW_AT = 0.85
 CORRELATION_ID_MAX = 2**31 - 1
 SOFTWARE_NAME = "tinykraft"
 SOFTWARE_VERSION = __version__
@@ -42,12 +45,25 @@ class ConnectionFailed(RequestFailed):
     """The connection was closed, or the response did not arrive in time; another connection may work."""
 
 
+class LoginFailed(ConnectionFailed):
+    """A password, token or certificate was refused; another connection would end the same way."""
+
+
 class RequestUnsupported(RequestFailed):
     """The broker does not support this API, or no version of it that can express the request."""
 
 
 Outcome = Response | RequestFailed
 OnDone = Callable[[Outcome], None]
+# Yields the requests of a login, is sent their responses, and returns the session's lifetime in ms; 0 has no end.
+LoginSteps = Generator[Request, Response, int]
+
+
+class Login(Protocol):
+    """A user and its SASL mechanism (`login`)."""
+
+    def steps(self) -> LoginSteps:
+        """One login. Its steps may raise ConnectionFailed."""
 
 
 @dataclass(slots=True)
@@ -76,6 +92,7 @@ class Exchange:
 
     `encode` and `decode` are those of the codec; a client that repeats its requests may remember what they returned.
     With `reuse_buffer` the records in a response are valid only until its callback returns.
+    `now_ms` is the clock of the deadlines; only a `login` needs it.
     """
 
     def __init__(
@@ -86,6 +103,8 @@ class Exchange:
         encode: Callable[[Request, int], list[Buffer]] = codec.encode,
         decode: Callable[[type[Response], int, Buffer, int], Response] = codec.decode,
         reuse_buffer: bool = False,
+        login: Login | None = None,
+        now_ms: Callable[[], int] = lambda: 0,
     ) -> None:
         self._client_id = client_id
         self._in_flight_max = in_flight_max
@@ -97,6 +116,12 @@ class Exchange:
         self._in_flight: deque[_Asked] = deque()
         self._correlation_id = 0
         self._versions: dict[int, tuple[int, int]] | None = None
+        self._login = login
+        self._now_ms = now_ms
+        self._login_steps: LoginSteps | None = None
+        self._has_logged_in = self._was_served = False
+        # When the next login is due; None for never.
+        self._login_at_ms = None if login is None else now_ms()
         self.failure: ConnectionFailed | None = None
 
     # Requests.
@@ -125,7 +150,7 @@ class Exchange:
 
     @property
     def ready(self) -> bool:
-        return self._versions is not None
+        return self._versions is not None and (self._login is None or self._has_logged_in)
 
     def take_output(self) -> list[Buffer]:
         """The bytes to write now, in order."""
@@ -148,17 +173,22 @@ class Exchange:
         for asked in overdue:
             asked.on_done(ConnectionFailed("no response in time"))
 
-    def fail(self, reason: str) -> None:
+    def fail(self, reason: str | ConnectionFailed) -> None:
         """The connection was closed: every request fails."""
         if self.failure is not None:
             return
-        self.failure = ConnectionFailed(reason)
+        self.failure = ConnectionFailed(reason) if isinstance(reason, str) else reason
         left = [*self._in_flight, *self._waiting]
         self._in_flight.clear()
         self._waiting.clear()
         self._output = []
         for asked in left:
             asked.on_done(self.failure)
+
+    def closed_by_broker(self) -> None:
+        """As `fail`. A listener that expects TLS or a login gives no other sign of it than this."""
+        hint = "" if self._was_served or self._has_logged_in else "; is security.protocol that of its listener?"
+        self.fail(f"the broker closed the connection{hint}")
 
     # Responses.
 
@@ -201,6 +231,7 @@ class Exchange:
         start = response_header_size(cls.API_KEY, flexible=cls.is_flexible(asked.version))
         response = self._decode(response_class(cls), asked.version, frame, start)
         self._in_flight.popleft()
+        self._was_served = True
         return asked, response
 
     # The handshake.
@@ -226,10 +257,49 @@ class Exchange:
         self._versions = {api.api_key: (api.min_version, api.max_version) for api in response.api_keys}
         return response
 
+    # The login.
+
+    def _waits_for_login(self) -> bool:
+        """Begin a login that is due, once nothing is in flight: behind a long poll it would miss its deadline."""
+        if self._login_steps is not None:
+            return True
+        if self._login is None or self._login_at_ms is None or self._now_ms() < self._login_at_ms:
+            return False
+        if self._versions is not None and not self._in_flight and (self._waiting or not self._has_logged_in):
+            self._login_steps = self._login.steps()
+            self._continue_login(None)
+        return True
+
+    def _continue_login(self, outcome: Outcome | None) -> None:
+        if self.failure is not None or isinstance(outcome, RequestFailed):
+            return
+        assert self._login_steps is not None
+        now = self._now_ms()
+        try:
+            request = next(self._login_steps) if outcome is None else self._login_steps.send(outcome)
+            asked = _Asked(request, self._continue_login, now + HANDSHAKE_MS, request.VERSIONS[1], True)
+            self._send(asked, self._agreed_version(asked))
+        except StopIteration as end:
+            self._login_steps, self._has_logged_in = None, True
+            self._login_at_ms = now + int(end.value * RENEW_AT) if end.value > 0 else None
+            # However short the session is, these go out.
+            self._send_queued()
+        except RequestUnsupported as error:
+            self.fail(LoginFailed(f"cannot log in: {error}"))
+        except ConnectionFailed as error:
+            self.fail(error)
+
     # Sending.
 
     def _send_waiting(self) -> None:
+        if self._login is None or not self._waits_for_login():
+            self._send_queued()
+
+    def _send_queued(self) -> None:
         while self._versions is not None and self._waiting and len(self._in_flight) < self._in_flight_max:
+            if self._login_steps is not None:
+                # A callback has begun a login.
+                return
             asked = self._waiting.popleft()
             try:
                 self._send(asked, self._agreed_version(asked))

@@ -1,0 +1,126 @@
+"""Where a client gets its OAuth access token: a file, or a token endpoint with client credentials (RFC 6749, section 4.4).
+
+`refresh` blocks, so an event loop runs it in a thread; `current` does not. `read_url` also serves for a JWKS.
+"""
+
+import base64
+import http.client
+import json
+import math
+import re
+import time
+import urllib.error
+import urllib.request
+from collections.abc import Mapping
+from pathlib import Path
+from urllib.parse import quote_plus, urlencode, urlsplit
+
+from tinykraft_wire.client.exchange import ConnectionFailed, LoginFailed
+from tinykraft_wire.client.spelling import TOKEN_URL
+
+SCHEMES = ("file", "http", "https")
+DOCUMENT_BYTES_MAX = 1 << 20
+TIMEOUT_S = 10.0
+# Kafka's sasl.login.refresh.window.factor.
+REFRESH_AT = 0.8
+# For a token whose lifetime is not known, or that comes from a file which another program renews.
+UNKNOWN_LIFETIME_S, FILE_LIFETIME_S = 60.0, 1.0
+_TOKEN = re.compile(r"[-\w~+/.]+=*", re.ASCII)
+
+
+def read_url(url: str, data: bytes | None = None, headers: Mapping[str, str] | None = None) -> bytes:
+    """The document at a file, http or https URL; with `data` by POST. OSError."""
+    try:
+        parts = urlsplit(url)
+        if parts.scheme not in SCHEMES:
+            raise OSError("the URL must begin with file:, http: or https:")
+        if parts.scheme == "file":
+            source = Path(urllib.request.url2pathname(parts.path)).open("rb")  # noqa: SIM115 - closed below
+        else:
+            request = urllib.request.Request(url, data)
+            for name, value in (headers or {}).items():
+                request.add_unredirected_header(name, value)
+            source = urllib.request.urlopen(request, timeout=TIMEOUT_S)
+        with source:
+            document = source.read(DOCUMENT_BYTES_MAX + 1)
+    except urllib.error.HTTPError as error:
+        error.close()
+        raise
+    except (ValueError, http.client.HTTPException) as error:
+        raise OSError(f"the URL or the response is malformed ({type(error).__name__})") from None
+    if len(document) > DOCUMENT_BYTES_MAX:
+        raise OSError(f"the document has more than {DOCUMENT_BYTES_MAX} bytes")
+    return document
+
+
+class AccessTokens:
+    """The token of one client, for all its connections."""
+
+    def __init__(self, url: str, client_id: str = "", client_secret: str = "", scope: str = "") -> None:
+        self._url = url
+        self._client_id = client_id
+        self._client_secret = client_secret
+        self._scope = scope
+        self._token: str | None = None
+        self._due_at = self._expires_at = -math.inf
+
+    @classmethod
+    def of(cls, sasl_settings: Mapping[str, str]) -> "AccessTokens":
+        """From settings in librdkafka's spelling. ValueError."""
+        url = sasl_settings.get(TOKEN_URL, "")
+        if url.partition(":")[0] not in SCHEMES:
+            raise ValueError(f"OAUTHBEARER needs {TOKEN_URL}: an https URL, or the file: URL of a token")
+        given = [sasl_settings.get(f"sasl.oauthbearer.{name}", "") for name in ("client.id", "client.secret", "scope")]
+        if not url.startswith("file:") and not all(given[:2]):
+            raise ValueError(f"{TOKEN_URL} needs clientId and clientSecret in sasl.jaas.config")
+        return cls(url, *given)
+
+    def current(self) -> str | None:
+        return self._token
+
+    @property
+    def is_due(self) -> bool:
+        return time.monotonic() >= self._due_at
+
+    def refresh(self) -> None:
+        """Get a token if one is due. LoginFailed when it is refused; ConnectionFailed without an answer or a valid token."""
+        if not self.is_due:
+            return
+        began = time.monotonic()
+        try:
+            token, lifetime_s = self._from_file() if self._url.startswith("file:") else self._from_endpoint()
+        except OSError as error:
+            text = f"cannot get an access token from {TOKEN_URL}: {error}"
+            if isinstance(error, urllib.error.HTTPError) and error.code in (400, 401, 403):
+                raise LoginFailed(f"{text}; check the client id, the secret and the scope") from None
+            if began >= self._expires_at:
+                raise ConnectionFailed(text) from None
+            self._due_at = (time.monotonic() + self._expires_at) / 2
+            return
+        if not _TOKEN.fullmatch(token):
+            raise LoginFailed(f"what {TOKEN_URL} gives is not an access token")
+        self._token, self._due_at, self._expires_at = token, began + lifetime_s * REFRESH_AT, began + lifetime_s
+
+    def _from_file(self) -> tuple[str, float]:
+        return read_url(self._url).decode("utf-8-sig", "replace").strip(), FILE_LIFETIME_S
+
+    def _from_endpoint(self) -> tuple[str, float]:
+        form = {"grant_type": "client_credentials"} | ({"scope": self._scope} if self._scope else {})
+        basic = base64.b64encode(f"{quote_plus(self._client_id)}:{quote_plus(self._client_secret)}".encode()).decode()
+        document = read_url(
+            self._url, urlencode(form).encode(), {"Authorization": f"Basic {basic}", "Accept": "application/json"}
+        )
+        try:
+            answer = json.loads(document)
+            token = str(answer["access_token"])
+            return token, float(answer.get("expires_in") or _seconds_left(token))
+        except (ValueError, KeyError, TypeError):
+            raise OSError("its response is not JSON with an access_token") from None
+
+
+def _seconds_left(token: str) -> float:
+    """By the `exp` of a JWT, which is only a hint here and so is not verified."""
+    try:
+        return float(json.loads(base64.urlsafe_b64decode(token.split(".")[1] + "=="))["exp"]) - time.time()
+    except (ValueError, LookupError, TypeError):
+        return UNKNOWN_LIFETIME_S

@@ -1,0 +1,137 @@
+"""An `exchange` on a blocking socket, with TLS and a login where the cluster needs them. Every wait has a bound.
+
+Requests can be begun on several connections and waited for afterwards. Leaves out: which broker to ask, and retries.
+"""
+
+import socket
+import time
+from typing import TypeVar
+
+from tinykraft_wire.client.exchange import ConnectionFailed, Exchange, LoginFailed, Outcome, RequestFailed
+from tinykraft_wire.client.security import PLAINTEXT, ClientSecurity
+from tinykraft_wire.protocol.message import Request, Response
+
+CONNECT_TIMEOUT_S = 5.0
+# As request.timeout.ms of Kafka's clients.
+REQUEST_TIMEOUT_S = 30.0
+RECEIVE_BYTES = 256 << 10
+R = TypeVar("R", bound=Response)
+
+
+class Pending:
+    """A request on its way."""
+
+    def __init__(self) -> None:
+        self.outcome: Outcome | None = None
+
+    def take(self, outcome: Outcome) -> None:
+        self.outcome = outcome
+
+
+class BlockingConnection:
+    """One broker. OSError when it cannot be reached; LoginFailed when the login or a certificate is refused."""
+
+    def __init__(
+        self,
+        host: str,
+        port: int,
+        client_id: str,
+        request_timeout_s: float = REQUEST_TIMEOUT_S,
+        security: ClientSecurity = PLAINTEXT,
+    ) -> None:
+        self._request_timeout_s = request_timeout_s
+        self._security = security
+        self._exchange = Exchange(client_id, login=security.login, now_ms=_now_ms)
+        self._buffer = memoryview(bytearray(RECEIVE_BYTES))
+        security.refresh()
+        self._socket = self._connect(host, port)
+        self._exchange.start(_now_ms())
+        self._write()
+        # The broker gives a login little time, and the caller may not ask anything soon.
+        while security.login is not None and self.usable and not self._exchange.ready:
+            self._read()
+        if isinstance(self._exchange.failure, LoginFailed):
+            self.close()
+            raise self._exchange.failure
+
+    def _connect(self, host: str, port: int) -> socket.socket:
+        plain = socket.create_connection((host, port), min(CONNECT_TIMEOUT_S, self._request_timeout_s))
+        plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if self._security.tls is None:
+            return plain
+        try:
+            return self._security.tls.wrap_socket(plain, server_hostname=host)
+        except OSError as error:
+            raise self._security.failure_of(error) from error
+
+    @property
+    def usable(self) -> bool:
+        return self._exchange.failure is None
+
+    def begin(
+        self, request: Request, *, timeout_s: float | None = None, version_max: int | None = None, answered: bool = True
+    ) -> Pending:
+        """Send a request; `wait` for it. `timeout_s` is how long its answer may take."""
+        pending = Pending()
+        try:
+            self._security.refresh()
+        except ConnectionFailed as error:
+            self._exchange.fail(error)
+        timeout_ms = int((self._request_timeout_s if timeout_s is None else timeout_s) * 1000)
+        self._exchange.submit(request, _now_ms() + timeout_ms, pending.take, version_max=version_max, answered=answered)
+        self._write()
+        return pending
+
+    def wait(self, pending: Pending, response: type[R]) -> R:
+        """The answer. RequestFailed when it does not come."""
+        while pending.outcome is None:
+            self._read()
+        if isinstance(pending.outcome, RequestFailed):
+            raise pending.outcome
+        assert isinstance(pending.outcome, response)
+        return pending.outcome
+
+    def ask(self, request: Request, response: type[R], *, timeout_s: float | None = None, version_max: int | None = None) -> R:
+        """One request and its answer, as `begin` and `wait`."""
+        return self.wait(self.begin(request, timeout_s=timeout_s, version_max=version_max), response)
+
+    def close(self) -> None:
+        self._exchange.fail("this side closed the connection")
+        self._socket.close()
+
+    def _write(self) -> None:
+        """Send what is due."""
+        output = self._exchange.take_output()
+        if not output:
+            return
+        try:
+            self._socket.settimeout(self._request_timeout_s)
+            self._socket.sendall(b"".join(output))
+        except OSError as error:
+            self._exchange.fail(self._security.failure_of(error))
+
+    def _read(self) -> None:
+        """Take in what comes before the next deadline."""
+        deadline_ms = self._exchange.next_deadline()
+        assert deadline_ms is not None, "somebody waits for an answer that nobody asked for"
+        try:
+            self._socket.settimeout(max(0.001, min(self._request_timeout_s, (deadline_ms - _now_ms()) / 1000)))
+            count = self._socket.recv_into(self._buffer)
+        except TimeoutError:
+            self._exchange.on_deadline(_now_ms())
+            if not self._exchange.ready:
+                # Not even its versions came: nothing else will.
+                self._exchange.fail("no response in time")
+            return
+        except OSError as error:
+            self._exchange.fail(self._security.failure_of(error))
+            return
+        if count:
+            self._exchange.receive(self._buffer[:count])
+            self._write()
+        else:
+            self._exchange.closed_by_broker()
+
+
+def _now_ms() -> int:
+    return time.monotonic_ns() // 1_000_000

@@ -1,0 +1,160 @@
+"""JAAS text: the value of `sasl.jaas.config`, and the file that `-Djava.security.auth.login.config` names.
+
+Beyond Java: the last semicolon may be missing, values need no quotes, and what YAML, shells and web pages leave behind is read
+(backslashes of continued lines, escaped or typographic quotes). An error names a position, never the text with its passwords.
+Source: ``JaasConfig``, ``sun.security.provider.ConfigFile``.
+"""
+
+import re
+from collections import deque
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from tinykraft_wire.client.properties import BLANKS
+
+FILE_PROPERTY = "java.security.auth.login.config"
+EXAMPLE = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="…" password="…";'
+_FLAGS = ("required", "requisite", "sufficient", "optional")
+_QUOTES = "\"'\u201c\u201d\u2018\u2019"
+_STRING = r'"(?:\\.|[^"\\\n])*+"' r"|'(?:\\.|[^'\\\n])*+'" "|[\u201c\u201d][^\u201d\n]*+\u201d|[\u2018\u2019][^\u2019\n]*+\u2019"
+_TOKEN = re.compile(
+    rf"(?P<blank>[\s\\{BLANKS}]+|//[^\r\n]*|/\*.*?\*/)|(?P<string>{_STRING})|(?P<mark>[;={{}}])"
+    rf"|(?P<word>(?!/\*)[^\s\\;={{}}{_QUOTES}{BLANKS}]+)",
+    re.DOTALL,
+)
+_ESCAPE = re.compile(r"\\([0-3][0-7]{2}|[0-7]{1,2}|.)", re.DOTALL)
+_ESCAPED = dict(zip("abfnrtv", "\a\b\f\n\r\t\v", strict=True))
+
+
+class JaasError(ValueError):
+    """The text is not JAAS."""
+
+
+@dataclass(frozen=True)
+class LoginModule:
+    """One entry: a Java class and its options."""
+
+    name: str
+    options: Mapping[str, str] = field(repr=False)
+
+
+class _Token(NamedTuple):
+    # "word", "string", "end", or the mark itself.
+    kind: str
+    text: str
+    position: int
+
+
+def parse_module(text: str) -> LoginModule:
+    """The value of `sasl.jaas.config`. JaasError."""
+    tokens = _Tokens(_unwrapped(text))
+    module = _module(tokens)
+    while tokens.skip(";"):
+        pass
+    tokens.take("the end, as there is one login module, with one semicolon after all its options", "end")
+    return module
+
+
+def parse_file(text: str, system_properties: Mapping[str, str]) -> dict[str, list[LoginModule]]:
+    """The sections of a JAAS file, such as `KafkaServer`. In values, `${name}` is a system property. JaasError."""
+    tokens = _Tokens(text)
+    sections: dict[str, list[LoginModule]] = {}
+    while not tokens.skip("end"):
+        modules = sections.setdefault(tokens.take("the name of a section, such as KafkaServer", "word", "string"), [])
+        tokens.take("{", "{")
+        while not tokens.skip("}"):
+            module = _module(tokens)
+            options = {name: _expanded(value, system_properties) for name, value in module.options.items()}
+            modules.append(LoginModule(module.name, options))
+        tokens.skip(";")
+    return sections
+
+
+def java_system_properties(java_options: str) -> dict[str, str]:
+    """The `-Dname=value` among the options of a JVM, as in `KAFKA_OPTS`."""
+    found = re.findall(r"""(?:^|[\s"'])-D([^\s=]+)==?(?:"([^"]*)"|'([^']*)'|([^\s"']*))""", java_options)
+    return {name: "".join(value) for name, *value in found}
+
+
+def render_module(name: str, options: Mapping[str, str]) -> str:
+    """A value for `sasl.jaas.config` from which Java and `parse_module` read these options. Their names need no quotes."""
+    escapes = str.maketrans({"\\": "\\\\", '"': '\\"', "\n": "\\n", "\r": "\\r"})
+    return " ".join([name, "required", *(f'{key}="{value.translate(escapes)}"' for key, value in options.items())]) + ";"
+
+
+class _Tokens:
+    def __init__(self, text: str) -> None:
+        self._text = text
+        self._left: deque[_Token] = deque()
+        position = 0
+        while position < len(text):
+            found = _TOKEN.match(text, position)
+            if found is None:
+                raise JaasError(f"the quote or comment at {self._place(position)} is not closed")
+            if found.lastgroup == "string":
+                self._left.append(_Token("string", _ESCAPE.sub(_unescaped, found[0][1:-1]), position))
+            elif found.lastgroup != "blank":
+                self._left.append(_Token(found["mark"] or "word", found[0], position))
+            position = found.end()
+        self._left.append(_Token("end", "", position))
+
+    @property
+    def next(self) -> _Token:
+        return self._left[0]
+
+    def skip(self, kind: str) -> bool:
+        """Whether such a token is next; it is dropped, unless it is the end."""
+        found = self.next.kind == kind
+        if found and kind != "end":
+            self._left.popleft()
+        return found
+
+    def take(self, what: str, *kinds: str) -> str:
+        token = self.next
+        if not any(self.skip(kind) for kind in kinds):
+            raise self.error(what)
+        return token.text
+
+    def error(self, what: str) -> JaasError:
+        return JaasError(f"at {self._place(self.next.position)}, expected {what}; an entry looks like {EXAMPLE}")
+
+    def _place(self, position: int) -> str:
+        line, column = self._text.count("\n", 0, position) + 1, position - self._text.rfind("\n", 0, position)
+        return f"line {line}, column {column}"
+
+
+def _module(tokens: _Tokens) -> LoginModule:
+    name = tokens.take("the class of a login module", "word")
+    if tokens.next.text.lower() not in _FLAGS:
+        raise tokens.error("the word required")
+    tokens.take("the word required", "word")
+    options = {}
+    while not tokens.skip(";") and tokens.next.kind not in ("end", "}"):
+        key = tokens.take("the name of an option, or a semicolon", "word", "string")
+        tokens.take("=", "=")
+        options[key] = tokens.take("a value in double quotes", "string", "word")
+    return LoginModule(name, options)
+
+
+def _unwrapped(text: str) -> str:
+    """Without the quotes and escapes that were meant for a shell or for YAML: an env file passes them on."""
+    text = text.strip(BLANKS + "\r\n")
+    if len(text) > 1 and text[0] == text[-1] and text[0] in "\"'":
+        text = text[1:-1]
+    return re.sub(r'\\(["\\])', r"\1", text) if re.match(r'[^"\']*=\s*\\"', text) else text
+
+
+def _unescaped(found: re.Match[str]) -> str:
+    escaped = found[1]
+    return chr(int(escaped, 8)) if escaped[0] in "01234567" else _ESCAPED.get(escaped, escaped)
+
+
+def _expanded(value: str, system_properties: Mapping[str, str]) -> str:
+    def replacement(found: re.Match[str]) -> str:
+        if found[1] not in system_properties:
+            # Left as it is, the placeholder would be the password.
+            raise JaasError("a value has a placeholder ${…} that no -Dname=value in KAFKA_OPTS defines")
+        return system_properties[found[1]]
+
+    return re.sub(r"\$\{([^${}]+)\}", replacement, value)

@@ -1,0 +1,106 @@
+"""Text files as editors save them, and the format of ``java.util.Properties``.
+
+Beyond Java: UTF-8, UTF-16 and byte order marks are read, and the invisible characters of text that was copied from a web page
+count as blanks. Leaves out: opening files, and what the names mean.
+"""
+
+import codecs
+import logging
+import re
+from collections.abc import Iterator, Mapping
+
+log = logging.getLogger("tinykraft.config")
+# The mark of UTF-32-LE begins with that of UTF-16-LE.
+_MARKS = (
+    (codecs.BOM_UTF32_LE, "utf-32"),
+    (codecs.BOM_UTF32_BE, "utf-32"),
+    (codecs.BOM_UTF16_LE, "utf-16"),
+    (codecs.BOM_UTF16_BE, "utf-16"),
+)
+# Java's three; no-break, typographic and zero-width spaces; marks of direction and byte order; the end-of-file mark of DOS.
+BLANKS = " \t\f\xa0\u202f\u205f\u3000\u2060\ufeff\x1a" + "".join(map(chr, range(0x2000, 0x2010)))
+_COMMENTS = ("#", "!")
+_LINE = re.compile(rf"((?:\\.|[^\\=:{BLANKS}])*)[{BLANKS}]*[=:]?[{BLANKS}]*(.*)", re.DOTALL)
+_ESCAPE = re.compile(r"\\(u[0-9a-fA-F]{4}|.)", re.DOTALL)
+_ESCAPED = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
+
+
+def decode(data: bytes, name: str) -> str:
+    """The text of the file `name`. A line that is not UTF-8 is Latin-1, as in Java; that is logged unless it is a comment."""
+    wide = _wide_encoding(data)
+    if wide is not None:
+        return data.decode(wide, "replace")
+    lines = []
+    for number, raw in enumerate(data.removeprefix(codecs.BOM_UTF8).splitlines(keepends=True), 1):
+        try:
+            lines.append(raw.decode())
+        except UnicodeDecodeError:
+            lines.append(raw.decode("latin-1"))
+            if not lines[-1].lstrip(BLANKS).startswith(_COMMENTS):
+                log.warning("%s, line %d is not UTF-8 and is read as Latin-1; if that is wrong, save it as UTF-8", name, number)
+    return "".join(lines)
+
+
+def _wide_encoding(data: bytes) -> str | None:
+    """UTF-16 without a mark shows in its ASCII characters: one of their two bytes is zero, always the same one."""
+    for mark, encoding in _MARKS:
+        if data.startswith(mark):
+            return encoding
+    first, second = data[0::2].count(0), data[1::2].count(0)
+    if abs(first - second) <= 1:
+        return None
+    return "utf-16-be" if first > second else "utf-16-le"
+
+
+def parse_properties(text: str) -> dict[str, str]:
+    """Comments, `=`, `:` or a space, continued lines, escapes. Values are stripped."""
+    found: dict[str, str] = {}
+    for line in _logical_lines(text):
+        parts = _LINE.fullmatch(line)
+        assert parts is not None, "the pattern takes any line"
+        value = parts.group(2).rstrip(BLANKS)
+        if _ends_in_escape(value):
+            value = parts.group(2)[: len(value) + 1]
+        found[_unescaped(parts.group(1))] = _unescaped(value)
+    return found
+
+
+def _logical_lines(text: str) -> Iterator[str]:
+    """Lines without comments; a line that ends with a backslash is joined with the next."""
+    pending: str | None = None
+    for raw in re.split(r"\r\n|\r|\n", text):
+        line = raw.lstrip(BLANKS)
+        if pending is None and (not line or line.startswith(_COMMENTS)):
+            continue
+        if line.rstrip(BLANKS).endswith((",\\", ", \\")):
+            # Nobody means an escaped blank as the last item of a list.
+            line = line.rstrip(BLANKS)
+        line = (pending or "") + line
+        pending = line[:-1] if _ends_in_escape(line) else None
+        if pending is None:
+            yield line
+    if pending:
+        yield pending
+
+
+def _ends_in_escape(text: str) -> bool:
+    return (len(text) - len(text.rstrip("\\"))) % 2 == 1
+
+
+def _unescaped(text: str) -> str:
+    def replacement(found: re.Match[str]) -> str:
+        escaped = found.group(1)
+        return chr(int(escaped[1:], 16)) if len(escaped) > 1 else _ESCAPED.get(escaped, escaped)
+
+    # Java escapes a character beyond U+FFFF as two surrogates.
+    return _ESCAPE.sub(replacement, text).encode("utf-16", "surrogatepass").decode("utf-16", "replace")
+
+
+def render_properties(values: Mapping[str, str]) -> str:
+    """Lines of ASCII from which Java and `parse_properties` read these values. The names need no escapes."""
+
+    def escaped(found: re.Match[str]) -> str:
+        return "".join(f"\\u{unit}" for unit in found.group().encode("utf-16-be").hex(" ", 2).split())
+
+    unsafe = re.compile(r"[^!-~]|\\")
+    return "".join(f"{name}={unsafe.sub(escaped, value)}\n" for name, value in values.items())

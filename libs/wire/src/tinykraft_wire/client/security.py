@@ -1,0 +1,195 @@
+"""How a client secures its connections, from its properties in Java's spelling or in librdkafka's, and back to librdkafka's.
+
+A mistake is found here, before anything connects, and its error names the setting and never a secret. `ssl` is imported only
+for TLS. Leaves out: settings that are not about security.
+"""
+
+import os
+import secrets
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from tinykraft_wire.client import jaas, spelling
+from tinykraft_wire.client.exchange import ConnectionFailed, LoginFailed
+from tinykraft_wire.client.login import MECHANISMS, OAUTHBEARER, PLAIN, BearerLogin, PlainLogin, SaslLogin, ScramLogin
+from tinykraft_wire.client.properties import decode, parse_properties
+
+if TYPE_CHECKING:
+    import ssl
+
+    from tinykraft_wire.client.access_tokens import AccessTokens
+
+PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
+FILE_BYTES_MAX = 1 << 20
+NONCE_BYTES = 18
+
+
+class SecurityError(ValueError):
+    """The properties cannot be read, are incomplete, or ask for something that this client lacks."""
+
+
+@dataclass(frozen=True)
+class ClientSecurity:
+    """For any number of connections. Made by `of` or `from_file`."""
+
+    protocol: str = "PLAINTEXT"
+    login: SaslLogin | None = None
+    tls: "ssl.SSLContext | None" = None
+    access_tokens: "AccessTokens | None" = None
+
+    @classmethod
+    def of(cls, properties: Mapping[str, str]) -> "ClientSecurity":
+        """Other settings than those of security are ignored. SecurityError."""
+        protocol = _protocol(properties)
+        try:
+            login, tokens = _login(_sasl_settings(properties)) if protocol.startswith("SASL_") else (None, None)
+            return cls(protocol, login, _tls_context(properties) if protocol.endswith("SSL") else None, tokens)
+        except ValueError as error:
+            raise SecurityError(str(error)) from None
+
+    @classmethod
+    def from_file(cls, path: str | os.PathLike[str]) -> "ClientSecurity":
+        return cls.of(read_properties(path))
+
+    @property
+    def needs_refresh(self) -> bool:
+        """Whether `refresh` would block."""
+        return self.access_tokens is not None and self.access_tokens.is_due
+
+    def refresh(self) -> None:
+        """Call before a request: renews the access token, if there is one. ConnectionFailed."""
+        if self.access_tokens is not None:
+            self.access_tokens.refresh()
+
+    def failure_of(self, error: OSError) -> ConnectionFailed:
+        """An error of a socket in words. What TLS has refused, it will refuse again."""
+        if self.tls is not None:
+            import ssl  # noqa: PLC0415 - see the module
+
+            from tinykraft_wire.tls.failures import explain  # noqa: PLC0415
+
+            if isinstance(error, ssl.SSLError):
+                is_cut = isinstance(error, ssl.SSLEOFError | ssl.SSLZeroReturnError | ssl.SSLSyscallError)
+                return (ConnectionFailed if is_cut else LoginFailed)(explain(error))
+        return ConnectionFailed(str(error.strerror or error))
+
+
+PLAINTEXT = ClientSecurity()
+
+
+def is_security_setting(name: str) -> bool:
+    return name.startswith(("security.", "sasl.", "ssl.", "enable.ssl.", "enable.sasl."))
+
+
+def read_properties(path: str | os.PathLike[str]) -> dict[str, str]:
+    """A properties file, in whatever encoding an editor saved it. SecurityError."""
+    return parse_properties(_read_text(path))
+
+
+def for_librdkafka(properties: Mapping[str, str]) -> dict[str, str]:
+    """The security settings among `properties`, as confluent-kafka takes them. SecurityError."""
+    protocol = _protocol(properties)
+    found = {"security.protocol": protocol}
+    try:
+        if protocol.startswith("SASL_"):
+            found |= _sasl_settings(properties)
+            _check_for_librdkafka(found)
+        if protocol.endswith("SSL"):
+            found |= spelling.tls_for_librdkafka(properties)
+    except ValueError as error:
+        raise SecurityError(str(error)) from None
+    return found
+
+
+def _protocol(properties: Mapping[str, str]) -> str:
+    if "security.protocol" not in properties and any(name in properties for name in ("sasl.jaas.config", "sasl.password")):
+        raise SecurityError("there is a login but no security.protocol; set it to SASL_SSL or SASL_PLAINTEXT")
+    protocol = properties.get("security.protocol", "PLAINTEXT").strip().upper()
+    if protocol not in PROTOCOLS:
+        raise SecurityError(f"security.protocol={protocol} is not one of {', '.join(PROTOCOLS)}")
+    return protocol
+
+
+def _read_text(path: str | os.PathLike[str]) -> str:
+    try:
+        with Path(path).open("rb") as file:
+            data = file.read(FILE_BYTES_MAX + 1)
+    except OSError as error:
+        raise SecurityError(f"cannot read {path}: {error.strerror or error}") from None
+    text = decode(data, str(path))
+    if len(data) > FILE_BYTES_MAX or "\0" in text:
+        raise SecurityError(f"cannot read {path}: it is not a text of at most {FILE_BYTES_MAX} bytes; save it as UTF-8")
+    return text
+
+
+def _sasl_settings(properties: Mapping[str, str]) -> dict[str, str]:
+    """In librdkafka's spelling, which has no nested text."""
+    module = None
+    if text := properties.get("sasl.jaas.config", "").strip():
+        try:
+            module = jaas.parse_module(text)
+        except jaas.JaasError as error:
+            raise SecurityError(f"sasl.jaas.config: {error}") from None
+    elif "sasl.username" not in properties:
+        module = _module_of_kafka_opts()
+    found = spelling.sasl_for_librdkafka(properties, module)
+    if "sasl.mechanism" not in found:
+        raise SecurityError(f"sasl.mechanism is missing; set it to one of {', '.join(MECHANISMS)}")
+    return found
+
+
+def _module_of_kafka_opts() -> jaas.LoginModule | None:
+    """Kafka's scripts take the section KafkaClient of the JAAS file that KAFKA_OPTS names."""
+    system_properties = jaas.java_system_properties(os.environ.get("KAFKA_OPTS", ""))
+    if not (path := system_properties.get(jaas.FILE_PROPERTY)):
+        return None
+    try:
+        modules = jaas.parse_file(_read_text(path.removeprefix("file:")), system_properties).get("KafkaClient")
+    except jaas.JaasError as error:
+        raise SecurityError(f"{path}: {error}") from None
+    return modules[0] if modules else None
+
+
+def _login(settings: Mapping[str, str]) -> "tuple[SaslLogin, AccessTokens | None]":
+    mechanism = settings["sasl.mechanism"]
+    if mechanism not in MECHANISMS:
+        raise SecurityError(f"sasl.mechanism={mechanism} is not supported, only {', '.join(MECHANISMS)}")
+    if mechanism == OAUTHBEARER:
+        from tinykraft_wire.client.access_tokens import AccessTokens  # noqa: PLC0415 - it imports an HTTP client
+
+        tokens = AccessTokens.of(settings)
+        return BearerLogin(tokens.current, spelling.extensions_of(settings)), tokens
+    username, password = _credentials(settings)
+    if mechanism == PLAIN:
+        return PlainLogin(username, password), None
+    return ScramLogin(mechanism, username, password, lambda: secrets.token_hex(NONCE_BYTES)), None
+
+
+def _credentials(settings: Mapping[str, str]) -> tuple[str, str]:
+    for name in ("username", "password"):
+        if not settings.get(f"sasl.{name}"):
+            raise SecurityError(f'the {name} is missing; set {name}="…" in sasl.jaas.config, or sasl.{name}')
+    return settings["sasl.username"], settings["sasl.password"]
+
+
+def _check_for_librdkafka(settings: Mapping[str, str]) -> None:
+    """What librdkafka would find out only when it connects. It has mechanisms that this client lacks."""
+    mechanism = settings["sasl.mechanism"]
+    if mechanism in MECHANISMS and mechanism != OAUTHBEARER:
+        _credentials(settings)
+    if mechanism == OAUTHBEARER and settings.get(spelling.TOKEN_URL, "").startswith("file:"):
+        raise SecurityError(f"librdkafka cannot read an access token from a file; set {spelling.TOKEN_URL} to an https URL")
+
+
+def _tls_context(properties: Mapping[str, str]) -> "ssl.SSLContext":
+    import ssl  # noqa: PLC0415 - see the module
+
+    from tinykraft_wire.tls.contexts import client_context  # noqa: PLC0415
+
+    context = client_context(spelling.tls_for_java(properties, _read_text))
+    if properties.get("enable.ssl.certificate.verification", "true").strip().lower() == "false":
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_NONE
+    return context

@@ -1,0 +1,107 @@
+"""The two spellings of a client's security settings: Java's and librdkafka's. A file may mix them; then librdkafka's wins.
+
+Leaves out: checking the values, and opening files (`security`).
+"""
+
+from collections.abc import Callable, Mapping
+from pathlib import Path
+
+from tinykraft_wire.client.jaas import LoginModule
+
+TOKEN_URL = "sasl.oauthbearer.token.endpoint.url"  # noqa: S105 - a name
+HOST_CHECK = "ssl.endpoint.identification.algorithm"
+# librdkafka's name -> other names of the setting, and its names among the options of a JAAS login module.
+_SASL = {
+    "sasl.mechanism": (("sasl.mechanisms",), ()),
+    "sasl.username": ((), ("username",)),
+    "sasl.password": ((), ("password",)),
+    TOKEN_URL: ((), ()),
+    "sasl.oauthbearer.client.id": (("sasl.oauthbearer.client.credentials.client.id",), ("clientId",)),
+    "sasl.oauthbearer.client.secret": (("sasl.oauthbearer.client.credentials.client.secret",), ("clientSecret",)),
+    "sasl.oauthbearer.scope": ((), ("scope",)),
+    "sasl.oauthbearer.extensions": ((), ()),
+}
+_MECHANISM_OF_MODULE = {"PlainLoginModule": "PLAIN", "OAuthBearerLoginModule": "OAUTHBEARER"}
+# Beginnings of names that only librdkafka has.
+_ONLY_LIBRDKAFKA_SASL = ("sasl.kerberos.principal", "sasl.kerberos.keytab", "sasl.oauthbearer.method", "sasl.oauthbearer.config")
+_ONLY_LIBRDKAFKA_TLS = (
+    *("ssl.ca.", "ssl.certificate.", "ssl.key.location", "ssl.key.pem", "ssl.crl.", "ssl.curves.", "ssl.sigalgs."),
+    "enable.ssl.",
+)
+
+
+def sasl_for_librdkafka(properties: Mapping[str, str], module: LoginModule | None) -> dict[str, str]:
+    """`module` is the client's JAAS entry."""
+    options = module.options if module is not None else {}
+    found = {name: value for name, value in properties.items() if name.startswith(_ONLY_LIBRDKAFKA_SASL)}
+    if module is not None and (mechanism := _MECHANISM_OF_MODULE.get(module.name.rpartition(".")[2])):
+        found["sasl.mechanism"] = mechanism
+    extensions = [f"{key.removeprefix('extension_')}={value}" for key, value in options.items() if key.startswith("extension_")]
+    if extensions:
+        found["sasl.oauthbearer.extensions"] = ",".join(extensions)
+    for name, (aliases, option_names) in _SASL.items():
+        given = [*(properties.get(one) for one in (name, *aliases)), *(options.get(one) for one in option_names)]
+        if value := next(filter(None, given), None):
+            found[name] = value.strip().upper() if name == "sasl.mechanism" else value
+    if TOKEN_URL in found:
+        found["sasl.oauthbearer.method"] = "oidc"
+    return found
+
+
+def extensions_of(sasl_settings: Mapping[str, str]) -> dict[str, str]:
+    """What an OAUTHBEARER client sends with its token (KIP-342)."""
+    pairs = (pair.partition("=") for pair in sasl_settings.get("sasl.oauthbearer.extensions", "").split(",") if pair.strip())
+    return {name.strip(): value.strip() for name, _, value in pairs}
+
+
+def tls_for_java(properties: Mapping[str, str], read_text: Callable[[str], str]) -> dict[str, str]:
+    """The `ssl.` settings as `tls.contexts` takes them. ValueError."""
+    found = {name: value for name, value in properties.items() if name.startswith("ssl.") and not _is_librdkafkas(name)}
+    if "ssl.crl.location" in properties:
+        raise ValueError("ssl.crl.location is not supported")
+
+    def pem(part: str) -> str:
+        location = properties.get(f"ssl.{part}.location", "probe")
+        # With "probe", librdkafka takes the system's authorities.
+        if location in ("", "probe"):
+            return properties.get(f"ssl.{part}.pem", "")
+        files = sorted(filter(Path.is_file, Path(location).iterdir())) if Path(location).is_dir() else [Path(location)]
+        return "\n".join(read_text(str(file)) for file in files)
+
+    if trusted := pem("ca"):
+        found = _without(found, "ssl.truststore.") | {"ssl.truststore.type": "PEM", "ssl.truststore.certificates": trusted}
+    chain, key = pem("certificate"), pem("key")
+    if chain or key:
+        found = _without(found, "ssl.keystore.")
+        found |= {"ssl.keystore.type": "PEM", "ssl.keystore.certificate.chain": chain, "ssl.keystore.key": key or chain}
+    if found.get(HOST_CHECK, "").strip().lower() == "none":
+        found[HOST_CHECK] = ""
+    return found
+
+
+def tls_for_librdkafka(properties: Mapping[str, str]) -> dict[str, str]:
+    """Java's stores become PEM text, as librdkafka has no trust store. ValueError."""
+    from tinykraft_wire.tls.stores import pem_of  # noqa: PLC0415 - only a client with TLS needs it
+
+    found = {name: value for name, value in properties.items() if _is_librdkafkas(name)}
+    java = dict(properties)
+    if any(name.startswith("ssl.ca.") for name in found):
+        java = _without(java, "ssl.truststore.")
+    if any(name.startswith("ssl.certificate.") for name in found):
+        java = _without(java, "ssl.keystore.")
+    stores = pem_of(java)
+    texts = {"ssl.ca.pem": stores.trusted, "ssl.certificate.pem": stores.chain, "ssl.key.pem": stores.key}
+    found |= {name: text for name, text in texts.items() if text}
+    if properties.get("ssl.key.password"):
+        found["ssl.key.password"] = properties["ssl.key.password"]
+    if HOST_CHECK in properties:
+        found[HOST_CHECK] = properties[HOST_CHECK].strip().lower() or "none"
+    return found
+
+
+def _is_librdkafkas(name: str) -> bool:
+    return name.startswith(_ONLY_LIBRDKAFKA_TLS)
+
+
+def _without(settings: Mapping[str, str], prefix: str) -> dict[str, str]:
+    return {name: value for name, value in settings.items() if not name.startswith(prefix)}
