@@ -39,7 +39,7 @@ TOPIC_IDS_SINCE, LEADERS_SINCE = 13, 16
 MISSING = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 WRONG_LEADER = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 # Partitions with records that one turn of the loop reads. A consumer's fetch goes on in the next turn. A follower gets no more
-# in one response, because it appends them all at once.
+# in one response, because it appends them all at once; a new log start offset costs it as much as records do.
 FILLED_PER_TURN = 200
 Due = Sequence[tuple[PartitionKey, Wanted]]
 _SIZE = attrgetter("size")
@@ -105,7 +105,7 @@ class PendingFetch:
             self._reads.run(lambda: self._read(due, found), lambda more: self._collect(due, found + more))
 
     def _collect(self, due: Due, found: list[Found]) -> None:
-        if len(found) == len(due):
+        if len(found) == len(due) or self._reader.is_follower:
             self._take(found)
             return
         self._broker.clock.call_soon(lambda: self._read_from(due, found))
@@ -119,7 +119,7 @@ class PendingFetch:
         self._reader.looked(found)
         size = sum(map(_SIZE, found))
         # After more than one turn it must not wait: it would have missed what happened to its first partitions meanwhile.
-        is_full = len(found) >= FILLED_PER_TURN and sum(1 for one in found if one.size) >= FILLED_PER_TURN
+        is_full = len(found) >= FILLED_PER_TURN and sum(map(self._is_filled, found)) >= FILLED_PER_TURN
         if self._is_due or size >= self._min_bytes or is_full or self._is_urgent(found):
             self._answer(found, size)
         elif self._reads.waited and not self._looks_again:
@@ -162,20 +162,28 @@ class PendingFetch:
     # Reading.
 
     def _read(self, due: Due, before: list[Found]) -> list[Found]:
-        """Read the next partitions that are due. It may run again, so it changes nothing."""
+        """Read the next partitions that are due. It may run again, so it changes nothing.
+
+        Once a follower's response is full, only those are looked at that its request names: their offsets acknowledge records.
+        """
         size = sum(map(_SIZE, before))
-        left, found, filled = max(0, self._max_bytes - size), [], 0
+        found, filled, is_full = [], 0, False
         for key, wanted in due[len(before) :]:
-            one = self._read_partition(key, wanted, min(wanted.max_bytes, left), at_least_one=not (size or filled))
+            if is_full and key not in self._asked.named:
+                continue
+            left = 0 if is_full else max(0, self._max_bytes - size)
+            one = self._read_partition(key, wanted, min(wanted.max_bytes, left), at_least_one=not (size or is_full))
             found.append(one)
-            if one.size:
-                left, filled = max(0, left - one.size), filled + 1
-                if filled == FILLED_PER_TURN:
-                    if not self._reader.is_follower:
-                        break
-                    if self._asked.session is not None:  # only a session puts the others first next time
-                        left = 0
+            size += one.size
+            if self._is_filled(one) and (filled := filled + 1) == FILLED_PER_TURN:
+                if not self._reader.is_follower:
+                    break
+                is_full = self._asked.session is not None  # only a session puts the others first next time
         return found
+
+    def _is_filled(self, one: Found) -> bool:
+        """Whether it counts against `FILLED_PER_TURN`."""
+        return one.size > 0 or (self._reader.is_follower and 0 <= one.wanted.told[1] < one.log_start_offset)
 
     def _read_partition(self, key: PartitionKey, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Found:
         found, topic = Found(key, wanted), self._topic_of(key)
