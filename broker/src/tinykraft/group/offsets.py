@@ -35,7 +35,7 @@ from tinykraft.coordinator.ports import KeyValue
 from tinykraft.group.classic_group import CONSUMER_PROTOCOL, ClassicGroup, GroupState, Reply
 from tinykraft.group.membership import Membership
 from tinykraft.group.pending import TopicPartition
-from tinykraft.group.records import NO_TIMESTAMP, group_record, offset_record
+from tinykraft.group.records import NO_TIMESTAMP, OffsetRecord, group_record, offset_record
 from tinykraft.group.shard import Shard
 
 # Before this version a client does not know GROUP_ID_NOT_FOUND as an answer to OffsetCommit.
@@ -63,7 +63,7 @@ class Offsets:
         except KafkaError as error:
             reply(commit_error(request, error.code))
             return
-        records: list[KeyValue] = []
+        offsets: list[OffsetRecord] = []
         response = OffsetCommitResponse()
         now = self._clock.wall_ms()
         expires = NO_TIMESTAMP if request.retention_time_ms < 0 else now + request.retention_time_ms
@@ -85,12 +85,12 @@ class Offsets:
                     expire_timestamp=expires,
                     topic_id=topic.topic_id,
                 )
-                records.append(offset_record(request.group_id, topic.name, item.partition_index, value))
+                offsets.append(OffsetRecord(request.group_id, topic.name, item.partition_index, value))
 
         def written(code: ErrorCode) -> None:
             reply(response if code is ErrorCode.NONE else commit_error(request, code))
 
-        self._shard.journal.write(records, written, producer=producer)
+        self._shard.write_offsets(offsets, written, producer)
 
     def _check_commit(self, request: OffsetCommitRequest, version: int, *, transactional: bool) -> None:
         generation = request.generation_id_or_member_epoch

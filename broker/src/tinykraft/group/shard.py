@@ -15,12 +15,12 @@ from tinykraft_wire.protocol.messages.group_records import OffsetCommitValue
 from tinykraft_wire.record.batch import NO_PRODUCER_ID
 from tinykraft_wire.record.records import Record
 
-from tinykraft.coordinator.journal import APPEND_ERRORS, Journal  # noqa: F401 - the released place of APPEND_ERRORS
+from tinykraft.coordinator.journal import APPEND_ERRORS, Journal, Producer  # noqa: F401 - the released place of APPEND_ERRORS
 from tinykraft.coordinator.ports import Done, KeyValue
 from tinykraft.coordinator.runtime import RECORDS_PER_STEP
 from tinykraft.group.classic_group import ClassicGroup, GroupState
 from tinykraft.group.pending import PendingOffsets, TopicPartition
-from tinykraft.group.records import GroupRecord, OffsetRecord, decode, has_legacy_key, in_parts
+from tinykraft.group.records import NO_TIMESTAMP, GroupRecord, OffsetRecord, decode, has_legacy_key, in_parts, offset_record
 
 log = logging.getLogger("tinykraft.group")
 # What is cleared up goes into batches of about this size, half of what max.message.bytes allows by default.
@@ -148,6 +148,19 @@ class Shard:
     def write(self, records: Sequence[KeyValue], done: Done) -> None:
         """Append and replay the records. `done` gets the error code of the response."""
         self.journal.write(records, done)
+
+    def write_offsets(self, offsets: Sequence[OffsetRecord], done: Done, producer: Producer) -> None:
+        """As `write`. Decoding thousands of offsets again would take as long as all the rest, so they are replayed as they are.
+
+        Not so those with an expiry of their own: their record lacks other fields, and memory must not know more than the log.
+        """
+
+        def replay() -> None:
+            for offset in offsets:
+                self._replay_offset(offset, producer.producer_id)
+
+        is_whole = all(one.value is None or one.value.expire_timestamp == NO_TIMESTAMP for one in offsets)
+        self.journal.write([offset_record(*one) for one in offsets], done, producer=producer, apply=replay if is_whole else None)
 
     def write_in_parts(self, records: Sequence[KeyValue]) -> None:
         """Append records that need not hold together, in batches of a bounded size. Once one is refused the rest stays undone."""
