@@ -6,7 +6,7 @@ Not here: accounts, passwords, and what a caller may do, which each service deci
 
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from functools import cache
+from functools import cache, lru_cache
 from pathlib import Path
 from typing import Any, ClassVar
 
@@ -29,6 +29,8 @@ KEYWORD = "Bearer"
 KEY_VARIABLE = "TOKEN_PUBLIC_KEY_FILE"
 # How far the clocks of two machines may be apart.
 CLOCK_SKEW = timedelta(seconds=30)
+# One page sends a token several times, and a signature costs more to check than most answers to find.
+VERIFIED_MAX = 512
 
 
 @dataclass(frozen=True)
@@ -64,6 +66,11 @@ def sign(caller: Caller, private_key: Ed25519PrivateKey, lifetime: timedelta) ->
 
 def verify(token: str | bytes, key: Ed25519PublicKey) -> Caller:
     """The caller in a valid token. AuthenticationFailed with the code `token_expired` or `token_invalid`."""
+    return _read(token, key)[0]
+
+
+def _read(token: str | bytes, key: Ed25519PublicKey) -> tuple[Caller, int]:
+    """As `verify`, and when the token expires."""
     try:
         claims = jwt.decode(
             token,
@@ -85,7 +92,18 @@ def verify(token: str | bytes, key: Ed25519PublicKey) -> Caller:
     is_limited, generation = claims.get("limited", False), claims.get("generation", 0)
     if not isinstance(is_limited, bool) or not isinstance(generation, int):
         raise AuthenticationFailed("the token is not valid: limited or generation has another type", "token_invalid")
-    return Caller(user_id, name, is_staff, is_limited, generation)
+    return Caller(user_id, name, is_staff, is_limited, generation), int(claims["exp"])
+
+
+@lru_cache(VERIFIED_MAX)
+def _read_once(token: bytes) -> tuple[Caller, int]:
+    return _read(token, public_key())
+
+
+def _caller_in(token: bytes) -> Caller:
+    """As `verify`. A token that was valid stays so until it expires."""
+    caller, expires = _read_once(token)
+    return caller if datetime.now(UTC).timestamp() < expires else verify(token, public_key())
 
 
 @cache
@@ -113,7 +131,7 @@ class TokenAuthentication(BaseAuthentication):
             return None
         if keyword.lower() != KEYWORD.lower().encode() or not token.strip():
             raise AuthenticationFailed(f"the Authorization header must be: {KEYWORD} TOKEN", "token_malformed")
-        caller = verify(token.strip(), public_key())
+        caller = _caller_in(token.strip())
         if revocations.known.is_revoked(caller.id, caller.generation):
             raise AuthenticationFailed("the token has been revoked; log in again", "token_revoked")
         return caller, None

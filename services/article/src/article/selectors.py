@@ -7,9 +7,10 @@ from django.db.models import QuerySet
 from django.db.models.functions import Substr
 from servicekit.excerpts import READ_MAX
 from servicekit.identity import Caller
+from servicekit.plain_sql import places, rows
 from servicekit.problems import NotFound
 
-from article.models import PINNED_MAX, Article, Board, Like
+from article.models import PINNED_MAX, Article, Board
 
 
 def board_list() -> list[Board]:
@@ -18,7 +19,8 @@ def board_list() -> list[Board]:
 
 
 def article_find(article_id: int) -> Article | None:
-    return Article.objects.filter(id=article_id).first()
+    # Written out, for the reason that `servicekit.plain_sql` gives.
+    return next(iter(Article.objects.raw("SELECT * FROM article WHERE id = %s", [article_id])), None)
 
 
 def article_get(article_id: int) -> Article:
@@ -44,7 +46,8 @@ def may_read(article: Article, reader: Caller | None) -> bool:
 
 def articles_for_access(article_ids: Sequence[int]) -> list[Article]:
     """Those of them that there are, hidden or not, with only what decides about access."""
-    return list(Article.objects.filter(id__in=article_ids).only("writer_id", "hidden_reason", "locked"))
+    sql = f"SELECT id, writer_id, hidden_reason, locked FROM article WHERE id IN ({places(article_ids)})"
+    return list(Article.objects.raw(sql, list(article_ids)))
 
 
 def articles_by_id(article_ids: Sequence[int]) -> list[Article]:
@@ -81,4 +84,4 @@ def _newest(found: QuerySet[Article], before_id: int | None, limit: int) -> Quer
 
 
 def is_liked(*, article_id: int, user_id: int) -> bool:
-    return Like.objects.filter(article_id=article_id, user_id=user_id).exists()
+    return bool(rows("SELECT 1 FROM article_like WHERE article_id = %s AND user_id = %s", article_id, user_id))

@@ -1,7 +1,9 @@
 """The REST API: shapes in, shapes out. No business rules."""
 
+import hashlib
 from typing import TYPE_CHECKING, Any
 
+from django.http import HttpResponseBase, HttpResponseNotModified
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers, status
 from rest_framework.request import Request
@@ -146,20 +148,34 @@ class CommentsView(APIView):
         comment = services.comment_create(writer_id=caller.id, by=caller, request_key=idempotency.key_of(request), **given)
         return Response(for_caller(request, CommentOutput, comment), status=status.HTTP_201_CREATED)
 
-    @extend_schema(operation_id="comments_list", parameters=[CommentListQuery], responses=ThreadOutput)
-    def get(self, request: Request) -> Response:
+    @extend_schema(operation_id="comments_list", parameters=[CommentListQuery], responses={200: ThreadOutput, 304: None})
+    def get(self, request: Request) -> HttpResponseBase:
         """The comments of an article, each followed by its replies, and how many there are.
 
         410 when the article was deleted; 403 while it is hidden, except for its author and staff.
+        304 when `If-None-Match` has the `ETag` of an answer that is still right for this caller.
         """
         query = query_of(request, CommentListQuery)
         article_id, size = query["article_id"], query["page_size"]
         articles.require(article_id, token_of(request))
+        # Before the comments are read, so that a tag is never newer than its page.
+        for_all, for_this_caller = _tags(request, article_id)
+        if (known := request.META.get("HTTP_IF_NONE_MATCH")) in (for_all, for_this_caller):
+            return HttpResponseNotModified(headers={"ETag": known})
         found = selectors.comment_list(article_id=article_id, after_path=query["cursor"], limit=size + 1)
         items, next_cursor = page(found, size, lambda comment: comment.path)
         thread = selectors.thread_get(article_id)
         counts = {"comment_count": thread.comment_count, "comment_version": thread.comment_version}
-        return Response(for_caller(request, ThreadOutput, listed(items, next_cursor) | counts))
+        tag = for_this_caller if any(comment.hidden_reason for comment in items) else for_all
+        return Response(for_caller(request, ThreadOutput, listed(items, next_cursor) | counts), headers={"ETag": tag})
+
+
+def _tags(request: Request, article_id: int) -> tuple[str, str]:
+    """The ETags of a page of comments: of one that all callers get alike, and of one with hidden comments."""
+    reader = reader_of(request)
+    state = f"{request.META['QUERY_STRING']} {selectors.thread_state(article_id)}"
+    digest = hashlib.sha256(state.encode()).hexdigest()[:32]
+    return f'"{digest}"', f'"{digest}-{reader.id}-{reader.is_staff:d}"' if reader is not None else f'"{digest}-guest"'
 
 
 class StatesView(APIView):

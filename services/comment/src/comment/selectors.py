@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterable, Sequence
 from django.core.exceptions import PermissionDenied
 from servicekit.identity import Caller
 from servicekit.pagination import PAGE_SIZE_MAX
+from servicekit.plain_sql import rows
 from servicekit.problems import NotFound
 
 from comment.models import Comment, Thread
@@ -87,6 +88,11 @@ def path_before_page_of(comment: Comment, page_size: int) -> str | None:
 def thread_get(article_id: int) -> Thread:
     """An article without comments, known or not, has an empty thread."""
     return Thread.objects.filter(article_id=article_id).first() or Thread(article_id=article_id)
+
+
+def thread_state(article_id: int) -> str:
+    """Another text after each change of an article's comments. With a time, since versions come again after a restore."""
+    return str(rows("SELECT comment_version, last_comment_at FROM thread WHERE article_id = %s", article_id))
 
 
 def threads_get(article_ids: Sequence[int]) -> list[Thread]:

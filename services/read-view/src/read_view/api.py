@@ -100,6 +100,9 @@ class ArticleListQuery(ArticlePageQuery):
 class ArticleQuery(serializers.Serializer[Any]):
     at_least = serializers.IntegerField(min_value=1, default=1, help_text="The minimum version of the article.")
     moderation_at_least = serializers.IntegerField(min_value=0, default=0, help_text="The minimum `moderation_version`.")
+    liked_known_at = serializers.IntegerField(
+        min_value=0, required=False, help_text="The `like_version` of an earlier answer. While it stays, `liked` is null."
+    )
 
 
 class ReadingView(APIView):

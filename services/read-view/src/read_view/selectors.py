@@ -130,12 +130,20 @@ def _provenance(source: str, look: Look) -> Provenance:
 # One article.
 
 
-def article_get(article_id: str, *, at_least: int = 0, moderation_at_least: int = 0, authorization: str | None = None) -> Answer:
+def article_get(
+    article_id: str,
+    *,
+    at_least: int = 0,
+    moderation_at_least: int = 0,
+    authorization: str | None = None,
+    liked_known_at: int | None = None,
+) -> Answer:
     """The article, in these versions or newer ones if the origin can be asked. Missing, Deleted, Unavailable.
 
-    `authorization`: the header of a reader with a valid token, who wants to know whether he likes it.
+    `authorization`: the header of a reader with a valid token, who wants to know whether he likes it, unless its
+    `like_version` is still `liked_known_at`.
     """
-    liked = _origins().ask_liked(article_id, authorization) if authorization is not None else None
+    liked = _origins().ask_liked(article_id, authorization) if authorization is not None and liked_known_at is None else None
     versions = {"content": at_least, projection.MODERATION: moderation_at_least}
     with _needing_the_store():
         look = _store().look(ARTICLE, [article_id], reference=WRITER, whole=True)
@@ -150,6 +158,8 @@ def article_get(article_id: str, *, at_least: int = 0, moderation_at_least: int 
     body = _summary(found, found.document)
     del body["excerpt"]
     body["content"] = projection.text(found.document)
+    if authorization is not None and liked_known_at not in (None, body["like_version"]):
+        liked = _origins().ask_liked(article_id, authorization)
     body["liked"] = _origins().answer_liked(liked) if liked is not None else None
     return Answer(body, provenance)
 

@@ -5,8 +5,9 @@ Services verify tokens with the public key alone. The private key and the secret
 
 import os
 import secrets
+import time
 from datetime import timedelta
-from functools import cache
+from functools import cache, lru_cache
 from pathlib import Path
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -24,6 +25,7 @@ from board_web import deployment
 from board_web.accounts.models import User
 
 PRIVATE_KEY_VARIABLE = "TOKEN_PRIVATE_KEY_FILE"
+REUSED_SECONDS, REUSED_MAX = 10, 512
 
 
 @cache
@@ -44,7 +46,21 @@ def private_key() -> Ed25519PrivateKey:
 
 def token_for(user: User, lifetime: timedelta, *, is_limited: bool = True) -> str:
     """A token that every service accepts as this person; without the limits on posting unless it `is_limited`."""
-    return sign(Caller(user.id, user.name, user.is_staff, is_limited, user.token_generation), private_key(), lifetime)
+    return sign(_caller(user, is_limited), private_key(), lifetime)
+
+
+def recent_token_for(user: User, lifetime: timedelta) -> str:
+    """As `token_for`, but up to REUSED_SECONDS old: the services check the signature of each token once."""
+    return _signed(_caller(user, True), lifetime, int(time.time()) // REUSED_SECONDS)
+
+
+def _caller(user: User, is_limited: bool) -> Caller:
+    return Caller(user.id, user.name, user.is_staff, is_limited, user.token_generation)
+
+
+@lru_cache(REUSED_MAX)
+def _signed(caller: Caller, lifetime: timedelta, period: int) -> str:
+    return sign(caller, private_key(), lifetime)
 
 
 def require() -> None:

@@ -2,9 +2,10 @@
 
 from collections.abc import Iterable
 
-from board_web.counting.models import Views
+from servicekit.plain_sql import places, rows
 
 
 def views_of(article_ids: Iterable[int]) -> dict[int, int]:
     """How often each of them was read, in one query; what nobody has read yet is not in it."""
-    return dict(Views.objects.filter(article_id__in=set(article_ids)).values_list("article_id", "view_count"))
+    ids = set(article_ids)
+    return dict(rows(f"SELECT article_id, view_count FROM article_views WHERE article_id IN ({places(ids)})", *ids))

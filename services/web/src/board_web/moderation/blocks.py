@@ -2,6 +2,7 @@
 
 from django.db import transaction
 from django.utils import timezone
+from servicekit.plain_sql import rows
 
 from board_web.accounts.models import User
 from board_web.moderation.models import Block
@@ -36,4 +37,4 @@ def ids_blocked_by(user: User | None) -> frozenset[str]:
     """As the other services write a `writer_id`. One query, and none for a guest."""
     if user is None:
         return frozenset()
-    return frozenset(map(str, Block.objects.filter(user=user).values_list("blocked_id", flat=True)))
+    return frozenset(str(blocked_id) for (blocked_id,) in rows("SELECT blocked_id FROM block WHERE user_id = %s", user.id))

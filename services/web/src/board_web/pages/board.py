@@ -17,6 +17,7 @@ from django.conf import settings
 from servicekit.problems import IDEMPOTENCY_HEADER, Unavailable
 
 from board_web.accounts.models import User
+from board_web.pages import kept_threads, known_likes
 from board_web.pages.upstream import Refused, ask
 
 log = logging.getLogger(__name__)
@@ -119,14 +120,13 @@ def replay(service_url: str, user: User, *, topic: str, partition: int, offset: 
 
 def article(article_id: int, *, user: User | None, at_least: int | None = None, moderation_at_least: int | None = None) -> Json:
     """One article with its content, and `liked` for a user; of these versions or later ones."""
-    url = f"{settings.READ_VIEW_URL}/v1/articles/{article_id}"
     query = {"at_least": at_least, "moderation_at_least": moderation_at_least}
 
     def source() -> Json:
         return article_source(article_id, user) | {"event": None, "liked": None}
 
     try:
-        return _from_read_view(lambda: ask("GET", url, user=user, query=query).body, source)
+        return _from_read_view(lambda: _projected(article_id, user, query), source)
     except Refused as refusal:
         if refusal.status != HTTPStatus.GONE and (user is None or refusal.status != HTTPStatus.NOT_FOUND):
             raise
@@ -137,6 +137,17 @@ def article(article_id: int, *, user: User | None, at_least: int | None = None, 
             if isinstance(error, Refused) and error.status == HTTPStatus.FORBIDDEN:
                 raise
         raise
+
+
+def _projected(article_id: int, user: User | None, query: Json) -> Json:
+    known = known_likes.find(user.id, article_id) if user is not None else None
+    url = f"{settings.READ_VIEW_URL}/v1/articles/{article_id}"
+    found: Json = ask("GET", url, user=user, query=query | {"liked_known_at": known and known[0]}).body
+    if user is not None and found["liked"] is not None:
+        known_likes.note(user.id, article_id, found)
+    elif known is not None and known[0] == found["like_version"]:
+        found["liked"] = known[1]
+    return found
 
 
 def article_source(article_id: int, user: User | None) -> Json:
@@ -177,6 +188,7 @@ def like(user: User, article_id: int, *, liked: bool) -> Json:
     """`{article_id, like_count, like_version, liked}`."""
     url = f"{settings.ARTICLE_URL}/v1/articles/{article_id}/likes/me"
     found: Json = ask("PUT" if liked else "DELETE", url, user=user).body
+    known_likes.note(user.id, article_id, found)
     return found
 
 
@@ -186,8 +198,7 @@ def comments(article_id: int, *, page_size: int, cursor: str | None, user: User 
     Like all about comments: Refused when the article was deleted, or is hidden from this user.
     """
     query = {"article_id": article_id, "page_size": page_size, "cursor": cursor}
-    found: Json = ask("GET", f"{settings.COMMENT_URL}/v1/comments", user=user, query=query).body
-    return found
+    return kept_threads.ask_for_page(f"{settings.COMMENT_URL}/v1/comments", user, query)
 
 
 def comments_by(writer_id: int, *, page_size: int, cursor: str | None) -> Json:

@@ -111,7 +111,7 @@ def ask(
         raise Unavailable(f"{service} has not answered lately")
     sent = {HEADER: require_id(), **(headers or {})}
     if user is not None:
-        sent["Authorization"] = f"{KEYWORD} {keys.token_for(user, TOKEN_LIFETIME)}"
+        sent["Authorization"] = f"{KEYWORD} {keys.recent_token_for(user, TOKEN_LIFETIME)}"
     parameters = urlencode({name: value for name, value in (query or {}).items() if value is not None})
     try:
         answer = _http.request(method, f"{url}?{parameters}" if parameters else url, json=body, headers=sent)
@@ -127,7 +127,7 @@ def ask(
     if answer.status in REFUSALS:
         wait = answer.headers.get("Retry-After", "") if answer.status == HTTPStatus.TOO_MANY_REQUESTS else ""
         raise Refused(answer.status, found if isinstance(found, dict) else {}, int(wait) if wait.isdecimal() else None)
-    if not 200 <= answer.status < 300:
+    if not 200 <= answer.status < 300 and answer.status != HTTPStatus.NOT_MODIFIED:
         raise Unavailable(f"{answer.status} at {method} {url}")
     return Answer(found, answer.headers)
 

@@ -3,9 +3,10 @@
 What looks the same for everybody is rendered once and remembered: a list of 40 rows costs little more than an empty one.
 """
 
+from collections.abc import Iterator
 from datetime import datetime
 from functools import lru_cache
-from typing import Any
+from typing import Any, NamedTuple
 
 from django import template
 from django.conf import settings
@@ -18,7 +19,7 @@ from django.utils.translation import get_language, ngettext
 from django.utils.translation import gettext as _
 from lessons.text import PROGRAM
 
-from board_web.pages import direction, people
+from board_web.pages import direction, people, threads
 from board_web.pages import markdown as texts
 from board_web.pages.remembering import remembered
 from board_web.pages.threads import Entry
@@ -28,11 +29,23 @@ register.filter("one_line", stringfilter(direction.one_line))
 register.filter("isolated", stringfilter(direction.isolated))
 REMEMBERED = 2048
 REMEMBERED_BYTES = 16 << 20
+THREADS_BYTES = 4 << 20
 MINUTE, HOUR = 60, 3600
+DAY = 24 * HOUR
 # What is shown of an article in a list, and of a comment. What a template shows besides has to be added here.
 ROW = ("id", "title", "comment_count", "like_count", "view_count", "writer", "has_page", "on_its_way", "is_on_top")
 COMMENT = ("id", "content", "writer", "has_page", "modified_at", "deleted", "hidden_reason", "is_blocked")
+# What else decides how a comment looks in its thread.
+IN_THREAD = (*COMMENT, "parent_id", "writer_id", "created_at")
 Shown = tuple[tuple[str, Any], ...]
+
+
+class _Reader(NamedTuple):
+    """What a thread shows of its reader. Only those who wrote in it have an `id`, so that all others share one rendering."""
+
+    id: int | None
+    is_authenticated: bool
+    is_staff: bool
 
 
 @register.filter
@@ -59,10 +72,44 @@ def article_rows(items: list[dict[str, Any]], with_boards: bool) -> SafeString:
 
 
 @register.simple_tag
+def thread_items(comments: list[dict[str, Any]], reader: Any, is_closed: bool, deleted: str) -> SafeString:
+    """The nested items of a page of comments. It is remembered by all that it shows, so it is never out of date.
+
+    `deleted`: the id of the comment before which one was just deleted, or "1" for the end.
+    """
+    now, reader_id = timezone.localtime(), str(reader.id)
+    shown = tuple((_age(one["created_at"], now), *map(one.get, IN_THREAD)) for one in comments)
+    has_written = any(one["writer_id"] == reader_id for one in comments)
+    alike = _Reader(reader.id if has_written else None, reader.is_authenticated, reader.is_staff)
+    return _thread(shown, alike, is_closed, deleted, year=now.year, language=_language())
+
+
+@remembered(THREADS_BYTES)
+def _thread(
+    shown: tuple[tuple[Any, ...], ...], reader: _Reader, is_closed: bool, deleted: str, *, year: int, language: str
+) -> SafeString:
+    def pieces() -> Iterator[str]:
+        for entry in threads.build([dict(zip(("age", *IN_THREAD), one, strict=True)) for one in shown]):
+            if entry.comment["id"] == deleted:
+                yield get_template("pages/_deleted.html").render()
+            time = _ago(entry.comment["created_at"], entry.comment["age"], year, language)
+            yield _entry(entry, reader, is_closed, time, language)
+            yield "<ol>" if entry.replies else "</details></li>"
+            yield "</ol></details></li>" * len(entry.ends) + "\n"
+        if deleted == "1":
+            yield get_template("pages/_deleted.html").render()
+
+    return mark_safe("".join(pieces()))
+
+
+@register.simple_tag
 def thread_entry(entry: Entry, reader: Any, is_closed: bool = False) -> SafeString:
     """One comment as its reader may use it, up to where its replies begin. `is_closed`: the reader may not write here."""
+    return _entry(entry, reader, is_closed, ago(entry.comment["created_at"]), _language())
+
+
+def _entry(entry: Entry, reader: Any, is_closed: bool, time: SafeString, language: str) -> SafeString:
     is_mine = str(reader.id) == entry.comment["writer_id"]
-    time = ago(entry.comment["created_at"])
     answers = people.link(entry.answers) if entry.answers else None
     is_open = not is_closed and not entry.comment.get("hidden_reason")
     allowed = (
@@ -73,11 +120,11 @@ def thread_entry(entry: Entry, reader: Any, is_closed: bool = False) -> SafeStri
         ("may_moderate", reader.is_staff),
     )
     more = answers, entry.earlier, entry.replies
-    return _render("pages/_comment.html", _shown(entry.comment, COMMENT) + allowed, time, more, _language())
+    return _render("pages/_comment.html", _shown(entry.comment, COMMENT) + allowed, time, more, language)
 
 
 def _shown(item: dict[str, Any], names: tuple[str, ...]) -> Shown:
-    return tuple((one, item.get(one)) for one in names)
+    return tuple(zip(names, map(item.get, names), strict=True))
 
 
 @remembered(REMEMBERED_BYTES)
@@ -121,8 +168,20 @@ def short(text: str) -> SafeString:
 @register.simple_tag
 def ago(text: str) -> SafeString:
     """A time as people say it: for an hour in minutes, for a day in hours, then the day."""
+    now = timezone.localtime()
+    return _ago(text, _age(text, now), now.year, _language())
+
+
+def _age(text: str, now: datetime) -> int:
+    """In seconds, but no more exact than `ago` says it."""
+    seconds = max(0, int((now - datetime.fromisoformat(text)).total_seconds()))
+    return DAY if seconds >= DAY else seconds - seconds % (MINUTE if seconds < HOUR else HOUR)
+
+
+@lru_cache(REMEMBERED)
+def _ago(text: str, seconds: int, year: int, language: str) -> SafeString:
+    """`year` and `language` are the present ones."""
     time = _local(text)
-    seconds = int((timezone.now() - time).total_seconds())
     if seconds < MINUTE:
         return _time(time, _("just now"))
     if seconds < HOUR:

@@ -12,7 +12,7 @@ from board_web.accounts.models import User
 from board_web.counting.reading import readers
 from board_web.moderation import blocks, reports
 from board_web.moderation.models import Kind
-from board_web.pages import board, people, threads
+from board_web.pages import board, people
 from board_web.pages.forms import ArticleForm, CommentForm, EditForm, Form, ReasonForm
 from board_web.pages.own_writes import OwnWrites
 from board_web.pages.read_counts import add_views
@@ -49,7 +49,6 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
         "article": article,
         "board": board.boards.by_id(article["board_id"]),
         "comments": comments,
-        "thread": threads.build(comments["items"]) if comments is not None else [],
         "is_later_page": cursor is not None,
         "is_mine": user is not None and str(user.id) == article["writer_id"],
         "is_closed": bool(article.get("hidden_reason") or (article.get("locked") and not (user and user.is_staff))),

@@ -1,0 +1,68 @@
+"""Rows of `./board bench pages`: what a post with 100 comments costs all processes of the board together.
+
+What they use meanwhile without any reader is measured as well, and taken off.
+"""
+
+import re
+import secrets
+import time
+
+import requests
+from brokers import cpu_seconds
+from running_board import EmbeddedBoard
+from table import Figures
+
+COMMENTS, WRITERS, REQUESTS = 100, 10, 50
+TIMEOUT_SECONDS = 60.0
+TEXT = "댓글 {number}: 컨슈머 그룹마다 **자기 오프셋**이 있습니다. `acks=all`은 https://example.org/{number} 에 있습니다."
+ROW = "CPU of a post with 100 comments for {reader}, all processes, {unit}"
+BOUNDS = {ROW.format(reader=reader, unit="x /livez"): 12 for reader in ("a guest", "a member")}
+
+
+def measure(board: EmbeddedBoard, rounds: int) -> list[Figures]:
+    web = board.urls["web"]
+    address, found = f"{web}/a/{_discussed_post(board)}", []
+    readers = {"a guest": _guest(), "a member": _member(board)}
+    for _ in range(rounds + 1):
+        figures: Figures = {}
+        for reader, session in readers.items():
+            livez, cost = _cpu_ms(board, readers["a guest"], f"{web}/livez"), _cpu_ms(board, session, address)
+            figures |= {ROW.format(reader=reader, unit="x /livez"): cost / livez, ROW.format(reader=reader, unit="ms"): cost}
+        found.append(figures)
+    # The first round fills caches and opens connections.
+    return found[1:]
+
+
+def _discussed_post(board: EmbeddedBoard) -> str:
+    """Two comments in three are replies."""
+    article_id, last_id = board.post()["id"], None
+    for number in range(COMMENTS):
+        body = {"article_id": article_id, "content": TEXT.format(number=number), "parent_id": last_id if number % 3 else None}
+        last_id = board.made("comment", "POST", "comments", body, by=number % WRITERS)["id"]
+    return str(article_id)
+
+
+def _guest() -> requests.Session:
+    session = requests.Session()
+    session.trust_env = False
+    return session
+
+
+def _member(board: EmbeddedBoard) -> requests.Session:
+    session, address = _guest(), f"{board.urls['web']}/signup"
+    token = re.search(r'name="csrfmiddlewaretoken" value="(\w+)"', session.get(address, timeout=TIMEOUT_SECONDS).text)
+    assert token is not None, "there is no form to sign up"
+    form = {"csrfmiddlewaretoken": token[1], "name": f"reader-{secrets.token_hex(4)}", "password": secrets.token_urlsafe(12)}
+    assert 'action="/logout"' in session.post(address, form, timeout=TIMEOUT_SECONDS).text, "the member is not logged in"
+    return session
+
+
+def _cpu_ms(board: EmbeddedBoard, session: requests.Session, address: str) -> float:
+    """For one request."""
+    pids = [process["pid"] for process in board.processes().values()]
+    began, before = time.monotonic(), cpu_seconds(pids)
+    for _ in range(REQUESTS):
+        session.get(address, timeout=TIMEOUT_SECONDS).raise_for_status()
+    busy = cpu_seconds(pids)
+    time.sleep(time.monotonic() - began)
+    return (busy - before - (cpu_seconds(pids) - busy)) / REQUESTS * 1000

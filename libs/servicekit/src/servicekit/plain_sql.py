@@ -1,0 +1,22 @@
+"""SQL as it is written, for the few queries that every view of a post makes.
+
+The ORM builds a query's text anew each time, which costs several times as much as a look into an index. The text has to be the
+same for SQLite and PostgreSQL. Values come as the driver has them, so a time is a text in one and a `datetime` in the other.
+"""
+
+from collections.abc import Collection
+from typing import Any
+
+from django.db import connection
+
+
+def rows(sql: str, *values: Any) -> list[tuple[Any, ...]]:
+    """The result of a query with `%s` for each value. DatabaseError."""
+    with connection.cursor() as cursor:
+        cursor.execute(sql, values)
+        return list(cursor.fetchall())
+
+
+def places(values: Collection[Any]) -> str:
+    """What stands between the brackets of `IN ()` for these values. An empty list matches nothing."""
+    return ", ".join(["%s"] * len(values)) or "NULL"

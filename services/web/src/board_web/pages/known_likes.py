@@ -1,0 +1,28 @@
+"""Whether readers liked an article when they last opened it, and how far its likes had been counted then.
+
+While that `like_version` stays, nobody has liked it or taken a like back, as far as the page's own number knows: so read-view need
+not ask the article service again.
+"""
+
+import threading
+from typing import Any
+
+from cachetools import TTLCache
+
+KNOWN_MAX = 5000
+# A like that is sent by REST while events are held up shows after this time at the latest.
+KNOWN_SECONDS = 60.0
+# User and article -> `like_version` and `liked`.
+_known = TTLCache[tuple[int, int], tuple[int, bool]](KNOWN_MAX, KNOWN_SECONDS)
+_lock = threading.Lock()
+
+
+def find(user_id: int, article_id: int) -> tuple[int, bool] | None:
+    with _lock:
+        return _known.get((user_id, article_id))
+
+
+def note(user_id: int, article_id: int, answer: dict[str, Any]) -> None:
+    """From an answer with `like_version` and `liked`."""
+    with _lock:
+        _known[user_id, article_id] = answer["like_version"], answer["liked"]
