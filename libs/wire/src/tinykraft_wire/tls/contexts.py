@@ -1,0 +1,131 @@
+"""An `ssl.SSLContext` for either side of a connection, from `ssl.*` settings in Java's spelling.
+
+As in Java, every certificate of a trust store is trusted, be it a root or not. Versions before TLS 1.2 are never spoken. Python
+cannot choose among the cipher suites of TLS 1.3: naming one allows all three. Source: ``DefaultSslEngineFactory``.
+"""
+
+import contextlib
+import os
+import re
+import ssl
+import tempfile
+from collections.abc import Iterator, Mapping
+
+from tinykraft_wire.tls.failures import TlsConfigError
+from tinykraft_wire.tls.stores import KEY_PASSWORD, Stores, pem_of
+
+CLIENT_AUTH = "ssl.client.auth"
+IDENTIFICATION = "ssl.endpoint.identification.algorithm"
+PROTOCOLS, CIPHER_SUITES = "ssl.enabled.protocols", "ssl.cipher.suites"
+TLS_1_3_SUITES = frozenset({"TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"})
+_VERSIONS = {"TLSv1.2": ssl.TLSVersion.TLSv1_2, "TLSv1.3": ssl.TLSVersion.TLSv1_3}
+# Older files list these beside the others; Java has disabled them too.
+_RETIRED = ("SSLv2Hello", "SSLv3", "TLSv1", "TLSv1.1")
+_VERIFY_MODES = {"none": ssl.CERT_NONE, "requested": ssl.CERT_OPTIONAL, "required": ssl.CERT_REQUIRED}
+
+
+def client_context(settings: Mapping[str, str], stores: Stores | None = None) -> ssl.SSLContext:
+    """For connections to brokers. `stores`: those of the settings, if they are read already. TlsConfigError."""
+    algorithm = settings.get(IDENTIFICATION, "https").strip().strip("\"'")
+    if algorithm.lower() not in ("https", ""):
+        raise TlsConfigError(f"{IDENTIFICATION}={algorithm} is not allowed: it takes https, or nothing")
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = bool(algorithm)
+    _configure(context, settings, stores or pem_of(settings))
+    if settings.get("ssl.protocol") == "TLSv1.2" and context.minimum_version == ssl.TLSVersion.TLSv1_2:
+        context.maximum_version = ssl.TLSVersion.TLSv1_2
+    return context
+
+
+def server_context(settings: Mapping[str, str], stores: Stores) -> ssl.SSLContext:
+    """For a listener. TlsConfigError."""
+    if not stores.key:
+        raise TlsConfigError("there is no key store: set ssl.keystore.location to a file with a private key and its certificate")
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.verify_mode = _VERIFY_MODES[settings.get(CLIENT_AUTH, "none")]
+    # Kafka's clients keep their connections, so tickets for resuming one would only make each handshake cost more.
+    context.num_tickets = 0
+    _configure(context, settings, stores)
+    return context
+
+
+def _configure(context: ssl.SSLContext, settings: Mapping[str, str], stores: Stores) -> None:
+    context.options |= ssl.OP_NO_RENEGOTIATION
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    _choose_algorithms(context, settings)
+    if stores.key:
+        _load_key(context, stores)
+    if stores.trusted:
+        try:
+            context.load_verify_locations(cadata=stores.trusted)
+        except ssl.SSLError:
+            raise TlsConfigError("a certificate in the trust store is damaged") from None
+    elif context.verify_mode != ssl.CERT_NONE:
+        context.load_default_certs()
+
+
+def listed(settings: Mapping[str, str], name: str) -> list[str]:
+    """The items of a setting that is a list."""
+    return settings.get(name, "").replace(",", " ").split()
+
+
+def _choose_algorithms(context: ssl.SSLContext, settings: Mapping[str, str]) -> None:
+    names = listed(settings, PROTOCOLS) or list(_VERSIONS)
+    versions = {_VERSIONS[name] for name in names if name in _VERSIONS}
+    if not versions or set(names).difference(_VERSIONS, _RETIRED):
+        raise TlsConfigError(f"{PROTOCOLS}={','.join(names)} is not allowed: it takes TLSv1.2, TLSv1.3 or both")
+    if suites := listed(settings, CIPHER_SUITES):
+        if TLS_1_3_SUITES.isdisjoint(suites):
+            versions.discard(ssl.TLSVersion.TLSv1_3)
+        try:
+            context.set_ciphers(":".join(_openssl_name(suite) for suite in suites if suite not in TLS_1_3_SUITES))
+        except ssl.SSLError:
+            versions.discard(ssl.TLSVersion.TLSv1_2)
+        if not versions:
+            raise TlsConfigError(
+                f"{CIPHER_SUITES}={','.join(suites)} is not allowed: it has no suite for {' or '.join(names)}, "
+                "such as TLS_AES_256_GCM_SHA384 (TLSv1.3) or TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384 (TLSv1.2)"
+            )
+    context.minimum_version, context.maximum_version = min(versions), max(versions)
+
+
+def _openssl_name(suite: str) -> str:
+    """TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 is ECDHE-RSA-AES128-GCM-SHA256 there."""
+    name = re.sub(r"^TLS_(RSA_WITH_)?|WITH_|CBC_|(?<=POLY1305)_SHA256", "", suite)
+    return name.replace("AES_", "AES").replace("_", "-")
+
+
+def _load_key(context: ssl.SSLContext, stores: Stores) -> None:
+    try:
+        with _as_file(stores.key + stores.chain) as path:
+            # With None for a password, OpenSSL would ask at the terminal.
+            context.load_cert_chain(path, password=stores.key_password)
+    except (ssl.SSLError, ValueError) as error:
+        reason = getattr(error, "reason", None) or ""
+        if reason.endswith(("_MISMATCH", "NO_CERTIFICATE_ASSIGNED")):
+            problem = "the private key does not belong to the first certificate of the key store"
+        elif reason.endswith(("TOO_SMALL", "TOO_WEAK")):
+            problem = f"a certificate of the key store is too weak ({reason}); RSA needs 2048 bits, and SHA-256"
+        elif "ENCRYPTED" in stores.key:
+            problem = f"the private key is encrypted, and {KEY_PASSWORD} is {'wrong' if stores.key_password else 'not set'}"
+        else:
+            problem = "the private key or a certificate of the key store is damaged"
+        raise TlsConfigError(problem) from None
+    except OSError as error:
+        raise TlsConfigError(f"the key store cannot be handed to OpenSSL: {error.strerror}") from None
+
+
+@contextlib.contextmanager
+def _as_file(text: str) -> Iterator[str]:
+    """Python loads keys only from files. On Linux this one is in memory; elsewhere only its owner can read it."""
+    if hasattr(os, "memfd_create") and os.path.isdir("/proc/self/fd"):
+        with open(os.memfd_create("key"), "w", encoding="ascii") as file:
+            file.write(text)
+            file.flush()
+            yield f"/proc/self/fd/{file.fileno()}"
+        return
+    with tempfile.TemporaryDirectory() as directory:
+        path = os.path.join(directory, "key.pem")
+        with open(path, "w", encoding="ascii") as file:
+            file.write(text)
+        yield path

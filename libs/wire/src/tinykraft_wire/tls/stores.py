@@ -1,0 +1,144 @@
+"""Key stores and trust stores as PEM text, from files in PEM or PKCS12, or from the settings themselves.
+
+The content of a file decides what it is, not `ssl.keystore.type`: Java, too, opens PKCS12 under the default type, JKS. PKCS12
+needs the library cryptography. Leaves out: JKS, which gets the command that converts it. Source: ``DefaultSslEngineFactory``.
+"""
+
+import re
+import shlex
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from pathlib import PurePath
+
+from tinykraft_wire.tls.failures import TlsConfigError
+
+KEY_STORE, TRUST_STORE = "ssl.keystore.location", "ssl.truststore.location"
+KEY, CHAIN, TRUSTED = "ssl.keystore.key", "ssl.keystore.certificate.chain", "ssl.truststore.certificates"
+KEY_PASSWORD, KEY_STORE_PASSWORD, TRUST_STORE_PASSWORD = "ssl.key.password", "ssl.keystore.password", "ssl.truststore.password"
+# A bundle of all public authorities has 220 kB.
+FILE_BYTES_MAX = 4 * 2**20
+_BEGIN = "-----BEGIN"
+_BLOCK = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----((?:[^-]|-(?!-))*+)-----END \1-----")
+# How OpenSSL's older format marks an encrypted key.
+_ENCRYPTION = re.compile(r"Proc-Type:\s*4,ENCRYPTED\s*DEK-Info:\s*([\w-]+,[0-9A-Fa-f]{16,32})")
+_JAVA_STORES = {b"\xfe\xed\xfe\xed": "JKS", b"\xce\xce\xce\xce": "JCEKS"}
+# A sequence that begins with the version, 3.
+_PKCS12 = re.compile(rb"\x30.{1,5}?\x02\x01\x03", re.DOTALL)
+ReadFile = Callable[[str], bytes]
+
+
+@dataclass(frozen=True)
+class Stores:
+    """PEM texts, each empty when the settings have none. `chain` begins with the certificate of `key`, which may be encrypted."""
+
+    trusted: str = ""
+    chain: str = ""
+    key: str = field(default="", repr=False)
+    key_password: str = field(default="", repr=False)
+
+
+def read_file(path: str) -> bytes:
+    with open(path, "rb") as file:
+        return file.read(FILE_BYTES_MAX + 1)
+
+
+def pem_of(settings: Mapping[str, str], read: ReadFile = read_file) -> Stores:
+    """The stores that these settings name, in Java's spelling. TlsConfigError."""
+    password = settings.get(KEY_PASSWORD) or settings.get(KEY_STORE_PASSWORD, "")
+    chain, key = _key_store(settings, read)
+    return Stores(_trust_store(settings, read), chain, key, password if "ENCRYPTED" in key else "")
+
+
+def _key_store(settings: Mapping[str, str], read: ReadFile) -> tuple[str, str]:
+    if settings.get(KEY_STORE):
+        if inline := [name for name in (KEY, CHAIN) if settings.get(name)]:
+            raise TlsConfigError(f"{KEY_STORE} and {inline[0]} are both set; leave one out")
+        key_text = chain_text = _file_as_pem(settings, KEY_STORE, KEY_STORE_PASSWORD, read)
+        key_source = chain_source = f"{KEY_STORE}={settings[KEY_STORE]}"
+    elif settings.get(KEY) or settings.get(CHAIN):
+        key_text, chain_text, key_source, chain_source = settings.get(KEY, ""), settings.get(CHAIN, ""), KEY, CHAIN
+    else:
+        return "", ""
+    keys, chain = _blocks(key_text, "PRIVATE KEY"), _blocks(chain_text, "CERTIFICATE")
+    if len(keys) != 1:
+        raise TlsConfigError(f"{key_source} has {len(keys) or 'no'} private keys; a key store has one, and its certificate chain")
+    if not chain:
+        raise TlsConfigError(f"{chain_source} has no certificate; a key store has a private key, and its certificate chain")
+    return "".join(chain), keys[0]
+
+
+def _trust_store(settings: Mapping[str, str], read: ReadFile) -> str:
+    if settings.get(TRUST_STORE):
+        if settings.get(TRUSTED):
+            raise TlsConfigError(f"{TRUST_STORE} and {TRUSTED} are both set; leave one out")
+        text, source = _file_as_pem(settings, TRUST_STORE, TRUST_STORE_PASSWORD, read), f"{TRUST_STORE}={settings[TRUST_STORE]}"
+    elif settings.get(TRUSTED):
+        text, source = settings[TRUSTED], TRUSTED
+    else:
+        return ""
+    certificates = _blocks(text, "CERTIFICATE")
+    if not certificates:
+        raise TlsConfigError(f"{source} has no certificate; in PEM, one begins with {_BEGIN} CERTIFICATE-----")
+    return "".join(certificates)
+
+
+def _file_as_pem(settings: Mapping[str, str], name: str, password_name: str, read: ReadFile) -> str:
+    path = settings[name]
+    if _BEGIN in path:
+        raise TlsConfigError(f"{name} takes the path of a file; PEM text belongs in {KEY}, {CHAIN} or {TRUSTED}")
+    source = f"{name}={path}"
+    try:
+        data = read(path)
+    except (OSError, ValueError) as error:
+        raise TlsConfigError(f"{source} cannot be read: {getattr(error, 'strerror', None) or error}") from None
+    if len(data) > FILE_BYTES_MAX:
+        raise TlsConfigError(f"{source} is no store of certificates: it has more than {FILE_BYTES_MAX} bytes")
+    if kind := _JAVA_STORES.get(data[:4]):
+        old, new = shlex.quote(path), shlex.quote(str(PurePath(path).with_suffix(".converted.p12")))
+        raise TlsConfigError(
+            f"{source} is in Java's format {kind}, which is not supported; convert it to PKCS12, and name the new file: "
+            f"keytool -importkeystore -srckeystore {old} -srcstoretype {kind} -destkeystore {new} -deststoretype PKCS12"
+        )
+    if _PKCS12.match(data):
+        return _pkcs12_as_pem(data, source, password_name, settings.get(password_name, ""))
+    # Without its zeros, ASCII in UTF-16 is ASCII.
+    text = data.replace(b"\0", b"").decode("latin-1")
+    if _BEGIN not in text:
+        raise TlsConfigError(f"{source} is {'neither PEM nor PKCS12' if data.strip() else 'empty'}")
+    if text.count(_BEGIN) != len(_BLOCK.findall(text)):
+        raise TlsConfigError(f"{source} is not complete: a line {_BEGIN} has no line -----END")
+    return text
+
+
+def _pkcs12_as_pem(data: bytes, source: str, password_name: str, password: str) -> str:
+    try:
+        from cryptography.hazmat.primitives import serialization  # noqa: PLC0415 - an optional extra
+        from cryptography.hazmat.primitives.serialization import pkcs12  # noqa: PLC0415
+    except ImportError:
+        raise TlsConfigError(
+            f"{source} is in PKCS12, which needs the library cryptography: pip install 'tinykraft[tls]'; "
+            "or convert it to PEM with `openssl pkcs12 -nodes -in FILE`"
+        ) from None
+    try:
+        key, own, others = pkcs12.load_key_and_certificates(data, password.encode() or None)
+    except ValueError:
+        problem = "is wrong, or the file is damaged" if password else "is not set"
+        raise TlsConfigError(f"{source} cannot be opened: {password_name} {problem}") from None
+    # A store made with keytool often has its authority twice: in the chain, and as an entry of its own.
+    certificates = dict.fromkeys([own, *others] if own else others)
+    pem = serialization.Encoding.PEM
+    key_text = key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()) if key else b""
+    return (key_text + b"".join(one.public_bytes(pem) for one in certificates)).decode()
+
+
+def _blocks(text: str, kind: str) -> list[str]:
+    """The PEM blocks of a kind, in the lines that OpenSSL needs: a value in a properties file or a variable has lost them."""
+    found = []
+    for label, written in _BLOCK.findall(re.sub(r"\\[nr]", "\n", text)):
+        if label.endswith(kind):
+            encryption = _ENCRYPTION.search(written)
+            head = f"Proc-Type: 4,ENCRYPTED\nDEK-Info: {encryption[1]}\n\n" if encryption else ""
+            body = re.sub(r"[^A-Za-z0-9+/=]", "", written[encryption.end() :] if encryption else written)
+            lines = "\n".join(re.findall(".{1,64}", body))
+            found.append(f"{_BEGIN} {label}-----\n{head}{lines}\n-----END {label}-----\n")
+    return found

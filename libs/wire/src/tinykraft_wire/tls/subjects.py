@@ -1,0 +1,95 @@
+"""The names in a certificate: its subject as Java writes it (RFC 2253), and its alternative names.
+
+ACLs name principals in Java's spelling, which has the encoded bytes of attributes that RFC 2253 has no keyword for. Python's
+`ssl` does not give those, so the DER is read here. Nothing is verified: these are certificates that OpenSSL has accepted.
+Source: ``X500Principal.getName``, RFC 5280 4.1.
+"""
+
+import re
+from typing import NamedTuple
+
+_KEYWORDS = {
+    "2.5.4.3": "CN",
+    "2.5.4.6": "C",
+    "2.5.4.7": "L",
+    "2.5.4.8": "ST",
+    "2.5.4.9": "STREET",
+    "2.5.4.10": "O",
+    "2.5.4.11": "OU",
+    "0.9.2342.19200300.100.1.1": "UID",
+    "0.9.2342.19200300.100.1.25": "DC",
+}
+# UTF8String, PrintableString, T61String, IA5String, GeneralString, BMPString.
+_ENCODINGS = {0x0C: "utf-8", 0x13: "ascii", 0x14: "latin-1", 0x16: "ascii", 0x1B: "ascii", 0x1E: "utf-16-be"}
+_VERSION, _EXTENSIONS = 0xA0, 0xA3
+# After serial number, algorithm, issuer and validity.
+_SUBJECT_AT = 4
+_ALTERNATIVE_NAMES = "2.5.29.17"
+_ESCAPED = re.compile(r"""[,=+<>#;"\\]""")
+_AT_THE_ENDS = re.compile(r"\A[ \r]+|[ \r]+\Z")
+
+
+class _Item(NamedTuple):
+    """One value of DER. `encoded` has tag and length as well."""
+
+    tag: int
+    content: bytes
+    encoded: bytes
+
+
+def subject_of(certificate: bytes) -> str:
+    """Such as `CN=alice,OU=shop,O=Example\\, Inc.`. ValueError when the certificate is not in DER."""
+    fields = [field for field in _fields(certificate) if field.tag != _VERSION]
+    names = _items(fields[_SUBJECT_AT].content)
+    return ",".join("+".join(_attribute(one) for one in _items(name.content)) for name in reversed(names))
+
+
+def alternative_names_of(certificate: bytes) -> frozenset[bytes]:
+    """Host names and addresses, encoded: only for comparing. ValueError as above."""
+    for field in _fields(certificate):
+        for extension in _items(_items(field.content)[0].content) if field.tag == _EXTENSIONS else ():
+            identifier, *_, value = _items(extension.content)
+            if _dotted(identifier.content) == _ALTERNATIVE_NAMES:
+                return frozenset(name.encoded for name in _items(_items(value.content)[0].content))
+    return frozenset()
+
+
+def _fields(certificate: bytes) -> list[_Item]:
+    """Those of the signed part."""
+    return _items(_items(_items(certificate)[0].content)[0].content)
+
+
+def _attribute(item: _Item) -> str:
+    identifier, value = _items(item.content)
+    dotted = _dotted(identifier.content)
+    if dotted not in _KEYWORDS or value.tag not in _ENCODINGS:
+        return f"{_KEYWORDS.get(dotted, dotted)}=#{value.encoded.hex()}"
+    text = _ESCAPED.sub(r"\\\g<0>", value.content.decode(_ENCODINGS[value.tag], "replace")).replace("\0", "\\00")
+    return f"{_KEYWORDS[dotted]}=" + _AT_THE_ENDS.sub(lambda blanks: "".join(f"\\{one}" for one in blanks[0]), text)
+
+
+def _items(data: bytes) -> list[_Item]:
+    found, position = [], 0
+    while position < len(data):
+        tag, length = data[position : position + 2]
+        start = position + 2
+        if length >= 0x80:
+            start += length - 0x80
+            length = int.from_bytes(data[position + 2 : start])
+        if start + length > len(data) or data[position + 1] == 0x80:
+            raise ValueError("the certificate is not in DER")
+        found.append(_Item(tag, data[start : start + length], data[position : start + length]))
+        position = start + length
+    return found
+
+
+def _dotted(identifier: bytes) -> str:
+    """Numbers of seven bits a byte; the first holds two."""
+    numbers, number = [], 0
+    for byte in identifier:
+        number = number << 7 | byte & 0x7F
+        if byte < 0x80:
+            numbers.append(number)
+            number = 0
+    first = min(numbers[0] // 40, 2)
+    return ".".join(map(str, (first, numbers[0] - 40 * first, *numbers[1:])))
