@@ -7,6 +7,7 @@ Bound: a connection attempt lasts no longer than the requests that wait for it, 
 
 import asyncio
 from collections.abc import Callable
+from dataclasses import dataclass
 
 from tinykraft_wire.client.exchange import IN_FLIGHT_MAX, Exchange, OnDone
 from tinykraft_wire.protocol.message import Request
@@ -19,6 +20,16 @@ SCRATCH_BYTES = 64 << 10
 CONNECT_MS = 10_000
 # How long a connection attempt between nodes lasts: after a cut the next one gets through, the old one may not.
 PEER_CONNECT_MS = 2_000
+
+
+@dataclass(frozen=True)
+class LinkSecurity:
+    """What secures connections to one listener of other nodes. `tls(protocol, host, port)` puts TLS below a protocol."""
+
+    tls: Callable[[asyncio.BufferedProtocol, str, int], asyncio.BufferedProtocol] | None = None
+
+
+UNSECURED = LinkSecurity()
 
 
 class _Link(asyncio.BufferedProtocol):
@@ -82,6 +93,7 @@ class ClientConnection:
         in_flight_max: int = IN_FLIGHT_MAX,
         connect_ms: int = CONNECT_MS,
         reuse_buffer: bool = False,
+        security: LinkSecurity = UNSECURED,
     ) -> None:
         self._network = network
         self._clock = clock
@@ -91,6 +103,7 @@ class ClientConnection:
         self._in_flight_max = in_flight_max
         self._connect_ms = connect_ms
         self._reuse_buffer = reuse_buffer
+        self._security = security
         self._link: _Link | None = None
         self._timer: Timer | None = None
         self._timer_at_ms = 0
@@ -140,8 +153,12 @@ class ClientConnection:
         exchange = Exchange(self._client_id, in_flight_max=self._in_flight_max, reuse_buffer=self._reuse_buffer)
         link = self._link = _Link(self, exchange, self._clock.monotonic_ms() + self._connect_ms)
         host, port = self._address
+        tls = self._security.tls
         self._network.connect(
-            host, port, lambda: link, lambda error: self._drop(link, f"cannot connect to {host}:{port}: {error}")
+            host,
+            port,
+            lambda: tls(link, host, port) if tls else link,
+            lambda error: self._drop(link, f"cannot connect to {host}:{port}: {error}"),
         )
         return link
 

@@ -15,7 +15,7 @@ from tinykraft_wire.client.exchange import ConnectionFailed, OnDone, Outcome, Re
 from tinykraft_wire.protocol.api_keys import ApiKey
 from tinykraft_wire.protocol.message import Request, Response
 
-from tinykraft.client import PEER_CONNECT_MS, ClientConnection
+from tinykraft.client import PEER_CONNECT_MS, UNSECURED, ClientConnection, LinkSecurity
 from tinykraft.clock.port import Clock
 from tinykraft.config import BrokerConfig
 from tinykraft.metadata.image import MetadataImage
@@ -55,10 +55,18 @@ class Peers:
     """See the module. `run_locally(request, on_done)` hands a request to this node's handler."""
 
     def __init__(
-        self, config: BrokerConfig, network: Network, clock: Clock, metadata: MetadataPublisher, run_locally: RunLocally
+        self,
+        config: BrokerConfig,
+        network: Network,
+        clock: Clock,
+        metadata: MetadataPublisher,
+        run_locally: RunLocally,
+        *,
+        security: LinkSecurity = UNSECURED,
     ) -> None:
         self._config = config
         self._network = network
+        self._security = security
         self._clock = clock
         self._run_locally = run_locally
         self._metadata = metadata
@@ -103,7 +111,13 @@ class Peers:
         purpose = PURPOSES[api_key]
         client_id = f"broker-{self._config.node_id}-{purpose.name}"
         connection = ClientConnection(
-            self._network, self._clock, endpoint.host, endpoint.port, client_id, connect_ms=PEER_CONNECT_MS
+            self._network,
+            self._clock,
+            endpoint.host,
+            endpoint.port,
+            client_id,
+            connect_ms=PEER_CONNECT_MS,
+            security=self._security,
         )
         line = self._lines[node_id, api_key] = _Line(purpose, connection, self._clock)
         return line

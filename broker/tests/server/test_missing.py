@@ -72,7 +72,7 @@ def test_an_error_and_one_line(
 @pytest.mark.parametrize(
     ("data", "words"),
     [
-        (b"\x16\x03\x01\x02\x00\x01", "does not support TLS; set security.protocol=PLAINTEXT"),
+        (b"\x16\x03\x01\x02\x00\x01", "the client speaks TLS, and this listener does not"),
         (unserved(ApiKey.CREATE_DELEGATION_TOKEN, 1), "(CREATE_DELEGATION_TOKEN); asked by client 'tool'"),
         (unserved(ApiKey.INIT_PRODUCER_ID, 6), "version 6 of INIT_PRODUCER_ID is not supported"),
     ],

@@ -232,7 +232,7 @@ class BrokerConfig:
 
     def _check_protocols(self) -> None:
         for listener, protocol in self._protocols.items():
-            if protocol.uses_tls or protocol.uses_sasl:
+            if protocol.uses_sasl:
                 raise ConfigError(f"{PROTOCOL_MAP}={listener}:{protocol} is not supported yet")
         name, names = self.inter_broker_listener_name, [endpoint.name for endpoint in self.broker_listeners]
         if name not in names and set(self._protocols.values()) != {PLAINTEXT}:
@@ -278,6 +278,11 @@ class BrokerConfig:
     @property
     def controller_listener_names(self) -> tuple[str, ...]:
         return tuple(name.upper() for name in self.value("controller.listener.names"))
+
+    @property
+    def quorum_listener_name(self) -> str:
+        """The listener at which nodes reach each other's controllers."""
+        return next(iter(self.controller_listener_names), "CONTROLLER")
 
     @property
     def broker_listeners(self) -> list[Endpoint]:

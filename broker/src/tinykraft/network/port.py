@@ -1,6 +1,6 @@
 """The network port: listeners and connections as `asyncio.BufferedProtocol` objects on asyncio-like transports.
 
-The real twin is uvloop; the simulated twin moves bytes between objects on the virtual clock. No TLS or SASL here.
+The real twin is uvloop; the simulated twin moves bytes between objects on the virtual clock. TLS is a layer on either (`tls`).
 """
 
 import asyncio
@@ -8,6 +8,8 @@ from collections.abc import Callable
 from typing import Protocol
 
 ProtocolFactory = Callable[[], asyncio.BufferedProtocol]
+# For `get_extra_info`: a transport that changes the bytes has a `FileSender` of its own, as nothing may go past it.
+FILE_SENDER = "file_sender"
 
 
 class Listener(Protocol):

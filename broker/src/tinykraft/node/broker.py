@@ -40,6 +40,7 @@ from tinykraft.node.lifecycle import Lifecycle, Phase
 from tinykraft.node.metadata_log import METADATA_TOPIC_ID, MetadataLogConfig
 from tinykraft.node.origin import check_origin
 from tinykraft.node.registration import ControllerRegistration, controller_registration_request, registration_request
+from tinykraft.node.security import link_security, tls_listeners
 from tinykraft.node.upkeep import Upkeep
 from tinykraft.peers import Peers
 from tinykraft.raft.driver import RaftDriver
@@ -96,12 +97,16 @@ class Broker:
         self.disk_watch = DiskWatch(self.world.storage, self.world.clock, self.config.log_directory, self.logs.fail)
         self.metadata = MetadataPublisher()
         self._slices = Slices(self.world.clock)
+        self._tls = tls_listeners(self.config, self._slices, self.world.storage)
+        self._to_brokers = link_security(self.config.inter_broker_listener_name, self._tls)
+        self._to_controllers = link_security(self.config.quorum_listener_name, self._tls)
         self.peers = Peers(
             self.config,
             self.world.network,
             self.world.clock,
             self.metadata,
             lambda request, on_done: run_locally(request, on_done, self.services),
+            security=self._to_brokers,
         )
         self.metadata.subscribe(self.peers.follow)
         self._on_ready: Callable[[], None] = lambda: None
@@ -147,6 +152,7 @@ class Broker:
             slices=self._slices,
             on_peer_lost=self._peer_lost,
             snapshot=lambda: image_batches(self.metadata.image),
+            security=self._to_controllers,
         )
         self.controller = ControllerManager(
             config,
@@ -165,6 +171,7 @@ class Broker:
             local=self.controller,
             client_id=f"broker-{config.node_id}",
             on_lost=self._peer_lost,
+            security=self._to_controllers,
         )
         for listener in (self.metadata, self.controller, self):
             self.driver.register(listener)
@@ -224,7 +231,7 @@ class Broker:
         )
         self.metadata.subscribe(self.services.lately_fenced.follow)
         self._make_transactions(replicas)
-        self.acceptor = Acceptor(config, world.clock, world.network, self.services)
+        self.acceptor = Acceptor(config, world.clock, world.network, self.services, tls=self._tls)
         self._make_upkeep(replicas)
 
     def _make_transactions(self, replicas: ReplicaManager) -> None:
@@ -264,6 +271,7 @@ class Broker:
             on_lost=lambda reason: self._peer_lost(leader_id),
             connect_ms=PEER_CONNECT_MS,
             reuse_buffer=True,
+            security=self._to_brokers,
         )
         limits = FetchLimits(
             config.replica_fetch_max_bytes,

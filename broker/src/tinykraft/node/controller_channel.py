@@ -24,7 +24,7 @@ from tinykraft_wire.protocol.messages.broker_registration import BrokerRegistrat
 from tinykraft_wire.protocol.messages.controller_registration import ControllerRegistrationRequest
 from tinykraft_wire.protocol.messages.envelope import EnvelopeRequest, EnvelopeResponse
 
-from tinykraft.client import PEER_CONNECT_MS, ClientConnection
+from tinykraft.client import PEER_CONNECT_MS, UNSECURED, ClientConnection, LinkSecurity
 from tinykraft.clock.port import Clock
 from tinykraft.controller.manager import ControllerManager, is_undecided, refuse
 from tinykraft.network.port import Network
@@ -64,8 +64,10 @@ class ControllerChannel:
         local: ControllerManager,
         client_id: str,
         on_lost: Callable[[int], None],
+        security: LinkSecurity = UNSECURED,
     ) -> None:
         self._network = network
+        self._security = security
         self._clock = clock
         self._addresses = addresses
         self._driver = driver
@@ -137,6 +139,7 @@ class ControllerChannel:
                 self._client_id,
                 on_lost=lambda reason: self._on_lost(leader_id),
                 connect_ms=PEER_CONNECT_MS,
+                security=self._security,
             )
         return self._connections[key]
 

@@ -17,6 +17,7 @@ from tinykraft_wire.protocol.messages.raft_records import LeaderChangeMessage, V
 from tinykraft_wire.record.builder import ControlType, build_batch, build_control_batch
 from tinykraft_wire.record.records import Record
 
+from tinykraft.client import UNSECURED, LinkSecurity
 from tinykraft.clock.port import Clock, Timer
 from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.slices import Slices
@@ -85,6 +86,7 @@ class RaftDriver(Requests):
         on_peer_lost: Callable[[int], None] = lambda node_id: None,
         snapshot: Records | None = None,
         settings: QuorumSettings | None = None,
+        security: LinkSecurity = UNSECURED,
     ) -> None:
         """`on_peer_lost` gets the id of a node whose connection ended; `snapshot` returns the records of the committed state."""
         settings = settings or QuorumSettings.of(config)
@@ -99,7 +101,7 @@ class RaftDriver(Requests):
             committed=quorum_log.newest.end_offset,
         )
         wire = Wire(cluster_id, config.node_id, voters, settings.listener_name)
-        peers = Peers(config.node_id, voters, world.network, world.clock, on_peer_lost)
+        peers = Peers(config.node_id, voters, world.network, world.clock, on_peer_lost, security=security)
         super().__init__(
             core, wire, quorum_log, peers, clock=world.clock, settings=settings, addresses=voters, on_observed=self.pump
         )

@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping
 from tinykraft_wire.client.exchange import Outcome, RequestFailed
 from tinykraft_wire.protocol.message import Request
 
-from tinykraft.client import ClientConnection
+from tinykraft.client import UNSECURED, ClientConnection, LinkSecurity
 from tinykraft.clock.port import Clock
 from tinykraft.network.port import Network
 
@@ -23,6 +23,8 @@ class Peers:
         network: Network,
         clock: Clock,
         on_lost: Callable[[int], None],
+        *,
+        security: LinkSecurity = UNSECURED,
     ) -> None:
         self._connections = {
             peer: ClientConnection(
@@ -33,6 +35,7 @@ class Peers:
                 f"raft-client-{node_id}",
                 on_lost=lambda reason, peer=peer: on_lost(peer),  # type: ignore[misc]
                 connect_ms=CONNECT_MS,
+                security=security,
             )
             for peer, (host, port) in addresses.items()
             if peer != node_id

@@ -31,7 +31,7 @@ class QuorumSettings:
                 election_backoff_max_ms=config.value("controller.quorum.election.backoff.max.ms"),
             ),
             request_timeout_ms=config.value("controller.quorum.request.timeout.ms"),
-            listener_name=config.controller_listener_names[0] if config.controller_listener_names else "CONTROLLER",
+            listener_name=config.quorum_listener_name,
             snapshot_bytes=config.value("metadata.log.max.record.bytes.between.snapshots"),
             snapshot_interval_ms=config.value("metadata.log.max.snapshot.interval.ms"),
             retention_bytes=config.value("metadata.max.retention.bytes"),

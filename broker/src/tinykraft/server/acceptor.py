@@ -4,7 +4,11 @@
 this node.
 """
 
+import asyncio
 import logging
+from collections.abc import Mapping
+from functools import partial
+from typing import TYPE_CHECKING
 
 from tinykraft.clock.port import Clock
 from tinykraft.config import BrokerConfig
@@ -16,6 +20,9 @@ from tinykraft.server.connection_quotas import ConnectionQuotas
 from tinykraft.server.request_budget import Budget
 from tinykraft.server.services import BrokerServices
 
+if TYPE_CHECKING:
+    from tinykraft.server.tls_listener import TlsListener
+
 log = logging.getLogger("tinykraft.connection")
 # Eight batches of 128 kB, the size at which clients send at full speed: most arrive whole, and their responses go out together.
 SCRATCH_BYTES = 1024 * 1024
@@ -25,9 +32,18 @@ CLOSING_LINES_PER_SWEEP = 10
 
 
 class Acceptor:
-    """See the module."""
+    """See the module. `tls`: by name, for each listener whose security protocol has it."""
 
-    def __init__(self, config: BrokerConfig, clock: Clock, network: Network, services: BrokerServices) -> None:
+    def __init__(
+        self,
+        config: BrokerConfig,
+        clock: Clock,
+        network: Network,
+        services: BrokerServices,
+        *,
+        tls: "Mapping[str, TlsListener] | None" = None,
+    ) -> None:
+        self._tls = tls or {}
         self.config = config
         self.clock = clock
         self.services = services
@@ -42,19 +58,22 @@ class Acceptor:
         self._closing_unlogged = 0
 
     def reconfigure(self, config: BrokerConfig) -> None:
-        """Obey other limits of connections, from the next sweep on."""
+        """Obey other limits of connections, from the next sweep on, and use other certificates for new connections."""
         self._quotas = ConnectionQuotas(config, self.network.connections_max)
+        for listener in self._tls.values():
+            listener.reconfigure(config)
 
     def listen(self) -> None:
         """Bind every listener. OSError names the address that is taken."""
         for endpoint in self.config.listeners:
-            kind = self._kind(endpoint.name)
             self.listeners[endpoint.name] = self.network.listen(
-                endpoint.host,
-                endpoint.port,
-                lambda name=endpoint.name, kind=kind: Connection(self, name, kind),  # type: ignore[misc]
+                endpoint.host, endpoint.port, partial(self._protocol, endpoint.name)
             )
         self.clock.call_at(self.clock.monotonic_ms() + SWEEP_MS, self._sweep)
+
+    def _protocol(self, name: str) -> asyncio.BufferedProtocol:
+        connection = Connection(self, name, self._kind(name))
+        return self._tls[name].accepted(connection) if self.config.security_protocol(name).uses_tls else connection
 
     def _kind(self, name: str) -> str:
         return CONTROLLER if name in self.config.controller_listener_names else BROKER

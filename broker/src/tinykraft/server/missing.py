@@ -19,7 +19,7 @@ CONSUMER_GROUPS = "this broker does not support the consumer protocol of KIP-848
 STREAMS_GROUPS = "this broker does not support streams groups (KIP-1071); set group.protocol=classic"
 SHARE_GROUPS = "this broker does not support share groups (KIP-932); use a consumer group"
 SASL = "this broker does not support SASL; set security.protocol=PLAINTEXT"
-TLS = "this broker does not support TLS; set security.protocol=PLAINTEXT"
+TLS = "the client speaks TLS, and this listener does not; use a listener with SSL, or a security.protocol without"
 ACLS = "this broker does not support ACLs; every client may do everything"
 QUOTAS = "this broker does not support quotas"
 

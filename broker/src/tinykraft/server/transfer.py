@@ -1,7 +1,8 @@
 """Sending one response with parts of files, at the speed at which the client reads it.
 
-The operating system copies files to the socket, so even a large response takes no memory here. Nothing is read from disk for a
-client that does not read. A worker first reads bytes that are not in memory: the node's thread never waits for the disk.
+The operating system copies files to the socket, or TLS takes them piece by piece, so even a large response takes next to no
+memory here. Nothing is read from disk for a client that does not read. A worker first reads bytes that are not in memory: the
+node's thread never waits for the disk.
 Small parts are copied into one write with their neighbours, which saves system calls.
 """
 
@@ -14,7 +15,7 @@ from tinykraft_wire.protocol.types import Buffer
 
 from tinykraft.clock.port import Clock
 from tinykraft.log.file_slice import FileSlice, StaleSlice
-from tinykraft.network.port import FileSender, Network
+from tinykraft.network.port import FILE_SENDER, FileSender, Network
 from tinykraft.storage.port import ReadError
 
 # Bytes to send, or to read from the disk, before other connections have their turn.
@@ -108,7 +109,7 @@ class Transfer:
     def _send_file(self) -> None:
         """Send a piece of the first part, or wait for the disk or the client."""
         if self._sender is None:
-            self._sender = self._network.file_sender(self._transport)
+            self._sender = self._transport.get_extra_info(FILE_SENDER) or self._network.file_sender(self._transport)
         part = self._parts[0]
         if self._transport.get_write_buffer_size() or not isinstance(part, FileSlice):
             self._sender.when_ready(self.advance)

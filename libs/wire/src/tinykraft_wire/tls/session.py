@@ -4,6 +4,7 @@ OpenSSL's buffers in memory grow and never shrink, so data passes them in pieces
 little. Every method may raise `ssl.SSLError`; the alert for the other side is then in `take_output`.
 """
 
+import contextlib
 import ssl
 from collections.abc import Iterable, Iterator
 
@@ -106,10 +107,8 @@ class TlsSession:
 
     def end(self) -> bytes:
         """What tells the other side that nothing follows. Its answer is not waited for."""
-        try:
+        with contextlib.suppress(ssl.SSLError):
             self._ssl.unwrap()
-        except ssl.SSLError:
-            pass
         return self._outgoing.read()
 
 

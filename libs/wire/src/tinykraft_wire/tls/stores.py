@@ -18,7 +18,7 @@ KEY_PASSWORD, KEY_STORE_PASSWORD, TRUST_STORE_PASSWORD = "ssl.key.password", "ss
 # A bundle of all public authorities has 220 kB.
 FILE_BYTES_MAX = 4 * 2**20
 _BEGIN = "-----BEGIN"
-_BLOCK = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----((?:[^-]|-(?!-))*+)-----END \1-----")
+_BLOCK = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----([^-]*(?:-[^-]+)*)-----END \1-----")
 # How OpenSSL's older format marks an encrypted key.
 _ENCRYPTION = re.compile(r"Proc-Type:\s*4,ENCRYPTED\s*DEK-Info:\s*([\w-]+,[0-9A-Fa-f]{16,32})")
 _JAVA_STORES = {b"\xfe\xed\xfe\xed": "JKS", b"\xce\xce\xce\xce": "JCEKS"}

@@ -1,0 +1,325 @@
+"""TLS between a transport and its protocol, on the real network or the simulated one.
+
+The protocol hears of its connection at once, not after the handshake as with the loop's own TLS: so a handshake counts in the
+limits of connections, and can be aborted. Nothing reaches the socket but through the session; the layer does not even tell which
+socket it has. A peer that does not read holds one piece of a file here. Bounds: `HANDSHAKE_MS`, `HANDSHAKE_BYTES_MAX`.
+"""
+
+import asyncio
+import errno
+import ssl
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from typing import Any, Protocol
+
+from tinykraft_wire.protocol.types import Buffer
+from tinykraft_wire.tls.failures import ENDED_EARLY, explain
+from tinykraft_wire.tls.session import PIECE_BYTES, SEALED_RECORD_BYTES, TlsSession
+
+from tinykraft.network.port import FILE_SENDER, SentFile
+
+# Kafka's clients give up after socket.connection.setup.timeout.ms, which begins at this.
+HANDSHAKE_MS = 10_000
+# Java takes 32 kB for the largest message, a chain of certificates.
+HANDSHAKE_BYTES_MAX = 64 * 1024
+# The first byte of every connection with TLS. That of a Kafka request is the highest of its length.
+HANDSHAKE_RECORD = 0x16
+NO_TLS = "the client does not speak TLS, and this listener does; set security.protocol to SSL or SASL_SSL, as the listener has it"
+_NOTHING = memoryview(b"")
+
+
+class Timer(Protocol):
+    def cancel(self) -> None: ...
+
+
+class Clock(Protocol):
+    """What the layer needs of the clock (`tinykraft.clock` is a sibling, so its port is not imported)."""
+
+    def monotonic_ms(self) -> int: ...
+
+    def call_at(self, deadline_ms: int, callback: Callable[[], None], /) -> Timer: ...
+
+    def call_soon(self, callback: Callable[[], None], /) -> None: ...
+
+
+@dataclass(frozen=True)
+class Side:
+    """What the connections of a listener, or those to other nodes, share.
+
+    `scratch`: where encrypted bytes are received. `add_work` runs a step of a handshake, now or when it is its turn.
+    """
+
+    clock: Clock
+    scratch: memoryview
+    context: Callable[[], ssl.SSLContext]
+    add_work: Callable[[Iterator[None]], None]
+
+
+class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
+    """The protocol of the transport below, and the transport of `inner`. With a `host` it is the client's side.
+
+    `on_secured` gets the verified certificate of the other side, if any, before `inner` gets a byte. `on_failure` gets the
+    reason when TLS fails; the connection then ends.
+    """
+
+    def __init__(
+        self,
+        inner: asyncio.BufferedProtocol,
+        side: Side,
+        on_failure: Callable[[str], None],
+        *,
+        on_secured: Callable[[bytes | None], None] = lambda certificate: None,
+        host: str | None = None,
+    ) -> None:
+        super().__init__()
+        self._inner = inner
+        self._side = side
+        self._on_failure = on_failure
+        self._on_secured = on_secured
+        self._host = host
+        self._raw: asyncio.Transport
+        # Made for the first bytes: a connection that only probes the port costs nothing.
+        self._session: TlsSession | None = None
+        self._secured = False
+        self._handshake_bytes = 0
+        self._handshake_timer: Timer | None = None
+        # Whether a step of the handshake waits for its turn, and what `inner` has written before the handshake was complete.
+        self._step_due = False
+        self._early: list[Buffer] = []
+        # Whether `inner` wants to read.
+        self._reading = True
+        self._failure: OSError | None = None
+        # Called once when all that was written has gone into the socket.
+        self.on_drained: Callable[[], None] | None = None
+
+    # As the protocol of the transport below.
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._raw = transport  # type: ignore[assignment]
+        # So the transport says when the socket leaves any byte over, and when it has taken the last.
+        self._raw.set_write_buffer_limits(0)
+        clock = self._side.clock
+        self._handshake_timer = clock.call_at(
+            clock.monotonic_ms() + HANDSHAKE_MS, lambda: self._fail(f"the TLS handshake was not complete after {HANDSHAKE_MS} ms")
+        )
+        self._inner.connection_made(self)
+        if self._host is not None:
+            self._take_part(b"")
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        if exc is not None:
+            self._note_early_end()
+        if self._handshake_timer is not None:
+            self._handshake_timer.cancel()
+        inner = self._inner
+        # OpenSSL's memory must not wait for the collector of cycles.
+        self._session = self.on_drained = self._handshake_timer = None
+        self._inner = asyncio.BufferedProtocol()
+        self._on_failure = self._on_secured = lambda _: None
+        inner.connection_lost(self._failure or exc)
+
+    def get_buffer(self, sizehint: int) -> memoryview:
+        """Little more than `inner` has room for: what it does not take must be kept here."""
+        room = len(memoryview(self._inner.get_buffer(-1))) if self._secured else 0
+        return self._side.scratch[: room + SEALED_RECORD_BYTES]
+
+    def buffer_updated(self, nbytes: int) -> None:
+        data = self._side.scratch[:nbytes]
+        if self._secured:
+            self._deliver(data)
+        elif self._session is None and not self._step_due and data[0] != HANDSHAKE_RECORD:
+            self._fail(NO_TLS)
+        else:
+            self._take_part(bytes(data))
+
+    def eof_received(self) -> bool:
+        self._note_early_end()
+        self._inner.eof_received()
+        return False
+
+    def pause_writing(self) -> None:
+        self._inner.pause_writing()
+
+    def resume_writing(self) -> None:
+        callback, self.on_drained = self.on_drained, None
+        if callback is not None:
+            self._side.clock.call_soon(callback)
+        self._inner.resume_writing()
+
+    # The handshake.
+
+    def _take_part(self, data: bytes) -> None:
+        """A step costs up to milliseconds, and hundreds of clients may come at once: nothing more is read until it is done."""
+        self._handshake_bytes += len(data)
+        self._step_due = True
+        self._side.add_work(self._step(data))
+        self._steer_reading()
+
+    def _step(self, data: bytes) -> Iterator[None]:
+        self._step_due = False
+        if not self.is_closing():
+            self._shake_hands(data)
+            self._steer_reading()
+        yield from ()
+
+    def _shake_hands(self, data: bytes) -> None:
+        try:
+            session = self._session = self._session or TlsSession(self._side.context(), self._host)
+            session.receive(data)
+            self._secured = session.shake_hands()
+        except OSError as error:
+            self._fail(explain(error))
+            return
+        except ValueError as error:
+            self._fail(f"TLS cannot begin: {error}")
+            return
+        self._send(session.take_output())
+        if self._secured:
+            self._begin(session)
+        elif self._handshake_bytes > HANDSHAKE_BYTES_MAX:
+            self._fail(f"the TLS handshake has more than {HANDSHAKE_BYTES_MAX} bytes")
+
+    def _begin(self, session: TlsSession) -> None:
+        if self._handshake_timer is not None:
+            self._handshake_timer.cancel()
+        self._on_secured(session.peer_certificate)
+        early, self._early = self._early, []
+        self.writelines(early)
+
+    def _note_early_end(self) -> None:
+        """A client that leaves is nothing unusual; a server that does is."""
+        if self._host is not None and not self._secured and self._failure is None:
+            self._failure = ConnectionError(ENDED_EARLY)
+            self._on_failure(ENDED_EARLY)
+
+    def _fail(self, reason: str) -> None:
+        if self.is_closing():
+            return
+        if self._session is not None:
+            self._send(self._session.take_output())
+        self._failure = ConnectionError(reason)
+        self._on_failure(reason)
+        self._raw.abort()
+
+    # Reading.
+
+    def _deliver(self, data: memoryview = _NOTHING) -> None:
+        """Hand `inner` what these bytes and the earlier ones hold, for as long as it reads."""
+        session = self._session
+        while session is not None and (data or (self._reading and session.has_input)) and not self.is_closing():
+            try:
+                count = session.decrypt(data, memoryview(self._inner.get_buffer(-1)))
+            except OSError as error:
+                self._fail(explain(error))
+                return
+            data = _NOTHING
+            if count:
+                self._inner.buffer_updated(count)
+            elif session.ended:
+                self._inner.eof_received()
+                self.close()
+        # TLS answers by itself when the other side changes its keys.
+        if session is not None:
+            self._send(session.take_output())
+
+    def _steer_reading(self) -> None:
+        """The socket is read only when nothing from it waits here: else its end could overtake the last requests."""
+        if self.is_closing():
+            return
+        waits = self._secured and self._session is not None and self._session.has_input
+        if self._reading and waits:
+            self._side.clock.call_soon(self._deliver_kept)
+        if self._step_due or waits or not self._reading:
+            self._raw.pause_reading()
+        elif not self._raw.is_reading():
+            self._raw.resume_reading()
+
+    def _deliver_kept(self) -> None:
+        self._deliver()
+        self._steer_reading()
+
+    # As the transport of `inner`.
+
+    def pause_reading(self) -> None:
+        self._reading = False
+        self._steer_reading()
+
+    def resume_reading(self) -> None:
+        self._reading = True
+        self._steer_reading()
+
+    def is_reading(self) -> bool:
+        return self._reading and not self.is_closing()
+
+    def write(self, data: Buffer) -> None:
+        self.writelines((data,))
+
+    def writelines(self, list_of_data: Iterable[Buffer]) -> None:
+        if self.is_closing():
+            return
+        if self._session is None or not self._secured:
+            self._early += map(bytes, list_of_data)
+            return
+        try:
+            for piece in self._session.encrypt(list_of_data):
+                self._send(piece)
+        except ssl.SSLError as error:
+            self._fail(explain(error))
+
+    def _send(self, encrypted: bytes) -> None:
+        if encrypted and not self.is_closing():
+            self._raw.write(encrypted)
+
+    def get_write_buffer_size(self) -> int:
+        return self._raw.get_write_buffer_size()
+
+    def get_extra_info(self, name: str, default: Any = None) -> Any:
+        if name == FILE_SENDER:
+            return TlsFileSender(self, self._side.clock)
+        return self._raw.get_extra_info(name, default) if name in ("peername", "sockname") else default
+
+    def is_closing(self) -> bool:
+        return self._raw.is_closing()
+
+    def close(self) -> None:
+        if self._secured and self._session is not None and not self.is_closing():
+            self._send(self._session.end())
+        self._raw.close()
+
+    def abort(self) -> None:
+        self._raw.abort()
+
+
+class TlsFileSender:
+    """Parts of files through TLS: a piece is read only when the socket has taken the one before."""
+
+    def __init__(self, layer: TlsLayer, clock: Clock) -> None:
+        self._layer = layer
+        self._clock = clock
+        self._closed = False
+
+    def send(self, file: SentFile, length: int, position: int) -> int:
+        layer, sent = self._layer, 0
+        while sent < length and not layer.get_write_buffer_size():
+            if layer.is_closing():
+                raise ConnectionResetError(errno.ECONNRESET, "the connection has ended")
+            piece = file.pread(min(length - sent, PIECE_BYTES), position + sent)
+            if not piece:
+                raise OSError(errno.EIO, "the file is shorter than it was")
+            layer.write(piece)
+            sent += len(piece)
+        return sent
+
+    def when_ready(self, callback: Callable[[], None]) -> None:
+        def ready() -> None:
+            if not self._closed:
+                callback()
+
+        if self._layer.get_write_buffer_size():
+            self._layer.on_drained = ready
+        else:
+            self._clock.call_soon(ready)
+
+    def close(self) -> None:
+        self._closed = True
+        self._layer.on_drained = None

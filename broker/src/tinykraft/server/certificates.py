@@ -1,0 +1,209 @@
+"""The key store and trust store of one listener, and their renewal.
+
+They are read again when their settings change, and when a connection begins, at most once in `LOOK_MS`: an idle node polls
+nothing. Open connections keep what they began with. A renewal that cannot work is refused, and the stores from before stay in
+use. Source: ``SslFactory``, which renews only when it is told to.
+"""
+
+import logging
+import ssl
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from functools import cached_property
+
+from tinykraft_wire.tls import contexts
+from tinykraft_wire.tls.contexts import CIPHER_SUITES, CLIENT_AUTH, IDENTIFICATION, TLS_1_3_SUITES
+from tinykraft_wire.tls.failures import TlsConfigError, explain
+from tinykraft_wire.tls.session import try_handshake
+from tinykraft_wire.tls.stores import KEY_STORE, TRUST_STORE, ReadFile, Stores, pem_of
+from tinykraft_wire.tls.subjects import alternative_names_of, subject_of
+
+from tinykraft.clock.port import Clock
+from tinykraft.config import BrokerConfig, ConfigError
+from tinykraft.config.listeners import override_name
+from tinykraft.config.security import TLS_SETTINGS
+from tinykraft.config.setting import Password
+
+log = logging.getLogger("tinykraft.tls")
+LOOK_MS = 1_000
+# The same files are tried again after this time: a certificate may have been issued by a clock that is ahead.
+RETRY_MS = 60_000
+
+
+@dataclass(frozen=True)
+class _Loaded:
+    """Stores that OpenSSL has taken."""
+
+    settings: Mapping[str, str]
+    stores: Stores
+    server: ssl.SSLContext
+
+    @cached_property
+    def client(self) -> ssl.SSLContext:
+        return contexts.client_context(self.settings, self.stores)
+
+    @cached_property
+    def certificate(self) -> bytes:
+        return ssl.PEM_cert_to_DER_cert(self.stores.chain.partition(ssl.PEM_FOOTER)[0] + ssl.PEM_FOOTER)
+
+    def problem_for_clients(self) -> str | None:
+        """Why even a client that trusts this very certificate would refuse it: its dates, as a rule."""
+        settings = {**self.settings, IDENTIFICATION: "", CLIENT_AUTH: "none"}
+        client = contexts.client_context(settings, Stores(trusted=ssl.DER_cert_to_PEM_cert(self.certificate)))
+        return _handshake_problem(client, contexts.server_context(settings, replace(self.stores, trusted="")))
+
+    def problem_for_nodes(self) -> str | None:
+        """Why a node with the same stores could not connect."""
+        return _handshake_problem(contexts.client_context({**self.settings, IDENTIFICATION: ""}, self.stores), self.server)
+
+
+def _handshake_problem(client: ssl.SSLContext, server: ssl.SSLContext) -> str | None:
+    try:
+        try_handshake(client, server)
+    except ssl.SSLCertVerificationError as error:
+        return error.verify_message
+    except ssl.SSLError as error:
+        return explain(error)
+    return None
+
+
+class ListenerCertificates:
+    """See the module. ConfigError when the listener cannot start with its settings."""
+
+    def __init__(self, listener: str, config: BrokerConfig, clock: Clock, read: ReadFile) -> None:
+        self._listener = listener
+        self._config = config
+        self._clock = clock
+        self._read = read
+        self._looked_ms = clock.monotonic_ms()
+        # Settings and files as they were last tried, when that was, and why they were refused.
+        self._tried = self._sources()
+        self._tried_ms = self._looked_ms
+        self._refusal: str | None = None
+        try:
+            self._loaded = self._load(config)
+            self._warn()
+            self._trusts_itself = self._check_between_nodes()
+        except TlsConfigError as error:
+            raise ConfigError(f"the listener {listener} cannot use TLS: {error}") from None
+
+    def server_context(self) -> ssl.SSLContext:
+        return self._current().server
+
+    def client_context(self) -> ssl.SSLContext:
+        """For this listener of other nodes."""
+        return self._current().client
+
+    def reconfigure(self, config: BrokerConfig) -> None:
+        """Settings have changed at run time."""
+        self._config = config
+        self._look()
+
+    def check(self, config: BrokerConfig) -> None:
+        """ConfigError when `reconfigure` would refuse these settings."""
+        try:
+            self._renewed(config)
+        except TlsConfigError as error:
+            raise ConfigError(f"the listener {self._listener} cannot use these stores: {error}") from None
+        # Naming the same file again is how Kafka is told to read it, and changes no setting.
+        self._look()
+
+    def _current(self) -> _Loaded:
+        if self._clock.monotonic_ms() - self._looked_ms >= LOOK_MS:
+            self._look()
+        return self._loaded
+
+    def _look(self) -> None:
+        now = self._looked_ms = self._clock.monotonic_ms()
+        sources = self._sources()
+        if sources == self._tried and (self._refusal is None or now - self._tried_ms < RETRY_MS):
+            return
+        self._tried, self._tried_ms = sources, now
+        try:
+            self._loaded, self._refusal = self._renewed(self._config), None
+        except TlsConfigError as error:
+            if str(error) != self._refusal:
+                log.error("the listener %s keeps its certificates, as the new ones cannot be used: %s", self._listener, error)
+            self._refusal = str(error)
+        else:
+            log.info("the listener %s has renewed its certificates", self._listener)
+
+    def _sources(self) -> list[object]:
+        """The content of the files, not their times: Kubernetes changes a link, and a copy may keep the time."""
+        settings = self._settings(self._config)
+        found: list[object] = [settings]
+        for path in filter(None, (settings[KEY_STORE], settings[TRUST_STORE])):
+            try:
+                found.append(self._read(path))
+            except (OSError, ValueError):
+                found.append(None)
+        return found
+
+    def _settings(self, config: BrokerConfig) -> dict[str, str]:
+        found = {}
+        for setting in TLS_SETTINGS:
+            value = config.listener_value(self._listener, setting.name)
+            found[setting.name] = value.value if isinstance(value, Password) else setting.render(value)
+        if self._ignores_client_auth:
+            found[CLIENT_AUTH] = "none"
+        return found
+
+    @property
+    def _ignores_client_auth(self) -> bool:
+        """As in Kafka (KIP-684), a listener with SASL asks for certificates only when the setting names it."""
+        config, listener = self._config, self._listener
+        return config.security_protocol(listener).uses_sasl and override_name(listener, CLIENT_AUTH) not in config.given
+
+    def _load(self, config: BrokerConfig) -> _Loaded:
+        settings = self._settings(config)
+        stores = pem_of(settings, self._read)
+        return _Loaded(settings, stores, contexts.server_context(settings, stores))
+
+    def _renewed(self, config: BrokerConfig) -> _Loaded:
+        """TlsConfigError when it would lock out clients or nodes that get in now, or trust every public authority instead."""
+        old, new = self._loaded, self._load(config)
+        if old.stores.trusted and not new.stores.trusted:
+            raise TlsConfigError("the trust store cannot be removed at run time")
+        if new.certificate != old.certificate:
+            _check_names(old.certificate, new.certificate, config)
+            if problem := new.problem_for_clients():
+                raise TlsConfigError(f"clients would refuse the certificate: {problem}")
+        if self._trusts_itself and (problem := new.problem_for_nodes()):
+            raise TlsConfigError(f"nodes with this trust store would refuse the certificate: {problem}")
+        return new
+
+    def _check_between_nodes(self) -> bool:
+        """Whether other nodes use this listener, and would accept this node if they had its stores."""
+        config = self._config
+        is_between_brokers = self._listener == config.inter_broker_listener_name
+        if len(config.voters) <= 1 or not (is_between_brokers or self._listener == config.quorum_listener_name):
+            return False
+        self._loaded.client  # noqa: B018 - a mistake in its settings shows now, not at the first connection
+        problem = self._loaded.problem_for_nodes()
+        if problem and is_between_brokers:
+            raise TlsConfigError(f"brokers use it, and with its trust store (ssl.truststore.location) would refuse it: {problem}")
+        return problem is None
+
+    def _warn(self) -> None:
+        loaded, listener = self._loaded, self._listener
+        if problem := loaded.problem_for_clients():
+            log.warning("clients will refuse the certificate of the listener %s: %s", listener, problem)
+        if self._ignores_client_auth and self._config.value(CLIENT_AUTH) != "none":
+            log.warning("%s does not apply to a listener with SASL; %s does", CLIENT_AUTH, override_name(listener, CLIENT_AUTH))
+        if loaded.settings[CLIENT_AUTH] != "none" and not loaded.stores.trusted:
+            log.warning("the listener %s has no trust store: it accepts the certificates of every public authority", listener)
+        if 0 < len(TLS_1_3_SUITES.intersection(contexts.listed(loaded.settings, CIPHER_SUITES))) < len(TLS_1_3_SUITES):
+            log.warning("the listener %s allows all suites of TLS 1.3: %s cannot choose among them", listener, CIPHER_SUITES)
+
+
+def _check_names(old: bytes, new: bytes, config: BrokerConfig) -> None:
+    """The subject is this node's principal, and clients check the hosts."""
+    try:
+        before, after = subject_of(old), subject_of(new)
+        keeps_hosts = alternative_names_of(old) <= alternative_names_of(new)
+    except ValueError as error:
+        raise TlsConfigError(str(error)) from None
+    if before.lower() != after.lower() and not config.value("ssl.allow.dn.changes"):
+        raise TlsConfigError(f"the subject {after} is not that from before, {before}, and ssl.allow.dn.changes=false")
+    if not keeps_hosts and not config.value("ssl.allow.san.changes"):
+        raise TlsConfigError("the certificate lacks a host that the one from before names, and ssl.allow.san.changes=false")

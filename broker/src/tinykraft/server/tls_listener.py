@@ -1,0 +1,82 @@
+"""TLS of one listener: around the connections that it accepts, and around those to the same listener of other nodes.
+
+Owns who a client is by its certificate. The handshakes of clients wait for each other and take their turns with other background
+work, so a crowd of them delays no request by more than a slice. Leaves out: the stores (`certificates`).
+"""
+
+import asyncio
+import logging
+from collections import deque
+from functools import partial
+
+from tinykraft_wire.tls.stores import ReadFile
+from tinykraft_wire.tls.subjects import subject_of
+
+from tinykraft.clock.slices import Slices, WorkPool
+from tinykraft.config import BrokerConfig
+from tinykraft.network.tls import Side, TlsLayer
+from tinykraft.principal import Principal
+from tinykraft.server import principal_rules
+from tinykraft.server.certificates import ListenerCertificates
+from tinykraft.server.connection import Connection
+
+log = logging.getLogger("tinykraft.tls")
+# As much as a connection reads at once without TLS.
+SCRATCH_BYTES = 1024 * 1024
+# Nodes try again many times a second: the same failure is logged once in this time.
+SAID_MS = 60_000
+
+
+class TlsListener:
+    """See the module. ConfigError when its settings or stores cannot be used."""
+
+    def __init__(self, name: str, config: BrokerConfig, slices: Slices, read: ReadFile) -> None:
+        self._name = name
+        self._clock = clock = slices.clock
+        self._certificates = certificates = ListenerCertificates(name, config, clock, read)
+        self._rules = principal_rules.PrincipalRules(config.listener_value(name, principal_rules.SETTING))
+        # With SASL, the login says who a client is.
+        self._names_clients = not config.security_protocol(name).uses_sasl
+        scratch = memoryview(bytearray(SCRATCH_BYTES))
+        self._accepting = Side(clock, scratch, certificates.server_context, WorkPool(slices, 1).add)
+        # The few handshakes with other nodes wait for nothing.
+        self._connecting = Side(clock, scratch, certificates.client_context, lambda step: next(step, None))
+        self._said: deque[tuple[int, str]] = deque()
+
+    def reconfigure(self, config: BrokerConfig) -> None:
+        self._certificates.reconfigure(config)
+
+    def check(self, config: BrokerConfig) -> None:
+        """ConfigError when the stores of these settings would be refused."""
+        self._certificates.check(config)
+
+    def accepted(self, connection: Connection) -> asyncio.BufferedProtocol:
+        """The protocol for a socket of this listener."""
+        on_failure = partial(connection.abort, once=True)
+        return TlsLayer(connection, self._accepting, on_failure, on_secured=partial(self._identify, connection))
+
+    def connected(self, protocol: asyncio.BufferedProtocol, host: str, port: int) -> asyncio.BufferedProtocol:
+        """The protocol for a socket to another node."""
+        return TlsLayer(protocol, self._connecting, partial(self._log_failure, host, port), host=host.strip("[]"))
+
+    def _identify(self, connection: Connection, certificate: bytes | None) -> None:
+        if certificate is None or not self._names_clients:
+            return
+        try:
+            subject = subject_of(certificate)
+        except ValueError as error:
+            connection.abort(str(error), once=True)
+            return
+        name = self._rules.name_of(subject)
+        if name is None:
+            connection.abort(f"no rule of {principal_rules.SETTING} applies to the subject {subject!r}", once=True)
+        else:
+            connection.principal = Principal(name)
+
+    def _log_failure(self, host: str, port: int, reason: str) -> None:
+        now, text = self._clock.monotonic_ms(), f"TLS with {host}:{port} on {self._name} has failed: {reason}"
+        while self._said and now - self._said[0][0] >= SAID_MS:
+            self._said.popleft()
+        if all(text != said for _, said in self._said):
+            self._said.append((now, text))
+            log.warning("%s", text)
