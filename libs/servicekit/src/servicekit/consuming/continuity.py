@@ -1,7 +1,8 @@
 """Whether a log still is the one that a stored position belongs to, for effects that no comparison repairs.
 
 Invariants: a record takes effect only after its topic's id was compared with the stored one; in a replaced topic reading starts
-again at the beginning. A position moves past records that were never read only with an error that counts them.
+again at the beginning. A position moves past records that were never read only with an error that counts them. A store
+that `StartsOver` is emptied in both cases.
 """
 
 import logging
@@ -31,6 +32,14 @@ class PositionsWithIds(Protocol):
 
     def skip(self, step: Step) -> None:
         """See `Positions`."""
+
+
+@runtime_checkable
+class StartsOver(Protocol):
+    """A store that has nothing but what the log has, and would keep deleted things if it went on behind a gap."""
+
+    def start_over(self) -> None:
+        """Forget all effects and all positions. DependencyDown."""
 
 
 class TopicChanged(Exception):
@@ -70,6 +79,7 @@ class Continuity:
                 self._store.bind(Step(*partition, position, start), topic_id)
                 has_moved |= start != position
             elif stored_id != topic_id:
+                self._start_over(f"the topic {partition[0]} was replaced, or this is another cluster")
                 self._store.bind(Step(*partition, position, 0), topic_id)
                 replaced.add(partition[0])
                 what = f"its id was {stored_id} and is {topic_id}; what the former topic had from offset {position} on is lost"
@@ -87,6 +97,7 @@ class Continuity:
         offsets = offsets_of(consumer, partition)
         if offsets.start <= position <= offsets.stop:
             return
+        self._start_over(f"{partition[0]}-{partition[1]} has offsets {offsets.start} to {offsets.stop}, and not {position}")
         self._store.skip(Step(*partition, position, offsets.start))
         if position < offsets.start:
             count = offsets.start - position
@@ -98,6 +109,12 @@ class Continuity:
                 "%s-%d ends at %d, before the position %d, and is read from its beginning", *partition, offsets.stop, position
             )
         raise PositionMoved(f"{partition[0]}-{partition[1]} begins at {offsets.start}")
+
+    def _start_over(self, why: str) -> None:
+        """TopicChanged if the store does. DependencyDown."""
+        if isinstance(self._store, StartsOver):
+            self._store.start_over()
+            raise TopicChanged(f"{why}; everything is read again")
 
 
 def offsets_of(consumer: Consumer, partition: Partition) -> range:

@@ -1,8 +1,8 @@
 """The positions of a consumer in its partitions, and the errors when a position is not the expected one."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Protocol
+from typing import NamedTuple, Protocol, runtime_checkable
 
 Partition = tuple[str, int]
 
@@ -40,6 +40,22 @@ class Positions(Protocol):
 
     def mark_ends(self, partitions: Iterable[Partition]) -> None:
         """The consumer is at the end of these partitions. DependencyDown."""
+
+
+class Progress(NamedTuple):
+    """A consumer in one partition. `end`: the log end offset at its last fetch. `is_at_end`: it has just had all there was."""
+
+    position: int
+    end: int
+    is_at_end: bool
+
+
+@runtime_checkable
+class KeepsProgress(Protocol):
+    """Positions whose readers want to know how far the consumer has come."""
+
+    def note_progress(self, progress: Mapping[Partition, Progress]) -> None:
+        """Called about once a second, with the assigned partitions. DependencyDown."""
 
 
 class PositionMoved(Exception):

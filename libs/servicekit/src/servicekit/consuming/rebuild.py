@@ -17,6 +17,7 @@ from confluent_kafka import KafkaException, Message, TopicPartition
 from django.conf import settings
 from redis.exceptions import LockError
 
+from servicekit.consuming.batches import apply_batch
 from servicekit.consuming.log_ends import TopicMissing, is_end, log_ranges, reader
 from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Positions, Step
 from servicekit.consuming.projecting import DocumentProjection, configured_projection, live_store
@@ -157,7 +158,7 @@ class Filling:
                 elif time.monotonic() - heard_at > TIMEOUT_SECONDS:
                     raise RebuildFailed(f"nothing came for {TIMEOUT_SECONDS} s; still missing: {sorted(left)}")
                 self._keep_lock()
-                for message in messages:
+                for message in messages[self._take_batch(messages, positions) :]:
                     error, topic, number, offset = message.error(), message.topic(), message.partition(), message.offset()
                     if error is not None and not is_end(message):
                         raise KafkaException(error)
@@ -169,13 +170,23 @@ class Filling:
                     elif step.next != step.expected:
                         self._projection.store.skip(step)
                     positions[partition] = step.next
-                    if step.next >= ranges[partition].stop:
-                        left.discard(partition)
+                left = {partition for partition in left if positions[partition] < ranges[partition].stop}
                 self._progress(self._found.records, sum(map(len, ranges.values())))
             self._projection.store.mark_ends(ranges)
             return self._found
         finally:
             consumer.close()
+
+    def _take_batch(self, messages: Sequence[Message], positions: dict[Partition, int]) -> int:
+        """How many of the first records have taken effect together."""
+        batch = apply_batch(self._projection, messages, positions)
+        positions |= batch.positions
+        for message in batch.skipped:
+            self.coverages[str(message.topic()), int(message.partition() or 0)].take(message)
+        self._found.records += len(batch)
+        if batch.envelopes:
+            self._failed_in_a_row = 0
+        return len(batch)
 
     def _take(self, message: Message, step: Step) -> None:
         """Apply one record, unless it is a dead letter of the live projection, or would be."""

@@ -18,10 +18,20 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Topic
 from django.conf import settings
 
 from servicekit import crash_points
+from servicekit.consuming.batches import apply_batch
 from servicekit.consuming.continuity import Continuity, PositionsWithIds, TopicChanged, offsets_of
 from servicekit.consuming.dead_letters import DeadLetterFailed, DeadLetters
 from servicekit.consuming.log_ends import is_end
-from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Positions, Step
+from servicekit.consuming.positions import (
+    DependencyDown,
+    KeepsProgress,
+    NewerShape,
+    Partition,
+    PositionMoved,
+    Positions,
+    Progress,
+    Step,
+)
 from servicekit.consuming.projecting import configured_projection, live_store
 from servicekit.consuming.records import open_record
 from servicekit.correlation import correlated
@@ -219,7 +229,7 @@ class GroupConsumer:
                 raise DependencyDown("the store was not available when partitions were assigned")
             if self._continuity is not None:
                 self._continuity.check_ids(consumer, list(self._next), is_idle=not messages)
-            for message in messages:
+            for message in messages[self._take_batch(messages) :]:
                 if stop.is_set():
                     break
                 self._check_range(consumer, message)
@@ -250,7 +260,11 @@ class GroupConsumer:
             for topic, number in self._at_end:
                 consumer.seek(TopicPartition(topic, number, self._next[topic, number]))
             self._at_end, self._in_doubt = set(), False
-        self._projection.store.mark_ends(self._at_end | (self._caught_up & self._next.keys()))
+        store, ended = self._projection.store, self._at_end | (self._caught_up & self._next.keys())
+        store.mark_ends(ended)
+        if isinstance(store, KeepsProgress):
+            ends = {key: consumer.get_watermark_offsets(TopicPartition(*key), cached=True)[1] for key in self._next}
+            store.note_progress({key: Progress(at, max(at, ends[key]), key in ended) for key, at in self._next.items()})
         self._caught_up.clear()
 
     def _notice_ends(self, consumer: Consumer, messages: Sequence[Message]) -> None:
@@ -283,6 +297,19 @@ class GroupConsumer:
             self._projection.store.skip(Step(*partition, position, end))
             self._next[partition] = end
             self._uncommitted.add(partition)
+
+    def _take_batch(self, messages: Sequence[Message]) -> int:
+        """How many of the first records have taken effect together."""
+        batch = apply_batch(self._projection, messages, self._next)
+        if batch:
+            self._next |= batch.positions
+            self._uncommitted |= batch.positions.keys()
+            self._at_end -= batch.positions.keys()
+            self.skipped_unknown += len(batch.skipped)
+            if batch.envelopes:
+                self._dead_in_a_row = 0
+            crash_points.reach("consumer.after-effect-before-commit")
+        return len(batch)
 
     def _take(self, message: Message) -> None:
         topic, number, offset = message.topic(), message.partition(), message.offset()

@@ -8,15 +8,18 @@ import hashlib
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from typing import Any, TypeVar
 
+from django.conf import settings
 from django.db import transaction
 from django.utils.module_loading import autodiscover_modules
 
 from servicekit.consuming.positions import Step
 from servicekit.consuming.runner import GroupConsumer
+from servicekit.correlation import correlated
 from servicekit.envelope import Envelope, topic_of
 from servicekit.inbox.models import EVENT_ID_MAX, ConsumedEvent
 from servicekit.inbox.positions import TablePositions, guarded
 from servicekit.project import bootstrap_servers, inbox_group, outbox_creates_topics
+from servicekit.sqlite_turns import turn
 
 Handler = Callable[[Envelope], Any]
 H = TypeVar("H", bound=Handler)
@@ -55,6 +58,19 @@ class Inbox:
                     handler(envelope)
 
 
+class BatchInbox(Inbox):
+    """With the setting INBOX_IN_BATCHES: see `servicekit.consuming.batches`. A function may run again after a rollback."""
+
+    def apply_all(self, steps: Sequence[Step], envelopes: Sequence[Envelope]) -> None:
+        with guarded(is_in_handler=lambda: True), turn(), transaction.atomic():
+            for step in steps:
+                self.store.take(step)
+            for envelope in filter(_note, envelopes):
+                with correlated(envelope.correlationid):
+                    for handler in self._handlers[envelope.type]:
+                        handler(envelope)
+
+
 def _note(envelope: Envelope) -> bool:
     """Record the event; whether it is new. It is kept under a digest if its id is too long, or is taken by another source."""
     digest = hashlib.sha256(repr((envelope.source, envelope.id)).encode()).hexdigest()
@@ -69,7 +85,7 @@ def _note(envelope: Envelope) -> bool:
 def make_inbox() -> Inbox:
     """With the functions of all installed apps."""
     autodiscover_modules("consumers")
-    return Inbox(_handlers, _topics)
+    return (BatchInbox if getattr(settings, "INBOX_IN_BATCHES", False) else Inbox)(_handlers, _topics)
 
 
 def make_consumer() -> GroupConsumer | None:
