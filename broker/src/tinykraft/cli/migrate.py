@@ -5,6 +5,7 @@ either kind answer; it changes nothing. Exit status 0 when the next node can mov
 """
 
 import argparse
+import contextlib
 from collections.abc import Iterator
 
 from tinykraft_wire.protocol.messages.describe_configs import DescribeConfigsResourceResult
@@ -20,6 +21,7 @@ from tinykraft.cli.cluster import Cluster
 from tinykraft.cli.failures import check
 from tinykraft.cli.features import abilities
 from tinykraft.cli.metadata_quorum import MOVED, quorum_of
+from tinykraft.cli.migrate_stores import stores_for_kafka, stores_for_us
 from tinykraft.cli.options import Parser, client_settings, connect, make_parser, read_properties, run
 from tinykraft.cli.retrying import patiently
 from tinykraft.cli.start import load_config
@@ -162,13 +164,18 @@ def _settings_for_kafka(path: str) -> Iterator[str]:
     names -= {given.get("controller.listener.names", "CONTROLLER")}
     if any(address.rpartition(":")[0] in ANY_HOST for _, _, address in listeners):
         needed += ["advertised.listeners"]
-    if names - PROTOCOLS:
+    if names - PROTOCOLS or names & PROTOCOLS - {"PLAINTEXT"}:
         needed += ["listener.security.protocol.map"]
-    if "PLAINTEXT" not in names:
+    if given.get("security.inter.broker.protocol", "PLAINTEXT") not in names:
         needed += ["inter.broker.listener.name"]
     for name in needed:
         if not given.get(name):
             yield f"{path} lacks {name}, which Apache Kafka requires"
+    if given.get("inter.broker.listener.name") and given.get("security.inter.broker.protocol"):
+        yield f"{path} has inter.broker.listener.name and security.inter.broker.protocol; Apache Kafka takes only one"
+    # The file may be one that only Apache Kafka starts with.
+    with contextlib.suppress(ConfigError):
+        yield from (f"{path}: {problem}" for problem in dict.fromkeys(stores_for_kafka(load_config(path, []))))
 
 
 # Back.
@@ -176,7 +183,7 @@ def _settings_for_kafka(path: str) -> Iterator[str]:
 
 def _settings_for_us(path: str) -> Iterator[str]:
     try:
-        load_config(path, [])
+        yield from (f"{path}: {problem}" for problem in dict.fromkeys(stores_for_us(load_config(path, []))))
     except ConfigError as error:
         yield f"{path}: {error}"
 

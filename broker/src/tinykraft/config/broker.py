@@ -285,6 +285,10 @@ class BrokerConfig:
         return next(iter(self.controller_listener_names), "CONTROLLER")
 
     @property
+    def tls_listener_names(self) -> list[str]:
+        return [name for name, protocol in self._protocols.items() if protocol.uses_tls]
+
+    @property
     def broker_listeners(self) -> list[Endpoint]:
         return [endpoint for endpoint in self.listeners if endpoint.name not in self.controller_listener_names]
 

@@ -6,8 +6,10 @@ import sys
 from dataclasses import dataclass, field
 from typing import Any
 
-# Signs of a password in a name or a value; an @ ends the password in a URL.
-_SECRET = re.compile(r"passw|passphrase|secret|jaas|token|credential|certificate|keystore\.key|@", re.IGNORECASE)
+# Signs of a password in a name or a value; `user_` begins a line of JAAS, and an @ ends the password in a URL.
+_SECRET = re.compile(
+    r"passw|passphrase|secret|jaas|token|credential|certificate|keystore\.key|^user_|PRIVATE KEY|@", re.IGNORECASE
+)
 HIDDEN = "[hidden]"
 
 
@@ -59,7 +61,7 @@ class Setting:
         """The typed value; ConfigError says what is allowed."""
         text = text.strip().lower() if self.any_case else text.strip()
         if self.type == "password":
-            return Password(text)
+            return self._password(text)
         if self.type == "boolean":
             if text.lower() not in ("true", "false"):
                 raise self._refusal(text, "true or false")
@@ -83,6 +85,12 @@ class Setting:
         if self.unsupported and value != self.default:
             raise ConfigError(f"{self.name}={text.strip()} is not supported yet: {self.unsupported}")
         return value
+
+    def _password(self, text: str) -> Password:
+        """The other lines of a key that was cut short would be taken for names of settings, and shown in the next error."""
+        if text.count("-----BEGIN") > text.count("-----END"):
+            raise ConfigError(f"{self.name} ends before its line -----END; in a file, end every line but the last with \\")
+        return Password(text)
 
     def _number(self, text: str) -> int:
         bits = 31 if self.type == "int" else 63

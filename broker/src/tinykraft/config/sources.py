@@ -6,7 +6,8 @@ that names no broker setting of Kafka's (an application's KAFKA_BOOTSTRAP_SERVER
 reports it.
 """
 
-from collections.abc import Iterable, Mapping
+import posixpath
+from collections.abc import Callable, Iterable, Mapping
 
 from tinykraft_wire.client.properties import parse_properties
 
@@ -36,10 +37,16 @@ BITNAMI_PREFIX = "KAFKA_CFG_"
 # The id of the cluster: in the images of Apache and Confluent, and in Bitnami's. The first one that is set applies.
 CLUSTER_IDS = ("CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID", "KAFKA_CLUSTER_ID")
 OLD_NODE_ID = "broker.id"
+# In the images of Apache and Confluent these name files in `SECRETS`: a store, or a file that holds its password.
+SECRETS = "/etc/kafka/secrets"
+STORE_FILES = {f"KAFKA_SSL_{store}_FILENAME": f"KAFKA_SSL_{store}_LOCATION" for store in ("KEYSTORE", "TRUSTSTORE")}
+PASSWORD_FILES = {f"KAFKA_SSL_{one}_CREDENTIALS": f"KAFKA_SSL_{one}_PASSWORD" for one in ("KEY", "KEYSTORE", "TRUSTSTORE")}
 # Variables of the images' own scripts, which are not settings (KafkaDockerWrapper), and KAFKA_HOME.
 NOT_SETTINGS = frozenset(
     {
         *CLUSTER_IDS,
+        *STORE_FILES,
+        *PASSWORD_FILES,
         "KAFKA_ENABLE_KRAFT",
         "KAFKA_GC_LOG_OPTS",
         "KAFKA_HEAP_OPTS",
@@ -70,6 +77,20 @@ def _keys(environment: Mapping[str, str]) -> dict[str, str]:
         if name.startswith(PREFIX) and name not in NOT_SETTINGS:
             words = name.removeprefix(BITNAMI_PREFIX if name.startswith(BITNAMI_PREFIX) else PREFIX).lower()
             found[name] = words.replace("___", "-").replace("__", "\0").replace("_", ".").replace("\0", "_")
+    return found
+
+
+def with_secrets(environment: Mapping[str, str], read: Callable[[str], str | None]) -> dict[str, str]:
+    """The variables, and those that an image would derive from them. `read` gives the text of a file, or None."""
+    found = dict(environment)
+    for name, meant in (STORE_FILES | PASSWORD_FILES).items():
+        if environment.get(name):
+            path = posixpath.join(SECRETS, environment[name])
+            text = read(path) if name in PASSWORD_FILES else path
+            if text is None:
+                # Without its value: people put the password itself there.
+                raise ConfigError(f"{name} must name a file in {SECRETS} that holds the password; or set {meant} instead")
+            found[meant] = text
     return found
 
 

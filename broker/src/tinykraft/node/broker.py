@@ -228,6 +228,7 @@ class Broker:
             decoders=WorkPool(self._slices, DECODING_REQUESTS_MAX),
             on_peer_lost=self._peer_lost,
             in_doubt=self.doors.in_doubt,
+            check_stores=self._check_stores,
         )
         self.metadata.subscribe(self.services.lately_fenced.follow)
         self._make_transactions(replicas)
@@ -337,6 +338,10 @@ class Broker:
             self.upkeep.reconfigure(changed)
             self.acceptor.reconfigure(changed)
             self.services.verifier.reconfigure(changed)
+
+    def _check_stores(self, changed: BrokerConfig) -> None:
+        for listener in self._tls.values():
+            listener.check(changed)
 
     # Nodes that are gone.
 

@@ -14,12 +14,11 @@ if TYPE_CHECKING:
 
 def tls_listeners(config: BrokerConfig, slices: Slices, storage: Storage) -> "dict[str, TlsListener]":
     """Those that have TLS, by name. ConfigError when the stores of one cannot be used."""
-    names = [endpoint.name for endpoint in config.listeners if config.security_protocol(endpoint.name).uses_tls]
-    if not names:
+    if not config.tls_listener_names:
         return {}
     from tinykraft.server.tls_listener import TlsListener  # noqa: PLC0415 - see the module
 
-    return {name: TlsListener(name, config, slices, storage.read) for name in names}
+    return {name: TlsListener(name, config, slices, storage.read) for name in config.tls_listener_names}
 
 
 def link_security(listener: str, tls: "Mapping[str, TlsListener]") -> LinkSecurity:

@@ -30,6 +30,18 @@ LOOK_MS = 1_000
 RETRY_MS = 60_000
 
 
+def tls_settings(config: BrokerConfig, listener: str) -> dict[str, str]:
+    """The `ssl.*` settings of a listener as texts, passwords too."""
+    found = {}
+    for setting in TLS_SETTINGS:
+        value = config.listener_value(listener, setting.name)
+        found[setting.name] = value.value if isinstance(value, Password) else setting.render(value)
+    # As in Kafka (KIP-684), a listener with SASL asks for certificates only when the setting names it.
+    if config.security_protocol(listener).uses_sasl and override_name(listener, CLIENT_AUTH) not in config.given:
+        found[CLIENT_AUTH] = "none"
+    return found
+
+
 @dataclass(frozen=True)
 class _Loaded:
     """Stores that OpenSSL has taken."""
@@ -130,7 +142,7 @@ class ListenerCertificates:
 
     def _sources(self) -> list[object]:
         """The content of the files, not their times: Kubernetes changes a link, and a copy may keep the time."""
-        settings = self._settings(self._config)
+        settings = tls_settings(self._config, self._listener)
         found: list[object] = [settings]
         for path in filter(None, (settings[KEY_STORE], settings[TRUST_STORE])):
             try:
@@ -139,23 +151,8 @@ class ListenerCertificates:
                 found.append(None)
         return found
 
-    def _settings(self, config: BrokerConfig) -> dict[str, str]:
-        found = {}
-        for setting in TLS_SETTINGS:
-            value = config.listener_value(self._listener, setting.name)
-            found[setting.name] = value.value if isinstance(value, Password) else setting.render(value)
-        if self._ignores_client_auth:
-            found[CLIENT_AUTH] = "none"
-        return found
-
-    @property
-    def _ignores_client_auth(self) -> bool:
-        """As in Kafka (KIP-684), a listener with SASL asks for certificates only when the setting names it."""
-        config, listener = self._config, self._listener
-        return config.security_protocol(listener).uses_sasl and override_name(listener, CLIENT_AUTH) not in config.given
-
     def _load(self, config: BrokerConfig) -> _Loaded:
-        settings = self._settings(config)
+        settings = tls_settings(config, self._listener)
         stores = pem_of(settings, self._read)
         return _Loaded(settings, stores, contexts.server_context(settings, stores))
 
@@ -188,7 +185,7 @@ class ListenerCertificates:
         loaded, listener = self._loaded, self._listener
         if problem := loaded.problem_for_clients():
             log.warning("clients will refuse the certificate of the listener %s: %s", listener, problem)
-        if self._ignores_client_auth and self._config.value(CLIENT_AUTH) != "none":
+        if loaded.settings[CLIENT_AUTH] != self._config.listener_value(listener, CLIENT_AUTH):
             log.warning("%s does not apply to a listener with SASL; %s does", CLIENT_AUTH, override_name(listener, CLIENT_AUTH))
         if loaded.settings[CLIENT_AUTH] != "none" and not loaded.stores.trusted:
             log.warning("the listener %s has no trust store: it accepts the certificates of every public authority", listener)

@@ -6,8 +6,8 @@ closed, unless there are so many that their claim must be false. As in Kafka (``
 a limit of their own, and so has an inter-broker listener that clients do not use. Kafka leaves new connections in the backlog
 instead, where a node would have to wait too.
 
-Bounds: `max.connections` for each group of listeners, `max.connections.per.ip`, and the descriptors of the process;
-`NEWCOMERS_MAX` beyond them for a moment.
+Bounds: `max.connections` for each group of listeners and for single ones, `max.connections.per.ip`, and the descriptors of the
+process; `NEWCOMERS_MAX` beyond them for a moment.
 """
 
 from collections import defaultdict
@@ -15,9 +15,12 @@ from collections.abc import Collection
 from typing import Protocol
 
 from tinykraft.config import BrokerConfig
+from tinykraft.config.security import SecurityProtocol
 
 # The time a node may take to send its first request.
 NEWCOMER_MS = 1000
+# With TLS or SASL that comes after up to seven round trips, and after the handshakes of others.
+SECURED_NEWCOMER_MS = 5000
 NEWCOMERS_MAX = 100
 # Any client can claim to be a node.
 PEERS_MAX = 1000
@@ -47,7 +50,11 @@ class ConnectionQuotas:
         self._max: int = config.max_connections
         self._max_per_ip: int = config.value("max.connections.per.ip")
         self._open_max = open_max
-        self._never_too_many = min(self._max, self._max_per_ip, open_max)
+        names = [endpoint.name for endpoint in config.listeners]
+        self._max_of = {name: min(self._max, config.listener_value(name, "max.connections")) for name in names}
+        self._never_too_many = min(*self._max_of.values(), self._max_per_ip, open_max)
+        is_secured = any(config.security_protocol(name) is not SecurityProtocol.PLAINTEXT for name in names)
+        self._newcomer_ms = SECURED_NEWCOMER_MS if is_secured else NEWCOMER_MS
         # Listeners that have a limit of their own.
         self._apart = {*config.controller_listener_names}
         if len(config.broker_listeners) > 1:
@@ -69,22 +76,27 @@ class ConnectionQuotas:
             for one in clients:
                 rooms[one.listener_name if one.listener_name in self._apart else ""].append(one)
                 hosts[one.client_host].append(one)
-            _limit(clients, self._open_max, now_ms, f"{self._open_max}, a third of the open files that `ulimit -n` allows")
+            settled_ms = now_ms - self._newcomer_ms
+            _limit(clients, self._open_max, settled_ms, f"{self._open_max}, a third of the open files that `ulimit -n` allows")
             for some in rooms.values():
-                _limit(some, self._max, now_ms, f"max.connections={self._max}")
+                _limit(some, self._max, settled_ms, f"max.connections={self._max}")
+            for name, limit in self._max_of.items():
+                if limit < self._max:
+                    some = [one for one in clients if one.listener_name == name]
+                    _limit(some, limit, settled_ms, f"listener.name.{name.lower()}.max.connections={limit}")
             for some in hosts.values():
-                _limit(some, self._max_per_ip, now_ms, f"max.connections.per.ip={self._max_per_ip}")
+                _limit(some, self._max_per_ip, settled_ms, f"max.connections.per.ip={self._max_per_ip}")
         self._look_at = len(connections) + NEWCOMERS_MAX
 
 
-def _limit(clients: list[Client], limit: int, now_ms: int, name: str) -> None:
-    """Close the least recently used, and first those that wait for no response."""
+def _limit(clients: list[Client], limit: int, settled_ms: int, name: str) -> None:
+    """Close the least recently used, and first those that wait for no response. Newcomers came after `settled_ms`."""
     excess = len(clients) - limit
     if excess <= 0:
         return
     by_use = sorted(clients, key=lambda one: (one.awaits_answer, one.last_active_ms))
-    newcomers = [one for one in by_use if now_ms - one.opened_ms < NEWCOMER_MS]
-    settled = [one for one in by_use if now_ms - one.opened_ms >= NEWCOMER_MS]
+    newcomers = [one for one in by_use if one.opened_ms > settled_ms]
+    settled = [one for one in by_use if one.opened_ms <= settled_ms]
     crowd = max(len(newcomers) - max(limit, NEWCOMERS_MAX), 0)
     for one in settled[:excess] + newcomers[:crowd]:
         one.abort(f"there are more connections than {name}, and this one was the least recently used")

@@ -1,0 +1,58 @@
+"""For `tinykraft migrate check`: the TLS settings of a node that the other kind of broker would not start with.
+
+A store that cannot be read is passed over: the check may run on another machine than the node.
+"""
+
+from collections.abc import Iterator, Mapping
+
+from tinykraft_wire.tls.contexts import server_context
+from tinykraft_wire.tls.failures import TlsConfigError
+from tinykraft_wire.tls.stores import KEY, KEY_STORE, TRUST_STORE, TRUSTED, pem_of, read_file
+
+from tinykraft.config import BrokerConfig
+from tinykraft.server.certificates import tls_settings
+
+
+class _Elsewhere(Exception):
+    """The file is not on this machine, or not for this user."""
+
+
+def _read(path: str) -> bytes:
+    try:
+        return read_file(path)
+    except (OSError, ValueError) as error:
+        raise _Elsewhere from error
+
+
+def stores_for_us(config: BrokerConfig) -> Iterator[str]:
+    """Above all, stores in JKS."""
+    for listener in config.tls_listener_names:
+        settings = tls_settings(config, listener)
+        try:
+            server_context(settings, pem_of(settings, _read))
+        except TlsConfigError as error:
+            yield str(error)
+        except _Elsewhere:
+            continue
+
+
+def stores_for_kafka(config: BrokerConfig) -> Iterator[str]:
+    """Kafka goes by the type that a store is said to have, and knows one format of keys."""
+    for listener in config.tls_listener_names:
+        settings = tls_settings(config, listener)
+        for store, location, inline in (("keystore", KEY_STORE, KEY), ("truststore", TRUST_STORE, TRUSTED)):
+            text = _text(settings, location, inline)
+            is_pem, kind = "-----BEGIN" in text, f"ssl.{store}.type"
+            if text and is_pem != (settings[kind] == "PEM"):
+                yield f"Apache Kafka requires {kind}={'PEM' if is_pem else 'PKCS12'} for this store"
+            if is_pem and settings[f"ssl.{store}.password"]:
+                yield f"Apache Kafka takes no ssl.{store}.password with PEM; that of a key is ssl.key.password"
+            if "BEGIN RSA PRIVATE KEY" in text or "BEGIN EC PRIVATE KEY" in text:
+                yield "Apache Kafka takes keys in PKCS #8 only: openssl pkcs8 -topk8 -nocrypt -in KEY"
+
+
+def _text(settings: Mapping[str, str], location: str, inline: str) -> str:
+    try:
+        return _read(settings[location]).decode("latin-1") if settings[location] else settings[inline]
+    except _Elsewhere:
+        return ""

@@ -1,0 +1,66 @@
+"""Tries a change of this broker's key stores and trust stores before the controller hears of it: only this node has the files.
+
+Source: ``ConfigAdminManager.preprocess``.
+"""
+
+from collections.abc import Callable
+from typing import Any
+
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.alter_configs import AlterConfigsRequest
+from tinykraft_wire.protocol.messages.incremental_alter_configs import (
+    AlterConfigsResourceResponse,
+    IncrementalAlterConfigsRequest,
+)
+
+from tinykraft.config import ConfigError
+from tinykraft.config.listeners import find_override
+from tinykraft.config.security import STORE_SETTINGS
+from tinykraft.controller.configs import Operation
+from tinykraft.metadata.image import BROKER_RESOURCE
+from tinykraft.server.services import BrokerServices, RequestContext
+
+_STORES = tuple(setting.name for setting in STORE_SETTINGS)
+
+
+def refuse_bad_stores(
+    request: AlterConfigsRequest | IncrementalAlterConfigsRequest, context: RequestContext, broker: BrokerServices
+) -> None:
+    """Take this broker out of the request if its stores could not be used afterwards, and add the refusal to the response."""
+    own = [one for one in request.resources if (one.resource_type, one.resource_name) == (BROKER_RESOURCE, str(broker.node_id))]
+    # The controller refuses a resource that is named twice.
+    if len(own) != 1:
+        return
+    before = _of_stores(dict(broker.metadata.image.config(BROKER_RESOURCE, str(broker.node_id))))
+    named = _of_stores({item.name: None if _deletes(item) else item.value for item in own[0].configs})
+    after = before | named if isinstance(request, IncrementalAlterConfigsRequest) else named
+    if not named and after == before:
+        return
+    try:
+        given = {name: text for name, text in after.items() if text is not None}
+        for name, text in given.items():
+            if setting := find_override(name):
+                setting.parse(text)
+        broker.check_stores(broker.config.changed_by(given))
+    except ConfigError as error:
+        request.resources = [one for one in request.resources if one is not own[0]]  # type: ignore[assignment]
+        context.respond = _with_refusal(context.respond, str(broker.node_id), str(error))
+
+
+def _of_stores(settings: dict[str, str | None]) -> dict[str, str | None]:
+    return {name: text for name, text in settings.items() if name.endswith(_STORES) and find_override(name)}
+
+
+def _deletes(item: object) -> bool:
+    return getattr(item, "config_operation", Operation.SET) == Operation.DELETE
+
+
+def _with_refusal(respond: Callable[[Any], None], broker: str, problem: str) -> Callable[[Any], None]:
+    def respond_with_refusal(response: Any) -> None:
+        refusal = AlterConfigsResourceResponse(
+            error_code=ErrorCode.INVALID_REQUEST, error_message=problem, resource_type=BROKER_RESOURCE, resource_name=broker
+        )
+        response.responses.append(refusal)
+        respond(response)
+
+    return respond_with_refusal
