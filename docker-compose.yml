@@ -48,6 +48,8 @@ x-service-environment: &service-environment
   BOARD_COOKIE_SUFFIX: ${BOARD_COOKIE_SUFFIX:-}
   BOARD_SIGN_UP: ${BOARD_SIGN_UP:-}
   BOARD_POSTING_LIMITS: ${BOARD_POSTING_LIMITS:-}
+  BOARD_UPLOADS: /data/uploads
+  BOARD_PICTURE_QUOTA_MB: ${BOARD_PICTURE_QUOTA_MB:-}
   BOARD_ZONE: ${BOARD_ZONE:-Asia/Seoul}
   LOG_LEVEL: ${LOG_LEVEL:-INFO}
 
@@ -307,7 +309,7 @@ services:
     image: board/web
     environment:
       <<: [*web-environment, *mail]
-    volumes: [public-keys:/keys/public, private-keys:/keys/private, web-password:/passwords/web:ro]
+    volumes: [public-keys:/keys/public, private-keys:/keys/private, web-password:/passwords/web:ro, data:/data]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, web-migrate: *completed }
     ports: ["${WEB_ADDRESS:-127.0.0.1}:${WEB_PORT:-8000}:8000"]
 
@@ -315,7 +317,7 @@ services:
     <<: *worker
     image: board/web
     environment: *web-environment
-    volumes: [public-keys:/keys/public, private-keys:/keys/private, web-password:/passwords/web:ro]
+    volumes: [public-keys:/keys/public, private-keys:/keys/private, web-password:/passwords/web:ro, data:/data]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, web-migrate: *completed }
 
   article-migrate:

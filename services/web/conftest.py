@@ -14,6 +14,7 @@ _directory = Path(tempfile.mkdtemp(prefix="board-web-secret-"))
 atexit.register(shutil.rmtree, _directory, ignore_errors=True)
 (_directory / "secret").write_text("a secret of the tests, as long as Django wants it to be: 0123456789", encoding="ascii")
 os.environ["DJANGO_SECRET_KEY_FILE"] = str(_directory / "secret")
+os.environ["BOARD_UPLOADS"] = str(_directory / "uploads")
 # As on the embedded board.
 os.environ["BOARD_CONSOLE"] = "everybody"
 prepare("board_web.settings")

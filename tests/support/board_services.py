@@ -233,6 +233,7 @@ class BoardServices:
         }
         found = [one for one in written[what] if one["writer_id"] == writer_id]
         if asked.method == "GET":
+            found = [one for one in found if asked.query.get("containing", "") in one.get("content", "")]
             return {"items": found[::-1][: int(asked.query["page_size"])], "next_cursor": None}
         for one in found[: self.batch]:
             if what == "articles":
@@ -501,6 +502,7 @@ class BoardServices:
 
     def _comments_by(self, writer_id: str, query: dict[str, str]) -> Json:
         written = [one for thread in self.now.comments.values() for one in thread if one["writer_id"] == writer_id]
+        written = [one for one in written if query.get("containing", "") in one["content"]]
         found = sorted((one for one in written if not one["deleted"]), key=lambda one: -int(one["id"]))
         first, size = int(query.get("cursor", 0)), int(query["page_size"])
         next_cursor = str(first + size) if len(found) > first + size else None

@@ -236,6 +236,8 @@ def _container(service: Service, kind: str, needs: dict[str, str], *, first: boo
     volumes += [f"{_password(service)}:ro"] * service.database
     # `down --volumes` would leave a volume that only a container with a profile has, and `verify` would miss the old posts.
     volumes += ["data:/data", "ledger:/data/ledger"] * (kind == "keys")
+    # The uploads are where the commands back them up.
+    volumes += ["data:/data"] * (service.keys and kind in ("web", "worker"))
     lines += [f"    volumes: [{', '.join(volumes)}]"]
     if needs:
         lines += ["    depends_on: { " + ", ".join(f"{other}: *{state}" for other, state in needs.items()) + " }"]

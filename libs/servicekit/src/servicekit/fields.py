@@ -111,6 +111,14 @@ class StringField(serializers.CharField):
         return super().to_internal_value(data)
 
 
+class ContainingField(StringField):
+    """In the query of a list: a part of the text that its items must have."""
+
+    def __init__(self) -> None:
+        help_text = "Only those whose `content` has this; on SQLite in any case of its Latin letters."
+        super().__init__(default="", allow_blank=True, max_length=100, help_text=help_text)
+
+
 class TextField(StringField):
     """What a person writes: in Unicode's NFC, where a Hangul syllable is one character; blank when nothing of it can be seen."""
 

@@ -12,10 +12,12 @@ from article.services import decision_record, erase, like_store
 BATCH = 50
 
 
-def articles_by(*, writer_id: int, by: Caller, before_id: int | None, limit: int) -> list[Article]:
+def articles_by(*, writer_id: int, by: Caller, before_id: int | None, limit: int, containing: str = "") -> list[Article]:
     """Hidden ones too; newest first, those with an id below `before_id`."""
     _require_access(writer_id, by)
     found = Article.objects.filter(writer_id=writer_id)
+    if containing:
+        found = found.filter(content__contains=containing)
     return list((found if before_id is None else found.filter(id__lt=before_id)).order_by("-id")[:limit])
 
 

@@ -9,7 +9,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 from servicekit.decisions.api import ReasonInput, RemovalOutput
-from servicekit.fields import IdField, TimeField
+from servicekit.fields import ContainingField, IdField, TimeField
 from servicekit.identity import caller_of
 from servicekit.pagination import listed, page
 from servicekit.parsing import query_of
@@ -17,6 +17,10 @@ from servicekit.parsing import query_of
 from article import writers
 from article.api import ArticlePageQuery, StateListOutput
 from article.models import Like
+
+
+class WriterQuery(ArticlePageQuery):
+    containing = ContainingField()
 
 
 class LikeItemOutput(serializers.Serializer[Like]):
@@ -34,12 +38,14 @@ class ArticlesView(APIView):
 
     permission_classes = (IsAuthenticated,)
 
-    @extend_schema(operation_id="writers_articles_list", parameters=[ArticlePageQuery], responses=StateListOutput)
+    @extend_schema(operation_id="writers_articles_list", parameters=[WriterQuery], responses=StateListOutput)
     def get(self, request: Request, writer_id: int) -> Response:
         """The articles of a person, hidden ones too, newest first. For that person and staff."""
-        query = query_of(request, ArticlePageQuery)
+        query = query_of(request, WriterQuery)
         size = query["page_size"]
-        found = writers.articles_by(writer_id=writer_id, by=caller_of(request), before_id=query["cursor"], limit=size + 1)
+        found = writers.articles_by(
+            writer_id=writer_id, by=caller_of(request), before_id=query["cursor"], limit=size + 1, containing=query["containing"]
+        )
         return Response(StateListOutput(listed(*page(found, size, lambda article: str(article.id)))).data)
 
     @extend_schema(parameters=[ReasonInput], responses={200: RemovalOutput})

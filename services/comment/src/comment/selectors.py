@@ -48,21 +48,23 @@ def comment_list(*, article_id: int, after_path: str | None, limit: int) -> list
     return list(found.order_by("path")[:limit])
 
 
-def comments_by(*, writer_id: int, before_id: int | None, limit: int) -> list[Comment]:
+def comments_by(*, writer_id: int, before_id: int | None, limit: int, containing: str = "") -> list[Comment]:
     """Those of a writer that are not deleted, newest first, those with an id below `before_id`."""
     found = Comment.objects.filter(writer_id=writer_id, deleted=False)
+    if containing:
+        found = found.filter(content__contains=containing)
     if before_id is not None:
         found = found.filter(id__lt=before_id)
     return list(found.order_by("-id")[:limit])
 
 
 def readable_comments_by(
-    *, writer_id: int, before_id: int | None, size: int, readable: Readable, reader: Caller | None = None
+    *, writer_id: int, before_id: int | None, size: int, readable: Readable, reader: Caller | None = None, containing: str = ""
 ) -> tuple[list[Comment], int | None]:
     """A page of `comments_by` without what is withheld, and the id before which the next begins, if there may be one."""
     shown: list[Comment] = []
     for _ in range(BATCHES_MAX):
-        batch = comments_by(writer_id=writer_id, before_id=before_id, limit=PAGE_SIZE_MAX)
+        batch = comments_by(writer_id=writer_id, before_id=before_id, limit=PAGE_SIZE_MAX, containing=containing)
         article_ids = readable(comment.article_id for comment in batch)
         shown += [comment for comment in batch if comment.article_id in article_ids and may_read(comment, reader)]
         if len(shown) > size:

@@ -7,7 +7,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 from servicekit.decisions.api import ReasonInput, RemovalOutput
-from servicekit.fields import ID
+from servicekit.fields import ID, ContainingField
 from servicekit.identity import caller_of, reader_of
 from servicekit.pagination import CursorField, PageQuery, listed, page
 from servicekit.parsing import query_of
@@ -21,6 +21,7 @@ READABLE, ALL = SCOPES = ("readable", "all")
 
 class WriterQuery(PageQuery):
     cursor = CursorField(ID, int)
+    containing = ContainingField()
     scope = serializers.ChoiceField(
         SCOPES, default=READABLE, help_text="`all`: also those of deleted and hidden articles. For that person and staff."
     )
@@ -33,12 +34,12 @@ class CommentsView(APIView):
     def get(self, request: Request, writer_id: int) -> Response:
         """The comments of a person that are not deleted, and that the caller may read, newest first."""
         query, reader = query_of(request, WriterQuery), reader_of(request)
-        before_id, size = query["cursor"], query["page_size"]
+        before_id, size, containing = query["cursor"], query["page_size"], query["containing"]
         if query["scope"] == ALL:
             if reader is None:
                 raise NotAuthenticated
             selectors.require_all_of(writer_id, reader)
-            found = selectors.comments_by(writer_id=writer_id, before_id=before_id, limit=size + 1)
+            found = selectors.comments_by(writer_id=writer_id, before_id=before_id, limit=size + 1, containing=containing)
             items, next_cursor = page(found, size, lambda comment: str(comment.id))
         else:
             items, last_id = selectors.readable_comments_by(
@@ -47,6 +48,7 @@ class CommentsView(APIView):
                 size=size,
                 readable=lambda article_ids: articles.readable(article_ids, token_of(request)),
                 reader=reader,
+                containing=containing,
             )
             next_cursor = None if last_id is None else str(last_id)
         return Response(for_caller(request, CommentListOutput, listed(items, next_cursor)))

@@ -24,6 +24,7 @@ from board_web.text_limits import COMMENT_MAX, CONTENT_MAX
 T = TypeVar("T")
 REQUESTS_MAX = 32
 BODY_SECONDS = 30.0
+TOO_SLOW = "요청이 너무 느립니다. This request took too long."
 Headers = list[tuple[str, str]]
 Environ = dict[str, Any]
 Answer = tuple[int, Headers, bytes]
@@ -43,14 +44,18 @@ class RequestThreads:
             async with asyncio.timeout(BODY_SECONDS):
                 body = await _read_body(receive)
         except TimeoutError:
-            await refuse(send, 408, "요청이 너무 느립니다. This request took too long.")
+            await refuse(send, 408, TOO_SLOW)
             return
         if body is None:
             return
         if len(body) > settings.DATA_UPLOAD_MAX_MEMORY_SIZE:
             await _refuse_large(scope, send)
             return
-        status, headers, content = await self._in_thread(self._begin, environ_of(scope, body))
+        await self.respond(environ_of(scope, body), send)
+
+    async def respond(self, environ: Environ, send: Send) -> None:
+        """To a request whose body has been read."""
+        status, headers, content = await self.in_thread(self._begin, environ)
         encoded = [(name.encode("latin-1"), value.encode("latin-1")) for name, value in headers]
         await send({"type": "http.response.start", "status": status, "headers": encoded})
         if isinstance(content, bytes):
@@ -60,10 +65,10 @@ class RequestThreads:
 
     async def answer(self, environ: Environ) -> Answer:
         """The whole answer, for pages that are rendered without a visitor."""
-        status, headers, content = await self._in_thread(self._begin, environ)
-        return status, headers, content if isinstance(content, bytes) else await self._in_thread(_whole, content)
+        status, headers, content = await self.in_thread(self._begin, environ)
+        return status, headers, content if isinstance(content, bytes) else await self.in_thread(_whole, content)
 
-    async def _in_thread(self, function: Callable[..., T], *arguments: Any) -> T:
+    async def in_thread(self, function: Callable[..., T], *arguments: Any) -> T:
         return await asyncio.get_running_loop().run_in_executor(self._threads, function, *arguments)
 
     def _begin(self, environ: Environ) -> tuple[int, Headers, bytes | StreamingHttpResponse]:
@@ -77,11 +82,11 @@ class RequestThreads:
         """One piece is in memory at a time, and no thread waits for a slow client."""
         try:
             pieces = iter(response)
-            while (piece := await self._in_thread(next, pieces, None)) is not None:
+            while (piece := await self.in_thread(next, pieces, None)) is not None:
                 await send({"type": "http.response.body", "body": piece, "more_body": True})
             await send({"type": "http.response.body", "body": b""})
         finally:
-            await self._in_thread(response.close)
+            await self.in_thread(response.close)
 
 
 def _whole(response: Any) -> bytes:

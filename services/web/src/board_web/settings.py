@@ -24,6 +24,7 @@ INSTALLED_APPS = [
     "board_web.site",
     "board_web.moderation",
     "board_web.personal",
+    "board_web.pictures",
     "django.contrib.auth",
     "django.contrib.contenttypes",
     "django.contrib.sessions",
@@ -37,7 +38,7 @@ MIDDLEWARE = [
     "servicekit.correlation.CorrelationMiddleware",
     "board_web.pages.middleware.UnknownProxyMiddleware",
     "django.middleware.security.SecurityMiddleware",
-    "django.middleware.gzip.GZipMiddleware",
+    "board_web.pages.middleware.TextGZipMiddleware",
     "django.middleware.http.ConditionalGetMiddleware",
     "django.contrib.sessions.middleware.SessionMiddleware",
     "django.middleware.locale.LocaleMiddleware",
@@ -76,7 +77,15 @@ TIME_ZONE = BOARD_ZONE = environment.zone("BOARD_ZONE", "Asia/Seoul")
 # Each web process collects its static files into a directory of its own when it starts, and removes it at its end.
 STATIC_URL = "/static/"
 STATIC_ROOT = Path(tempfile.gettempdir()) / f"board-web-{secrets.token_hex(8)}"
-STORAGES = {"staticfiles": {"BACKEND": "board_web.pages.storage.PagesStorage"}}
+STORAGES = {
+    "default": {"BACKEND": "board_web.pictures.files.DurableStorage"},
+    "staticfiles": {"BACKEND": "board_web.pages.storage.PagesStorage"},
+}
+# Pictures. No web server may publish this directory: a view decides who sees which.
+MEDIA_ROOT = Path(environment.text("BOARD_UPLOADS", "uploads")).absolute()
+FILE_UPLOAD_PERMISSIONS, FILE_UPLOAD_DIRECTORY_PERMISSIONS = 0o600, 0o700
+FILE_UPLOAD_HANDLERS = ["board_web.pictures.files.NamelessUploadHandler"]
+PICTURE_QUOTA_MB = environment.whole_number("BOARD_PICTURE_QUOTA_MB", 500, smallest=0, largest=1_000_000)
 
 SECRET_KEY = read_secret_key()
 AUTH_USER_MODEL = "accounts.User"

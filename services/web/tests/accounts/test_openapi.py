@@ -17,6 +17,10 @@ def test_it_has_the_api_of_accounts(tmp_path: Path) -> None:
         ("/v1/accounts/me/data", "get"): {"200", "default"},
         ("/v1/tokens", "post"): {"201", "default"},
         ("/v1/site", "get"): {"200", "default"},
+        ("/v1/pictures", "get"): {"200", "default"},
+        ("/v1/pictures", "post"): {"201", "default"},
+        ("/v1/pictures/{picture_id}", "get"): {"200", "default"},
+        ("/v1/pictures/{picture_id}", "delete"): {"204", "default"},
     }
 
 

@@ -1,4 +1,4 @@
-"""Bounds on guessing passwords, on making accounts, and on reset mail and downloads: so many attempts in a while.
+"""Bounds on guessing passwords, on making accounts, and on reset mail, downloads and pictures: so many attempts in a while.
 
 An attempt to log in is counted before the password is looked at, so many at once are not more than many in a row. Failures for a
 name are counted by network first: from one network nobody can keep a person out who logs in from another.
@@ -28,6 +28,7 @@ HOUR = timedelta(hours=1)
 RESET_REQUESTS_PER_NETWORK = 20
 MAILS_PER_ADDRESS = 5
 DOWNLOADS_PER_ACCOUNT = 10
+PICTURES_PER_ACCOUNT = 300
 # A customer of a provider usually has all addresses of such a network.
 IPV6_PREFIX = 64
 
@@ -81,6 +82,11 @@ def count_mail(user: User) -> None:
 def count_download(user: User) -> None:
     """TooMany."""
     _count({f"download:{user.id}": DOWNLOADS_PER_ACCOUNT}, HOUR)
+
+
+def count_picture(user: User) -> None:
+    """Also one that is refused: decoding it has cost the same. TooMany."""
+    _count({f"picture:{user.id}": PICTURES_PER_ACCOUNT}, HOUR)
 
 
 def count_sign_up(address: str) -> None:

@@ -138,6 +138,19 @@ class TextField(WholeField):
         super().validate(value.strip())
 
 
+class ContentField(TextField):
+    """The text of a post or a comment. Browsers are not told that it is required: a picture that comes with it is enough."""
+
+    def __init__(self, **options: Any) -> None:
+        super().__init__(**options)
+        self.widget = _OptionalTextarea(self.widget.attrs)
+
+
+class _OptionalTextarea(forms.Textarea):
+    def use_required_attribute(self, initial: Any) -> bool:
+        return False
+
+
 class LineField(WholeField):
     """A short text that is shown in one line. It is typed into a box, where Enter presses none of the form's buttons."""
 
@@ -248,7 +261,7 @@ class ArticleForm(Form):
     board = forms.ChoiceField(label=_("Board"), error_messages={"invalid_choice": _("Choose one of these boards.")})
     key = KeyField()
     title = WholeField(label=_("Title"), max_length=TITLE_MAX, widget=forms.TextInput({"autocomplete": "off"}))
-    content = TextField(label=_("Text"), max_length=CONTENT_MAX, rows=14)
+    content = ContentField(label=_("Text"), max_length=CONTENT_MAX, rows=14)
 
     def __init__(self, data: Any, boards: list[tuple[str, str]], chosen: str) -> None:
         super().__init__(data, initial={"board": chosen})
@@ -260,18 +273,18 @@ class ArticleForm(Form):
 class EditForm(Form):
     version = forms.IntegerField(widget=forms.HiddenInput, min_value=1)
     title = WholeField(label=_("Title"), max_length=TITLE_MAX, widget=forms.TextInput({"autocomplete": "off"}))
-    content = TextField(label=_("Text"), max_length=CONTENT_MAX, rows=14)
+    content = ContentField(label=_("Text"), max_length=CONTENT_MAX, rows=14)
 
 
 class CommentForm(Form):
     key = KeyField()
-    content = TextField(label=_("Your comment"), max_length=COMMENT_MAX, rows=4)
+    content = ContentField(label=_("Your comment"), max_length=COMMENT_MAX, rows=4)
 
 
 class CommentEditForm(Form):
     # Pages of the release before have none.
     version = forms.IntegerField(widget=forms.HiddenInput, min_value=1, required=False)
-    content = TextField(label=_("Text"), max_length=COMMENT_MAX, rows=4)
+    content = ContentField(label=_("Text"), max_length=COMMENT_MAX, rows=4)
 
 
 class ReasonForm(Form):

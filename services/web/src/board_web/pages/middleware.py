@@ -5,7 +5,8 @@ from http import HTTPStatus
 
 from django.conf import settings
 from django.db import InterfaceError, OperationalError
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest, HttpResponse, HttpResponseBase
+from django.middleware.gzip import GZipMiddleware
 from django.utils.translation import override
 from servicekit.headers import FORMS
 from servicekit.problems import Unavailable
@@ -33,6 +34,13 @@ class UnknownProxyMiddleware:
             )
             return HttpResponse(text, status=HTTPStatus.BAD_REQUEST, content_type="text/plain; charset=utf-8")
         return response
+
+
+class TextGZipMiddleware(GZipMiddleware):
+    """Pictures are compressed already."""
+
+    def process_response(self, request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:
+        return response if response.get("Content-Type", "").startswith("image/") else super().process_response(request, response)
 
 
 class PagesMiddleware:

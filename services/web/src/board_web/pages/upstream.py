@@ -6,7 +6,7 @@ Not here: what there is to ask, which is `board.py`.
 import json
 import logging
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextvars import copy_context
 from dataclasses import dataclass
@@ -130,6 +130,16 @@ def ask(
     if not 200 <= answer.status < 300 and answer.status != HTTPStatus.NOT_MODIFIED:
         raise Unavailable(f"{answer.status} at {method} {url}")
     return Answer(found, answer.headers)
+
+
+def pages_of(user: User, url: str, query: dict[str, Any]) -> Iterator[list[dict[str, Any]]]:
+    """The items of a list, a page at a time. Refused, Unavailable."""
+    cursor = None
+    while True:
+        page = ask("GET", url, user=user, query=query | {"cursor": cursor}).body
+        yield page["items"]
+        if (cursor := page["next_cursor"]) is None:
+            return
 
 
 def part(question: Callable[[], T]) -> Future[T]:

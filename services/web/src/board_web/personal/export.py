@@ -3,6 +3,7 @@
 It is written to a temporary file without a name, a page at a time, and sent only when it is complete.
 """
 
+import base64
 import json
 import tempfile
 from collections.abc import Iterable, Iterator
@@ -10,6 +11,7 @@ from contextlib import ExitStack
 from itertools import chain
 from typing import IO
 
+from django.core.files.storage import default_storage
 from django.http import FileResponse
 from django.utils import timezone
 from servicekit.envelope import format_time
@@ -23,6 +25,8 @@ from board_web.pages import board
 from board_web.pages.board import Json
 from board_web.pages.upstream import Refused
 from board_web.personal import writings
+from board_web.pictures.addresses import MEDIA_TYPES
+from board_web.pictures.models import Picture
 
 POST = ("id", "board_id", "title", "content", "created_at", "modified_at", "like_count", "hidden_reason")
 COMMENT = ("id", "article_id", "parent_id", "content", "created_at", "modified_at", "hidden_reason")
@@ -63,7 +67,40 @@ def _write(user: User, file: IO[bytes]) -> None:
             file.write(f"{comma}\n    {_json(item, depth=2)}".encode())
             comma = ","
         file.write(b"\n  ]" if comma else b"]")
+    _write_pictures(user, file)
     file.write(b"\n}\n")
+
+
+def _write_pictures(user: User, file: IO[bytes]) -> None:
+    """Each with its whole file in Base64, since its address ends with the account; null if the file is lost."""
+    file.write(b',\n  "pictures": [')
+    comma = ""
+    for picture in Picture.objects.filter(owner=user).order_by("created_at"):
+        fields = {
+            "url": picture.address.path,
+            "media_type": MEDIA_TYPES[picture.ending],
+            "created_at": format_time(picture.created_at),
+            "base64": None,
+        }
+        before, _, after = _json(fields, depth=2).rpartition("null")
+        file.write(f"{comma}\n    {before}".encode())
+        file.writelines(_base64(picture.file_name(picture.address.path)))
+        file.write(after.encode())
+        comma = ","
+    file.write(b"\n  ]" if comma else b"]")
+
+
+def _base64(name: str) -> Iterator[bytes]:
+    try:
+        stored = default_storage.open(name)
+    except FileNotFoundError:
+        yield b"null"
+        return
+    with stored:
+        yield b'"'
+        # Pieces of three times some bytes have no padding, and so can be joined.
+        yield from map(base64.b64encode, stored.chunks(3 * PIECE_BYTES))
+        yield b'"'
 
 
 def _json(item: Json, *, depth: int) -> str:

@@ -20,6 +20,7 @@ from board_web.pages.templatetags.board import name
 from board_web.pages.upstream import Refused, part, part_or_none
 from board_web.pages.views.answers import DELETED, form_page, see_other
 from board_web.pages.views.signed_in import signed_in, user_of
+from board_web.pictures.attaching import attach, note_posted
 
 COMMENTS = 100
 # The name of the button that sends a text only to look at it.
@@ -69,6 +70,7 @@ def write(request: HttpRequest, user: User, slug: str) -> HttpResponse:
     offered = offered if shown in offered else [*offered, shown]
     choices = [(one["slug"], name(one)) for one in offered if board.may_write(user, one)]
     form = ArticleForm(request.POST or None, choices, slug)
+    attach(request, user, form)
     if form.is_valid() and PREVIEW not in request.POST:
         given = form.cleaned_data
         chosen = board.boards.by_slug(given.pop("board"))
@@ -79,6 +81,7 @@ def write(request: HttpRequest, user: User, slug: str) -> HttpResponse:
             form.add_refusal(error)
         else:
             OwnWrites(request.session).wrote(article)
+            note_posted(user, form)
             return see_other(f"/a/{article['id']}")
     return form_page(request, "pages/write.html", form, board=shown, preview=preview_of(request, form))
 
@@ -100,9 +103,11 @@ def edit(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
         form = EditForm(initial=article)
     else:
         form = EditForm(request.POST)
+        attach(request, user, form)
         if form.is_valid() and PREVIEW not in request.POST:
             try:
                 OwnWrites(request.session).wrote(board.article_edit(user, article_id, **form.cleaned_data))
+                note_posted(user, form)
                 return see_other(f"/a/{article_id}")
             except Unavailable as error:
                 form.add_refusal(error)

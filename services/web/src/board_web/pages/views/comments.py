@@ -22,6 +22,7 @@ from board_web.pages.views.answers import form_page, see_other
 from board_web.pages.views.articles import COMMENTS, PREVIEW, preview_of
 from board_web.pages.views.errors import HIDDEN, is_about_the_post
 from board_web.pages.views.signed_in import signed_in, user_of
+from board_web.pictures.attaching import attach, note_posted
 
 # Says that no page has both the comment and the one it answers.
 ALONE = "alone"
@@ -97,6 +98,7 @@ def write(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
     if request.method != "POST":
         return see_other(f"/a/{article_id}#comments")
     form, parent_id = CommentForm(request.POST), request.POST.get("parent_id") or None
+    attach(request, user, form)
     if form.is_valid() and PREVIEW not in request.POST:
         content, key = form.cleaned_data["content"], form.cleaned_data["key"]
         key = OwnWrites(request.session).comment_key([article_id, parent_id, content], key)
@@ -112,6 +114,7 @@ def write(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
             else:
                 form.add_refusal(error)
         else:
+            note_posted(user, form)
             return see_other(f"/c/{comment['id']}")
     return form_page(
         request, "pages/reply.html", form, parent_id=parent_id, article_id=article_id, preview=preview_of(request, form)
@@ -154,10 +157,12 @@ def edit(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
         form = CommentEditForm(initial=comment)
     else:
         form = CommentEditForm(request.POST)
+        attach(request, user, form)
         if form.is_valid() and PREVIEW not in request.POST:
             try:
                 board.comment_edit(user, comment_id, **form.cleaned_data)
                 OwnWrites(request.session).comment_edited()
+                note_posted(user, form)
                 return see_other(f"/c/{comment_id}")
             except Unavailable as error:
                 form.add_refusal(error)

@@ -5,7 +5,7 @@ from http import HTTPStatus
 from typing import Any
 
 from django.conf import settings
-from django.core.exceptions import DisallowedHost, TooManyFieldsSent
+from django.core.exceptions import DisallowedHost, RequestDataTooBig, TooManyFieldsSent
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.middleware.csrf import get_token
 from django.template.loader import render_to_string
@@ -17,6 +17,8 @@ from servicekit import problems
 from board_web.pages.forms import Form
 from board_web.pages.senders import Sender, sender_of
 from board_web.pages.upstream import Refused
+from board_web.pictures.files import has_lost_files
+from board_web.text_limits import COMMENT_MAX, CONTENT_MAX
 
 log = logging.getLogger(__name__)
 API = "/v1/"
@@ -105,6 +107,10 @@ def bad_request(request: HttpRequest, exception: Exception) -> HttpResponse:
         text %= {"host": request.META.get("HTTP_HOST", "")}
     if isinstance(exception, TooManyFieldsSent):
         text = _("A form or an address may have at most %(count)s fields.") % {"count": settings.DATA_UPLOAD_MAX_NUMBER_FIELDS}
+    if isinstance(exception, RequestDataTooBig):
+        text = _("A post may have %(post)s characters, and a comment %(comment)s. Go back and shorten it.")
+        context = {"title": _("This is too long."), "text": text % {"post": f"{CONTENT_MAX:,}", "comment": f"{COMMENT_MAX:,}"}}
+        return _render(request, "pages/error.html", context, 413, alone=True)
     context = {"title": _("Bad request."), "text": text}
     return _render(request, "pages/error.html", context, 400, alone=True)
 
@@ -164,6 +170,7 @@ def kept(
         "typed": {name: value for name, value in request.POST.items() if not name.startswith(NOT_TEXT)},
         "login": login,
         "is_final": is_final,
+        "has_lost_files": not is_final and has_lost_files(request),
         "has_cookies": settings.CSRF_COOKIE_NAME in request.COOKIES,
         "csrf_token": None if is_final else get_token(request),
     }

@@ -1,0 +1,108 @@
+"""An uploaded file becomes a picture of a member, within their quota. The cheap refusals come first."""
+
+import hashlib
+import logging
+import secrets
+from contextlib import suppress
+from typing import Any
+
+from django.conf import settings
+from django.core.files import File
+from django.core.files.storage import default_storage
+from django.core.files.uploadedfile import UploadedFile
+from django.db import transaction
+from django.db.models import Sum
+from django.utils.crypto import salted_hmac
+from servicekit.outbox.publishing import now
+from servicekit.problems import Unavailable
+
+from board_web.accounts import limits
+from board_web.accounts.models import User
+from board_web.pages.upstream import Refused
+from board_web.pictures import converting, removing, sizes
+from board_web.pictures.addresses import ID_LENGTH
+from board_web.pictures.models import Picture
+from board_web.pictures.refusals import NotTaken
+
+log = logging.getLogger(__name__)
+# A smaller picture counts as this much, so the quota bounds rows and files as well.
+COUNTED_BYTES_MIN = 20_000
+
+
+def picture_add(owner: User, upload: "UploadedFile[Any]", key: str | None = None) -> Picture:
+    """The same file with the same `key` is the same picture, as when a form is sent twice. NotTaken."""
+    if (upload.size or 0) > sizes.BYTES_MAX:
+        raise NotTaken("too_large")
+    assert upload.file is not None, "an upload is open until its request ends"
+    kind, picture_id = converting.kind_of(upload.file), _id_for(owner, upload, key)
+    if (known := Picture.objects.filter(id=picture_id).first()) is not None:
+        return known
+    try:
+        limits.count_picture(owner)
+        _make_room(owner, COUNTED_BYTES_MIN)
+        with converting.converted(upload.file, kind, owner.id) as made:
+            return _store(owner, picture_id, made)
+    except limits.TooMany as error:
+        raise NotTaken("too_often", error.seconds) from error
+    except OSError as error:
+        log.exception("a picture was not stored")
+        raise NotTaken("not_stored") from error
+
+
+def _id_for(owner: User, upload: "UploadedFile[Any]", key: str | None) -> str:
+    if not key:
+        return secrets.token_hex(ID_LENGTH // 2)
+    digest = hashlib.sha256(f"{owner.id} {key!a} ".encode())
+    for chunk in upload.chunks():
+        digest.update(chunk)
+    return salted_hmac("picture", digest.digest(), algorithm="sha256").hexdigest()[:ID_LENGTH]
+
+
+def used_bytes(owner: User) -> int:
+    return int(Picture.objects.filter(owner=owner).aggregate(total=Sum("stored_bytes", default=0))["total"])
+
+
+def quota_bytes() -> int:
+    return int(settings.PICTURE_QUOTA_MB) * 10**6
+
+
+def _make_room(owner: User, needed: int) -> None:
+    """Who has just deleted a post has its room at once. NotTaken, OSError."""
+    if used_bytes(owner) + needed > quota_bytes():
+        with suppress(Refused, Unavailable):
+            removing.remove_unused(owner, at_once=True)
+        _require_room(owner, needed)
+
+
+def _require_room(owner: User, needed: int) -> None:
+    if used_bytes(owner) + needed > quota_bytes():
+        raise NotTaken("over_quota")
+
+
+def _store(owner: User, picture_id: str, made: converting.Converted) -> Picture:
+    (width, height), whole, page = made.size, File(made.whole, "whole"), File(made.page, "page")
+    size = max(COUNTED_BYTES_MIN, whole.size + page.size)
+    picture = Picture(
+        id=picture_id, owner=owner, width=width, height=height, ending=made.ending, stored_bytes=size, created_at=now()
+    )
+    _make_room(owner, size)
+    saved: list[str] = []
+    try:
+        with transaction.atomic():
+            # Two uploads of one member take turns here, and so does the deletion of the account.
+            if not User.objects.select_for_update().filter(id=owner.id).exists():
+                raise NotTaken("logged_out")
+            if (known := Picture.objects.filter(id=picture_id).first()) is not None:
+                return known
+            _require_room(owner, size)
+            for path, file in ({picture.address.page_path: page} | {picture.address.path: whole}).items():
+                saved.append(picture.file_name(path))
+                # A storage would choose another name beside what an interrupted attempt has left.
+                default_storage.delete(saved[-1])
+                default_storage.save(saved[-1], file)
+            picture.save(force_insert=True)
+    except OSError:
+        for name in saved:
+            default_storage.delete(name)
+        raise
+    return picture

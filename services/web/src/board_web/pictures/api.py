@@ -1,0 +1,133 @@
+"""The REST API of pictures. Texts get them by their `markdown`, through the APIs of the article and comment services."""
+
+from typing import Any
+
+from drf_spectacular.types import OpenApiTypes
+from drf_spectacular.utils import OpenApiParameter, extend_schema
+from rest_framework import serializers, status
+from rest_framework.parsers import FileUploadParser, MultiPartParser
+from rest_framework.permissions import IsAuthenticated
+from rest_framework.request import Request
+from rest_framework.response import Response
+from rest_framework.views import APIView
+from servicekit.fields import StringField, TimeField
+from servicekit.identity import caller_of
+from servicekit.pagination import CursorField, PageQuery, listed, page
+from servicekit.parsing import body_of, query_of
+from servicekit.problems import IDEMPOTENCY_HEADER, NotFound
+
+from board_web.accounts.models import User
+from board_web.pictures import adding, addresses, receiving, removing, sizes
+from board_web.pictures.models import Picture
+from board_web.pictures.refusals import NotTaken
+
+DEFAULT_ALT = "Picture"
+KEY = OpenApiParameter(
+    IDEMPOTENCY_HEADER, str, OpenApiParameter.HEADER, description="The same file with the same key is the same picture."
+)
+
+
+class BodyParser(FileUploadParser):
+    """The body is the file, whatever type it is said to have."""
+
+    def get_filename(self, stream: Any, media_type: Any, parser_context: Any) -> str:
+        return "picture"
+
+
+class AltQuery(serializers.Serializer[Any]):
+    alt = StringField(required=False, allow_blank=True, max_length=sizes.ALT_MAX, help_text="Alternative text, for `markdown`.")
+
+
+class PictureInput(AltQuery):
+    file = serializers.FileField(allow_empty_file=True)
+
+
+class PictureOutput(serializers.Serializer[Any]):
+    id = serializers.CharField()
+    url = serializers.CharField(source="address.path", help_text="A path. For those who may read a text of the owner with it.")
+    page_url = serializers.CharField(source="address.page_path", help_text=f"At most {sizes.PAGE_WIDTH} pixels wide.")
+    width = serializers.IntegerField()
+    height = serializers.IntegerField()
+    stored_bytes = serializers.IntegerField(help_text="What it takes of the quota.")
+    created_at = TimeField()
+    markdown = serializers.SerializerMethodField(help_text="Put this into the `content` of an article or a comment.")
+
+    def get_markdown(self, picture: Picture) -> str:
+        return picture.address.markdown(self.context.get("alt") or DEFAULT_ALT)
+
+
+class PictureQuery(PageQuery):
+    cursor = CursorField(addresses.ID, str)
+
+
+class PictureListOutput(serializers.Serializer[Any]):
+    items = PictureOutput(many=True)
+    next_cursor = serializers.CharField(allow_null=True)
+    used_bytes = serializers.IntegerField()
+    quota_bytes = serializers.IntegerField()
+
+
+class PicturesView(APIView):
+    """The pictures of the token's owner."""
+
+    permission_classes = (IsAuthenticated,)
+    parser_classes = (MultiPartParser, BodyParser)
+
+    @extend_schema(operation_id="pictures_list", parameters=[PictureQuery], responses=PictureListOutput)
+    def get(self, request: Request) -> Response:
+        """By id, with the quota."""
+        owner, query = _owner(request), query_of(request, PictureQuery)
+        found = Picture.objects.filter(owner=owner, id__gt=query["cursor"] or "").order_by("id")[: query["page_size"] + 1]
+        items = listed(*page(list(found), query["page_size"], lambda picture: picture.id))
+        quota = {"used_bytes": adding.used_bytes(owner), "quota_bytes": adding.quota_bytes()}
+        return Response(PictureListOutput(items | quota).data)
+
+    @extend_schema(request={"image/*": OpenApiTypes.BINARY}, parameters=[AltQuery, KEY], responses={201: PictureOutput})
+    def post(self, request: Request) -> Response:
+        """Add a JPEG, PNG, WebP, GIF or HEIC of at most 100 MB: as the body, or as the field `file` of multipart/form-data.
+
+        It is encoded again, upright and without metadata, and removed after two days unless a text of its owner has it.
+        """
+        receiving.require_whole(request)
+        given = {**query_of(request, AltQuery), **body_of(request, PictureInput)}
+        # Django closes only the files of forms.
+        with given["file"] as upload:
+            picture = adding.picture_add(_owner(request), upload, request.headers.get(IDEMPOTENCY_HEADER))
+        found = PictureOutput(picture, context={"alt": given.get("alt")}).data
+        return Response(found, status.HTTP_201_CREATED, headers={"Location": f"/v1/pictures/{picture.id}"})
+
+    def handle_exception(self, exc: Exception) -> Response:
+        response = super().handle_exception(exc)
+        if isinstance(exc, NotTaken) and exc.retry_after is not None:
+            response["Retry-After"] = str(exc.retry_after)
+        return response
+
+
+class PictureView(APIView):
+    """One picture of the token's owner."""
+
+    permission_classes = (IsAuthenticated,)
+
+    @extend_schema(responses=PictureOutput)
+    def get(self, request: Request, picture_id: str) -> Response:
+        return Response(PictureOutput(_own(request, picture_id)).data)
+
+    @extend_schema(responses={204: None})
+    def delete(self, request: Request, picture_id: str) -> Response:
+        """Remove its files at once. Texts that have it show its alternative text."""
+        removing.remove(_own(request, picture_id))
+        return Response(status=status.HTTP_204_NO_CONTENT)
+
+
+def _owner(request: Request) -> User:
+    owner = User.objects.filter(id=caller_of(request).id).first()
+    if owner is None:
+        raise NotFound("the token's owner has no account")
+    return owner
+
+
+def _own(request: Request, picture_id: str) -> Picture:
+    picture = Picture.objects.filter(id=picture_id, owner_id=caller_of(request).id).first()
+    if picture is None:
+        raise NotFound(f"you have no picture {picture_id}")
+    return picture

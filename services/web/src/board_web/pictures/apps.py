@@ -1,0 +1,10 @@
+"""The Django app."""
+
+from django.apps import AppConfig
+
+
+class PicturesConfig(AppConfig):
+    name = "board_web.pictures"
+    label = "pictures"
+    after_purge = ("board_web.pictures.removing.erase_unused",)
+    worker_components = ("board_web.pictures.removing.make_sweeper",)

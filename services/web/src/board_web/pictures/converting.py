@@ -1,0 +1,93 @@
+"""Has an uploaded file decoded by a process of its own (`decoding`), one at a time.
+
+Its memory is returned when it ends, and a decoder that crashes or hangs costs one picture.
+"""
+
+import json
+import logging
+import os
+import re
+import subprocess
+import sys
+import tempfile
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import IO, Any
+
+from board_web.pictures.places import RETRY_SECONDS, Places
+from board_web.pictures.refusals import NotTaken
+from board_web.pictures.sizes import Size
+
+log = logging.getLogger(__name__)
+# The first bytes choose the one decoder that sees the file. Its name and its declared type say nothing.
+SIGNATURES = {
+    "JPEG": rb"\xff\xd8\xff",
+    "PNG": rb"\x89PNG\r\n\x1a\n",
+    "GIF": rb"GIF8[79]a",
+    "WEBP": rb"RIFF....WEBP",
+    "HEIF": rb"....ftyp(hei[cxms]|hev[cxms]|mif1|msf1)",
+}
+WAIT_SECONDS, RUN_SECONDS = 60.0, 120.0
+# The process needs to find Python and its libraries, and learns nothing of keys and databases.
+INHERITED = ("PATH", "HOME", "PYTHON", "LD_LIBRARY_PATH", "NIX_LD")
+# Who waits holds a thread for requests; most of those stay free for pages.
+_line = Places(total=8, each=4)
+_turn = threading.Lock()
+
+
+@dataclass(frozen=True)
+class Converted:
+    """`page` is empty when the whole picture is small enough for a page."""
+
+    size: Size
+    ending: str
+    whole: IO[bytes]
+    page: IO[bytes]
+
+
+def kind_of(file: IO[bytes]) -> str:
+    """Pillow's name of its format. NotTaken."""
+    file.seek(0)
+    head = file.read(12)
+    for kind, signature in SIGNATURES.items():
+        if re.match(signature, head, re.DOTALL):
+            return kind
+    raise NotTaken("no_picture")
+
+
+@contextmanager
+def converted(file: IO[bytes], kind: str, user_id: int) -> Iterator[Converted]:
+    """Its files are gone after the block. NotTaken, OSError."""
+    with tempfile.TemporaryFile() as whole, tempfile.TemporaryFile() as page:
+        with _line.take(user_id):
+            if not _turn.acquire(timeout=WAIT_SECONDS):
+                raise NotTaken("busy", RETRY_SECONDS)
+            try:
+                result = _decode(file, kind, (whole.fileno(), page.fileno()))
+            finally:
+                _turn.release()
+        if "refused" in result:
+            raise NotTaken(result["refused"])
+        yield Converted(tuple(result["size"]), result["ending"], whole, page)
+
+
+def _decode(file: IO[bytes], kind: str, outputs: tuple[int, int]) -> Any:
+    # The process reads where the descriptor stands, which a buffered `seek` need not move.
+    file.flush()
+    os.lseek(file.fileno(), 0, os.SEEK_SET)
+    command = [sys.executable, "-P", "-m", "board_web.pictures.decoding", kind, *map(str, outputs)]
+    environment = {name: value for name, value in os.environ.items() if name.startswith(INHERITED)}
+    try:
+        done = subprocess.run(
+            command, stdin=file, capture_output=True, pass_fds=outputs, env=environment, timeout=RUN_SECONDS, check=False
+        )
+    except subprocess.TimeoutExpired:
+        return {"refused": "too_complex"}
+    if done.returncode < 0:
+        log.warning("decoding a %s picture was ended by signal %d", kind, -done.returncode)
+        return {"refused": "too_complex"}
+    if done.returncode:
+        raise OSError(f"the decoding process failed: {done.stderr[-500:].decode(errors='replace')}")
+    return json.loads(done.stdout)

@@ -1,0 +1,207 @@
+"""The process that makes a new picture of an uploaded one: `python -m board_web.pictures.decoding FORMAT WHOLE PAGE`.
+
+It reads standard input, and writes the two versions to the file descriptors WHOLE and PAGE; PAGE stays empty for a small picture.
+Its output is JSON: `{size, ending}`, or `{refused}` with a code of `refusals`. Only pixels are carried over, upright and in sRGB.
+No other module imports Pillow, and no other process imports this one.
+"""
+
+import io
+import json
+import math
+import os
+import resource
+import sys
+from contextlib import suppress
+from pathlib import Path
+from typing import IO, Any
+
+from PIL import ExifTags, Image, ImageCms, ImageSequence
+
+from board_web.pictures import sizes
+from board_web.pictures.sizes import Size
+
+# A photo of 200 megapixels needs 1.3 GB as a progressive JPEG without subsampling, and 0.2 GB as phones write it.
+MEMORY_BYTES, CPU_SECONDS = 1536 << 20, 60
+QUALITY = 85
+# A PNG that needs more bytes for each pixel is a photo, and a tenth of that as WebP.
+DRAWING_BYTES_PER_PIXEL, DRAWING_BYTES_FREE = 0.5, 200_000
+# Of all frames together. They are in memory at once.
+ANIMATION_PIXELS_KEPT = 60_000_000
+# Browsers show a frame without a duration for so long.
+FRAME_MS = 100
+STRIP_ROWS = 256
+ENDINGS = {"JPEG": "jpg", "PNG": "png", "WEBP": "webp"}
+UPRIGHT = {
+    2: Image.Transpose.FLIP_LEFT_RIGHT,
+    3: Image.Transpose.ROTATE_180,
+    4: Image.Transpose.FLIP_TOP_BOTTOM,
+    5: Image.Transpose.TRANSPOSE,
+    6: Image.Transpose.ROTATE_270,
+    7: Image.Transpose.TRANSVERSE,
+    8: Image.Transpose.ROTATE_90,
+}
+
+
+class Refused(Exception):
+    """Its text is the code."""
+
+
+def convert(source: IO[bytes], kind: str, whole: IO[bytes], page: IO[bytes]) -> dict[str, Any]:
+    """Refused, and whatever a decoder raises."""
+    if kind == "HEIF":
+        return _write_still(_read_heif(source), kind, whole, page)
+    image = Image.open(source, formats=[kind])
+    _check_pixels(image.size, sizes.PHOTO_MEGAPIXELS_MAX if kind == "JPEG" else sizes.MEGAPIXELS_MAX)
+    # The further pictures in a JPEG (MPO) are previews, depth maps and gain maps.
+    if kind != "JPEG" and getattr(image, "is_animated", False):
+        return _write_animation(image, whole)
+    # A JPEG is decoded at a half or a quarter of its size, where that is nearly what is kept.
+    width, height = sizes.fit(image.size)
+    image.draft(None, (math.ceil(0.9 * width), math.ceil(0.9 * height)))
+    image.load()
+    return _write_still(_upright(_pixels(image, sizes.fit(image.size)), _orientation(image)), kind, whole, page)
+
+
+def _check_pixels(size: Size, megapixels: int) -> None:
+    if math.prod(size) > megapixels * 10**6:
+        raise Refused("too_many_pixels")
+
+
+def _read_heif(source: IO[bytes]) -> Image.Image:
+    """libheif turns it upright. It is reduced in strips: a whole copy for Pillow would more than double the memory."""
+    import pillow_heif  # noqa: PLC0415 - 26 MB of libraries
+
+    pillow_heif.options.DECODE_THREADS = 1
+    heif = pillow_heif.open_heif(source, remove_stride=False)
+    _check_pixels(heif.size, sizes.PHOTO_MEGAPIXELS_MAX)
+    data, stride, (width, height) = memoryview(heif.data), heif.stride, heif.size
+    factor = max(1, int(1.1 * width / sizes.fit(heif.size)[0]))
+    image = Image.new("RGBA" if heif.has_alpha else "RGB", (math.ceil(width / factor), math.ceil(height / factor)))
+    for top in range(0, height, STRIP_ROWS * factor):
+        size = width, min(STRIP_ROWS * factor, height - top)
+        strip = Image.frombytes(heif.mode, size, data[top * stride :], "raw", heif.mode, stride)
+        image.paste(_eight_bits(strip).convert(image.mode).reduce(factor), (0, top // factor))
+    image.info["icc_profile"] = heif.info.get("icc_profile")
+    return _pixels(image, sizes.fit(image.size))
+
+
+def _pixels(image: Image.Image, size: Size) -> Image.Image:
+    """A new image of this size in sRGB, without metadata; RGBA only if something is transparent."""
+    profile = image.info.get("icc_profile")
+    image = _eight_bits(image).resize(size, Image.Resampling.LANCZOS, reducing_gap=2)
+    alpha = image.getchannel("A") if image.mode in ("LA", "RGBA") else None
+    colours = _in_srgb(image.convert(image.mode.removesuffix("A")), profile)
+    if alpha is not None and alpha.getextrema() != (255, 255):
+        colours.putalpha(alpha)
+    # Encoders would write the comment and the profile that they find there.
+    colours.info = {}
+    return colours
+
+
+def _eight_bits(image: Image.Image) -> Image.Image:
+    """In a mode that can be resized. Pillow's own conversion of 16 bits makes all but the darkest grey white."""
+    if image.mode.startswith("I"):
+        wide, clear = image.convert("I"), image.info.get("transparency")
+        grey = wide.point([value >> 8 for value in range(1 << 16)], "L")
+        if clear is not None:
+            grey.putalpha(wide.point([255 * (value != clear) for value in range(1 << 16)], "L"))
+        return grey
+    if image.has_transparency_data:
+        return image if image.mode in ("LA", "RGBA") else image.convert("RGBA")
+    return image if image.mode in ("L", "RGB", "CMYK") else image.convert("RGB")
+
+
+def _in_srgb(image: Image.Image, profile: bytes | None) -> Image.Image:
+    """A profile that is damaged, or is for other channels, is ignored, as browsers do."""
+    if profile:
+        with suppress(ImageCms.PyCMSError):
+            converted = ImageCms.profileToProfile(image, io.BytesIO(profile), ImageCms.createProfile("sRGB"), outputMode="RGB")
+            assert converted is not None, "it was not asked to work in place"
+            return converted
+    return image.convert("RGB")
+
+
+def _orientation(image: Image.Image) -> Any:
+    """Damaged metadata is no reason to refuse good pixels."""
+    with suppress(Exception):
+        return image.getexif().get(ExifTags.Base.Orientation)
+    return None
+
+
+def _upright(image: Image.Image, orientation: Any) -> Image.Image:
+    return image.transpose(UPRIGHT[orientation]) if orientation in UPRIGHT else image
+
+
+def _write_still(image: Image.Image, kind: str, whole: IO[bytes], page: IO[bytes]) -> dict[str, Any]:
+    """Photos become JPEG, and drawings and screenshots PNG, which keeps their edges; all else WebP."""
+    name = "PNG" if kind in ("PNG", "GIF") else "WEBP" if kind == "WEBP" or image.mode == "RGBA" else "JPEG"
+    encoded = _encoded(image, name)
+    if name == "PNG" and len(encoded) > DRAWING_BYTES_FREE + DRAWING_BYTES_PER_PIXEL * math.prod(image.size):
+        name, encoded = "WEBP", _encoded(image, "WEBP")
+    whole.write(encoded)
+    if (size := sizes.for_page(image.size)) != image.size:
+        page.write(_encoded(image.resize(size, Image.Resampling.LANCZOS), name))
+    return {"size": image.size, "ending": ENDINGS[name]}
+
+
+def _encoded(image: Image.Image, name: str) -> bytes:
+    file = io.BytesIO()
+    image.save(file, name, quality=QUALITY, method=2)
+    return file.getvalue()
+
+
+def _write_animation(image: Image.Image, whole: IO[bytes]) -> dict[str, Any]:
+    """One version, small enough for a page, as WebP."""
+    count: int = getattr(image, "n_frames", 1)
+    # A GIF that does not say is played once.
+    loop, orientation = image.info.get("loop", 1), _orientation(image)
+    width = sizes.PAGE_WIDTH * image.width // image.height if orientation in (5, 6, 7, 8) else sizes.PAGE_WIDTH
+    size = sizes.fit(image.size, min(sizes.KEPT_PIXELS, ANIMATION_PIXELS_KEPT // count), max(1, width))
+    # An animated PNG may begin with a picture for programs that cannot animate.
+    first = int(bool(image.info.get("default_image")))
+    frames, durations = [], []
+    for frame in ImageSequence.Iterator(image):
+        # A later frame of a GIF may be larger than the first.
+        if count > sizes.FRAMES_MAX or count * math.prod(frame.size) > sizes.ANIMATION_MEGAPIXELS_MAX * 10**6:
+            raise Refused("too_long")
+        frames.append(_upright(_pixels(frame, size), orientation))
+        durations.append(round(frame.info.get("duration", 0)) or FRAME_MS)
+    options = {"duration": durations[first:], "loop": min(loop, 0xFFFF), "quality": QUALITY, "method": 2}
+    frames[first].save(whole, "WEBP", save_all=True, append_images=frames[first + 1 :], **options)
+    return {"size": frames[0].size, "ending": ENDINGS["WEBP"]}
+
+
+def _restrain() -> None:
+    """Pages get the processor first; and when the machine runs out of memory, Linux ends this process and no other."""
+    os.nice(10)
+    with suppress(OSError):
+        Path("/proc/self/oom_score_adj").write_text("1000", encoding="ascii")
+    for name, most in ((resource.RLIMIT_AS, MEMORY_BYTES), (resource.RLIMIT_CPU, CPU_SECONDS), (resource.RLIMIT_CORE, 0)):
+        with suppress(ValueError):  # the operator's limit is lower
+            resource.setrlimit(name, (most, most))
+    # Its warning begins below what phones produce; `_check_pixels` has the limits.
+    Image.MAX_IMAGE_PIXELS = None
+
+
+def main(kind: str, whole_descriptor: str, page_descriptor: str) -> None:
+    _restrain()
+    whole, page = io.BytesIO(), io.BytesIO()
+    try:
+        result = convert(sys.stdin.buffer, kind, whole, page)
+    except Refused as refusal:
+        result = {"refused": str(refusal)}
+    except MemoryError:
+        result = {"refused": "too_complex"}
+    except ImportError:
+        raise
+    except Exception:  # noqa: BLE001 - decoders raise all kinds, from OSError to SyntaxError
+        result = {"refused": "damaged"}
+    # Only now, so that a full disk is not taken for a damaged picture.
+    for descriptor, version in ((whole_descriptor, whole), (page_descriptor, page)):
+        with open(int(descriptor), "wb") as file:
+            file.write(version.getbuffer())
+    sys.stdout.write(json.dumps(result))
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,60 @@
+"""Where files are: those of a request until it ends, and the stored ones."""
+
+import errno
+import os
+import shutil
+import tempfile
+from pathlib import Path
+from typing import Any
+
+from django.core.files.storage import FileSystemStorage
+from django.core.files.uploadedfile import UploadedFile
+from django.core.files.uploadhandler import FileUploadHandler
+from django.http import HttpRequest
+
+# Pictures leave so much of the disk to the brokers and the databases.
+FREE_BYTES_MIN = 256 << 20
+# In the environment of a request that Django gets only the beginning of: the code of the refusal.
+CUT = "board.cut"
+
+
+def has_lost_files(request: HttpRequest) -> bool:
+    """Whether files came with it that no text has got."""
+    return bool(request.FILES or request.META.get(CUT))
+
+
+class NamelessUploadHandler(FileUploadHandler):
+    """Django's handlers use memory, or a file with a name, which a crash would leave behind with the photo's location in it."""
+
+    def new_file(self, *args: Any, **options: Any) -> None:
+        super().new_file(*args, **options)
+        self.file = tempfile.TemporaryFile()  # noqa: SIM115 - Django closes it with the request
+
+    def receive_data_chunk(self, raw_data: bytes, start: int) -> None:
+        self.file.write(raw_data)
+
+    def file_complete(self, file_size: int) -> "UploadedFile[Any]":
+        self.file.seek(0)
+        return UploadedFile(self.file, self.file_name, self.content_type, file_size)
+
+    def upload_interrupted(self) -> None:
+        if hasattr(self, "file"):
+            self.file.close()
+
+
+class DurableStorage(FileSystemStorage):
+    """A file is on the disk when `save` returns, as the row that will name it is after its commit."""
+
+    def _save(self, name: str, content: Any) -> str:
+        root = Path(self.location)
+        root.mkdir(mode=0o700, parents=True, exist_ok=True)
+        if shutil.disk_usage(root).free < FREE_BYTES_MIN:
+            raise OSError(errno.ENOSPC, f"less than {FREE_BYTES_MIN >> 20} MiB are free", str(root))
+        saved: str = super()._save(name, content)  # type: ignore[misc] # documented, and missing in the stubs
+        for path in (root / saved, *(root / parent for parent in Path(saved).parents)):
+            descriptor = os.open(path, os.O_RDONLY)
+            try:
+                os.fsync(descriptor)
+            finally:
+                os.close(descriptor)
+        return saved

@@ -1,0 +1,37 @@
+"""Who owns which picture. Which texts show it is not stored: their services know (`uses`)."""
+
+from django.conf import settings
+from django.db import models
+
+from board_web.pictures.addresses import ID_LENGTH, PREFIX, Address
+
+DIRECTORY = "pictures"
+
+
+class Picture(models.Model):
+    """Its files are stored before the row, and deleted after it."""
+
+    id = models.CharField(primary_key=True, max_length=ID_LENGTH)
+    owner = models.ForeignKey(settings.AUTH_USER_MODEL, models.CASCADE, related_name="+")
+    width = models.PositiveIntegerField()
+    height = models.PositiveIntegerField()
+    ending = models.CharField(max_length=4)
+    # Of both versions.
+    stored_bytes = models.PositiveIntegerField()
+    created_at = models.DateTimeField()
+    # When it was last found in a text of its owner; None while it may be in a draft.
+    seen_at = models.DateTimeField(null=True)
+
+    class Meta:
+        db_table = "picture"
+
+    def __str__(self) -> str:
+        return self.address.path
+
+    @property
+    def address(self) -> Address:
+        return Address(self.id, (self.width, self.height), self.ending)
+
+    def file_name(self, path: str) -> str:
+        """In the storage, of the version with this path. Each owner has a directory, so erasing an account needs no rows."""
+        return f"{DIRECTORY}/{self.owner_id}/{path.removeprefix(PREFIX)}"

@@ -1,0 +1,169 @@
+"""Requests with pictures, before Django: the only ones that may be larger than 1 MiB. They go to a file, never into memory.
+
+One that is refused here is answered at once, and by Django all the same, which gets its beginning: a form's text stands before
+its files, so the answer has the reason in the reader's language, and the text.
+"""
+
+import asyncio
+import io
+import re
+import tempfile
+from collections.abc import AsyncIterator
+from contextlib import ExitStack, suppress
+from importlib import import_module
+from typing import IO
+
+from django.conf import settings
+from django.contrib.auth import SESSION_KEY
+from django.core.handlers.wsgi import WSGIRequest
+from django.db import Error, close_old_connections
+from django.http import HttpRequest
+from rest_framework.exceptions import AuthenticationFailed
+from rest_framework.request import Request
+from servicekit.identity import TokenAuthentication
+
+from board_web.asgi import Message, Receive, Scope, Send, refuse
+from board_web.pages.views.errors import API
+from board_web.pictures import sizes
+from board_web.pictures.files import CUT
+from board_web.pictures.places import RETRY_SECONDS, Places
+from board_web.pictures.refusals import NotTaken
+from board_web.request_threads import BODY_SECONDS, TOO_SLOW, Environ, RequestThreads, environ_of
+
+PATHS = re.compile(r"/v1/pictures|/pictures|/b/[^/]+/new|/a/\d+/(edit|comments)|/c/\d+/edit")
+# Room for the longest text and the other fields of a form.
+BEGINNING_BYTES = 1 << 20
+REQUEST_BYTES_MAX = sizes.BYTES_MAX + BEGINNING_BYTES
+# A body gets a second more for each so many bytes that have come: a weak mobile connection.
+BYTES_PER_SECOND_MIN = 16_000
+# So much of a refused body is read and dropped. A browser shows no answer before it has sent everything.
+DROPPED_BYTES_MAX = 10 * sizes.BYTES_MAX
+
+
+def require_whole(request: HttpRequest | Request) -> None:
+    """NotTaken when the request was cut off here."""
+    if code := request.META.get(CUT):
+        raise NotTaken(code, RETRY_SECONDS if code == "busy" else None)
+
+
+class Uploads:
+    """An ASGI application before `threads`, which gets all other requests as they come."""
+
+    def __init__(self, threads: RequestThreads) -> None:
+        self._threads = threads
+        self._places = Places(total=16, each=4)
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if not _may_have_pictures(scope):
+            await self._threads(scope, receive, send)
+            return
+        pieces, environ = _pieces(receive), environ_of(scope, b"")
+        with ExitStack() as stack:
+            try:
+                body = await self._receive(pieces, _declared_bytes(scope), environ, stack)
+            except TimeoutError:
+                await refuse(send, 408, TOO_SLOW)
+                return
+            except ConnectionError:
+                return
+            environ |= {"wsgi.input": body, "CONTENT_LENGTH": str(body.seek(0, io.SEEK_END))}
+            body.seek(0)
+            await self._threads.respond(environ, _unfinished(send) if CUT in environ else send)
+        if CUT in environ:
+            await _drop(pieces)
+            await send({"type": "http.response.body"})
+
+    async def _receive(self, pieces: AsyncIterator[bytes], declared: int, environ: Environ, stack: ExitStack) -> IO[bytes]:
+        """The body, or its beginning with CUT in `environ`. TimeoutError, ConnectionError."""
+        beginning = io.BytesIO()
+        # A program has no text to be kept, and need not send anything to be told.
+        if declared > REQUEST_BYTES_MAX and environ["PATH_INFO"].startswith(API):
+            environ[CUT] = "too_large"
+            return beginning
+        if await _copy(pieces, beginning, BEGINNING_BYTES):
+            return beginning
+        try:
+            if declared > REQUEST_BYTES_MAX:
+                raise NotTaken("too_large")
+            stack.enter_context(self._places.take(await self._threads.in_thread(_sender, environ)))
+            file = stack.enter_context(tempfile.TemporaryFile())  # noqa: SIM115 - the stack closes it
+            file.write(beginning.getbuffer())
+            if await _copy(pieces, file, REQUEST_BYTES_MAX):
+                file.flush()
+                beginning.close()
+                return file
+            environ[CUT] = "too_large"
+        except NotTaken as refusal:
+            environ[CUT] = refusal.code
+        except (TimeoutError, ConnectionError):
+            raise
+        except (OSError, Error):
+            environ[CUT] = "not_stored"
+        return beginning
+
+
+def _may_have_pictures(scope: Scope) -> bool:
+    if scope["method"] != "POST" or not PATHS.fullmatch(scope["path"]):
+        return False
+    media_type: bytes = dict(scope["headers"]).get(b"content-type", b"")
+    return scope["path"].startswith(API) or media_type.lower().startswith(b"multipart/form-data")
+
+
+def _declared_bytes(scope: Scope) -> int:
+    """0 for a body that comes in chunks. The HTTP parser has checked the number."""
+    return int(dict(scope["headers"]).get(b"content-length", 0))
+
+
+def _sender(environ: Environ) -> int:
+    """The id of a member, by token or session: guests get no room on the disk. The view checks the rest. NotTaken."""
+    request = WSGIRequest(dict(environ))
+    with suppress(AuthenticationFailed):
+        if (found := TokenAuthentication().authenticate(Request(request))) is not None:
+            return found[0].id
+    session = import_module(settings.SESSION_ENGINE).SessionStore(request.COOKIES.get(settings.SESSION_COOKIE_NAME))
+    close_old_connections()
+    if SESSION_KEY not in session:
+        raise NotTaken("logged_out")
+    return int(session[SESSION_KEY])
+
+
+async def _pieces(receive: Receive) -> AsyncIterator[bytes]:
+    """TimeoutError, ConnectionError."""
+    loop = asyncio.get_running_loop()
+    deadline, has_more = loop.time() + BODY_SECONDS, True
+    while has_more:
+        async with asyncio.timeout_at(min(deadline, loop.time() + BODY_SECONDS)):
+            message = await receive()
+        if message["type"] != "http.request":
+            raise ConnectionError
+        piece, has_more = message.get("body", b""), message.get("more_body", False)
+        deadline += len(piece) / BYTES_PER_SECOND_MIN
+        yield piece
+
+
+async def _copy(pieces: AsyncIterator[bytes], file: IO[bytes], most: int) -> bool:
+    """Whether the body has ended before the file had more than `most` bytes."""
+    async for piece in pieces:
+        file.write(piece)
+        if file.tell() > most:
+            return False
+    return True
+
+
+def _unfinished(send: Send) -> Send:
+    """The client gets the whole answer, and the connection stays until the rest of its request has been dropped."""
+
+    async def send_part(message: Message) -> None:
+        if message["type"] == "http.response.start":
+            await send({**message, "headers": [*message["headers"], (b"connection", b"close")]})
+        else:
+            await send({**message, "more_body": True})
+
+    return send_part
+
+
+async def _drop(pieces: AsyncIterator[bytes]) -> None:
+    dropped = 0
+    with suppress(TimeoutError, ConnectionError):
+        while dropped <= DROPPED_BYTES_MAX and (piece := await anext(pieces, None)) is not None:
+            dropped += len(piece)

@@ -1,0 +1,55 @@
+"""Why a picture is not taken, in the reader's language; programs go by the codes."""
+
+from http import HTTPStatus
+
+from django.conf import settings
+from django.utils.translation import gettext as _
+from servicekit.problems import BadInput
+
+from board_web.pictures import sizes
+
+# Of the others, the file is the cause.
+STATUSES = {
+    "too_large": HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
+    "over_quota": HTTPStatus.CONFLICT,
+    "too_often": HTTPStatus.TOO_MANY_REQUESTS,
+    "busy": HTTPStatus.SERVICE_UNAVAILABLE,
+    "not_stored": HTTPStatus.SERVICE_UNAVAILABLE,
+    "logged_out": HTTPStatus.FORBIDDEN,
+}
+
+
+class NotTaken(BadInput):
+    """Nothing was stored. `retry_after`: seconds, when waiting helps."""
+
+    def __init__(self, code: str, retry_after: int | None = None) -> None:
+        super().__init__("file", _reason(code), code)
+        self.retry_after = retry_after
+        self.answer = STATUSES.get(code, HTTPStatus.BAD_REQUEST), code, self.problem
+
+
+def _reason(code: str) -> str:
+    reasons = {
+        "no_picture": _("This is not a picture that the board can show. Choose a JPEG, PNG, WebP, GIF or HEIC file."),
+        "damaged": _("This picture is damaged or incomplete. Save it again, or choose another one."),
+        "too_large": _("This is too large. A picture, or all that are sent together, may have %(megabytes)d MB."),
+        "too_many_pixels": _("This picture is too large. JPEG and HEIC may have %(photo)d megapixels, others %(other)d."),
+        "too_long": _("This animation is too long. It may have %(frames)d frames, with %(animation)d megapixels in all."),
+        "too_complex": _("This picture takes too much time or memory to read. Make it smaller, or save it as a JPEG."),
+        "over_quota": _(
+            "Your pictures may take %(quota)d MB, and there is no room for this one. Remove some from your posts or comments. "
+            "Pictures that you never posted are removed after two days."
+        ),
+        "too_often": _("You have sent a lot of pictures in a short time. Please try again in an hour."),
+        "busy": _("The board is busy with other pictures. Please try again in a moment."),
+        "not_stored": _("Pictures cannot be stored right now. Please try again later, or tell the staff."),
+        "logged_out": _("You have been logged out. Log in, and add the picture again."),
+    }
+    return reasons[code] % {
+        "megabytes": sizes.MEGABYTES_MAX,
+        "photo": sizes.PHOTO_MEGAPIXELS_MAX,
+        "other": sizes.MEGAPIXELS_MAX,
+        "frames": sizes.FRAMES_MAX,
+        "animation": sizes.ANIMATION_MEGAPIXELS_MAX,
+        "quota": settings.PICTURE_QUOTA_MB,
+    }

@@ -1,0 +1,128 @@
+"""Removes pictures that no text of their owner has, and files without a row: hourly in the worker, and at once in a purge."""
+
+import logging
+import threading
+from collections.abc import Iterable
+from contextlib import suppress
+from datetime import datetime, timedelta
+
+from django.core.files.storage import default_storage
+from django.db import DatabaseError, InterfaceError, connection, transaction
+from django.db.models import Q
+from servicekit.erasing.waiting import NotErased
+from servicekit.outbox.faults import NOT_EXAMINED, Fault
+from servicekit.outbox.publishing import now
+from servicekit.problems import Unavailable
+
+from board_web.accounts.models import Departure, User
+from board_web.pages import board
+from board_web.pages.upstream import Refused
+from board_web.pictures import uses
+from board_web.pictures.addresses import ID_LENGTH
+from board_web.pictures.models import DIRECTORY, Picture
+
+log = logging.getLogger(__name__)
+# For a draft, and for a picture that is moved from one text to another. Pages and the docs name this time.
+KEPT_UNUSED = timedelta(days=2)
+# A younger file may be about to get its row.
+KEPT_WITHOUT_ROW = timedelta(minutes=10)
+FIRST_SECONDS, INTERVAL_SECONDS = 60.0, 3600.0
+
+
+def remove(picture: Picture) -> None:
+    """OSError."""
+    with transaction.atomic():
+        Picture.objects.filter(id=picture.id).delete()
+    for path in {picture.address.path, picture.address.page_path}:
+        default_storage.delete(picture.file_name(path))
+
+
+def remove_unused(owner: User, *, at_once: bool = False) -> None:
+    """`at_once`: those that had been posted get no further time. Refused, Unavailable, OSError."""
+    # Before the texts: what is posted meanwhile is not yet among those that had been posted.
+    pictures = list(Picture.objects.filter(owner=owner))
+    used = uses.ids_used_by(owner)
+    uses.note_seen(owner, used & {picture.id for picture in pictures})
+    due = [one for one in pictures if one.id not in used and _is_due(one, at_once=at_once)]
+    if due:
+        _require_whole_databases()
+    for picture in due:
+        remove(picture)
+
+
+def _is_due(picture: Picture, *, at_once: bool) -> bool:
+    return (at_once and picture.seen_at is not None) or (picture.seen_at or picture.created_at) < now() - KEPT_UNUSED
+
+
+def _require_whole_databases() -> None:
+    """To a service that has lost its database all pictures are unused, until the operator restores it. Unavailable."""
+    for kind in uses.KINDS:
+        state = board.outbox(uses.service_url(kind)).get("log")
+        if state in (Fault.LOST_DATABASE, Fault.OLDER_DATABASE, NOT_EXAMINED):
+            raise Unavailable(f"the database of {kind} may be incomplete ({state}), so no picture is removed")
+
+
+def remove_files_of(owner_id: int, *, kept: Iterable[str] = (), before: datetime | None = None) -> None:
+    """All but those of the `kept` pictures; with `before`, only older ones. OSError."""
+    directory, kept = f"{DIRECTORY}/{owner_id}", set(kept)
+    for name in _listed(directory)[1]:
+        path = f"{directory}/{name}"
+        with suppress(FileNotFoundError):
+            if name[:ID_LENGTH] not in kept and (before is None or default_storage.get_modified_time(path) < before):
+                default_storage.delete(path)
+
+
+def _remove_strays() -> None:
+    """A crash leaves them, and so does a backup during an upload. Those of unknown people may belong to a lost database."""
+    for owner_id in (int(name) for name in _listed(DIRECTORY)[0] if name.isdecimal()):
+        if User.objects.filter(id=owner_id).exists() or Departure.objects.filter(user_id=owner_id).exists():
+            kept = Picture.objects.filter(owner_id=owner_id).values_list("id", flat=True)
+            remove_files_of(owner_id, kept=kept, before=now() - KEPT_WITHOUT_ROW)
+
+
+def _listed(directory: str) -> tuple[list[str], list[str]]:
+    try:
+        return default_storage.listdir(directory)
+    except FileNotFoundError:
+        return [], []
+
+
+def sweep(*, at_once: bool = False, stop: threading.Event | None = None) -> None:
+    """Refused, Unavailable, OSError."""
+    unsure = Q() if at_once else Q(seen_at=None) | Q(seen_at__lt=now() - uses.SEEN_PRECISION)
+    for owner in User.objects.filter(id__in=Picture.objects.filter(unsure).values("owner_id")):
+        if stop is not None and stop.is_set():
+            return
+        remove_unused(owner, at_once=at_once)
+    _remove_strays()
+
+
+def erase_unused(began: datetime) -> None:
+    """In a purge: the pictures of what was deleted or edited. NotErased, OSError."""
+    try:
+        sweep(at_once=True)
+    except (Refused, Unavailable) as error:
+        raise NotErased(f"the pictures of deleted texts were not removed: {error}") from error
+
+
+class Sweeper:
+    """A component of the worker. What is left longer takes room, and is not served."""
+
+    name = "pictures"
+
+    def run(self, stop: threading.Event) -> None:
+        seconds = FIRST_SECONDS
+        while not stop.wait(seconds):
+            try:
+                sweep(stop=stop)
+            except (Refused, Unavailable, OSError, DatabaseError, InterfaceError) as error:
+                log.warning("failed to remove unused pictures, will retry in an hour: %s", error)
+            connection.close()
+            seconds = INTERVAL_SECONDS
+
+    def problem(self) -> str | None:
+        return None
+
+
+def make_sweeper() -> Sweeper:
+    return Sweeper()

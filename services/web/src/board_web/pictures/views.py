@@ -1,0 +1,65 @@
+"""A picture for a browser, and a picture from one whose script sends it while the text is being written."""
+
+from http import HTTPStatus
+
+from django.core.files.storage import default_storage
+from django.http import FileResponse, Http404, HttpRequest, HttpResponseBase, JsonResponse
+from django.utils.cache import get_conditional_response
+from django.views.decorators.http import require_POST, require_safe
+from rest_framework.exceptions import AuthenticationFailed
+from rest_framework.request import Request
+from servicekit.identity import TokenAuthentication
+
+from board_web.accounts.models import User
+from board_web.pages.views.signed_in import user_of
+from board_web.pictures import addresses, attaching, receiving, uses
+from board_web.pictures.adding import picture_add
+from board_web.pictures.models import Picture
+from board_web.pictures.refusals import NotTaken
+
+PIECE_BYTES = 1 << 17
+
+
+@require_safe
+def show(request: HttpRequest, name: str) -> HttpResponseBase:
+    """Browsers keep it and ask again each time, so it goes as soon as its text does. A hidden one is like one that never was."""
+    address = addresses.parse(request.path)
+    picture = Picture.objects.select_related("owner").filter(id=address.id).first() if address else None
+    if picture is None or picture.address != address or not uses.may_see(picture, _reader(request)):
+        raise Http404
+    tag = f'"{name}"'
+    response: HttpResponseBase | None = get_conditional_response(request, tag)
+    if response is None:
+        try:
+            file = default_storage.open(picture.file_name(request.path))
+        except FileNotFoundError as error:
+            raise Http404 from error
+        response = FileResponse(file, content_type=addresses.MEDIA_TYPES[picture.ending])
+        response.block_size = PIECE_BYTES
+    response["ETag"] = tag
+    return response
+
+
+def _reader(request: HttpRequest) -> User | None:
+    """Programs send their token."""
+    try:
+        found = TokenAuthentication().authenticate(Request(request))
+    except AuthenticationFailed:
+        found = None
+    return User.objects.filter(id=found[0].id).first() if found else user_of(request)
+
+
+@require_POST
+def add(request: HttpRequest) -> JsonResponse:
+    """`{markdown, url}`, or `{problem}` in the reader's language."""
+    user, upload = user_of(request), request.FILES.get(attaching.FILES)
+    try:
+        if user is None:
+            raise NotTaken("logged_out")
+        receiving.require_whole(request)
+        if upload is None:
+            raise NotTaken("no_picture")
+        address = picture_add(user, upload).address
+    except NotTaken as refusal:
+        return JsonResponse({"problem": refusal.problem}, status=refusal.answer[0])
+    return JsonResponse({"markdown": address.markdown(attaching.alt_of(request)), "url": address.path}, status=HTTPStatus.CREATED)

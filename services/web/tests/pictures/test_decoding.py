@@ -1,0 +1,157 @@
+"""What becomes of each kind of file. Here the decoder runs in the process of the tests."""
+
+import io
+import random
+import struct
+from typing import Any
+
+import pillow_heif
+import pytest
+from board_web.pictures import decoding, sizes
+from photos import BLUE, RED, SECRET, encoded, exif, is_near, opened, photo, scene, shows_scene
+from PIL import Image, ImageCms, ImageSequence, PngImagePlugin
+
+T = Image.Transpose
+
+
+def convert(data: bytes, kind: str) -> tuple[bytes, bytes]:
+    whole, page = io.BytesIO(), io.BytesIO()
+    result = decoding.convert(io.BytesIO(data), kind, whole, page)
+    made = opened(whole.getvalue())
+    assert (result["size"], result["ending"]) == (made.size, decoding.ENDINGS[str(made.format)])
+    return whole.getvalue(), page.getvalue()
+
+
+def result_of(image: Image.Image, kind: str, **options: Any) -> Image.Image:
+    return opened(convert(encoded(image, kind, **options), kind)[0])
+
+
+def heic(image: Image.Image, **options: Any) -> bytes:
+    file = io.BytesIO()
+    pillow_heif.from_pillow(image).save(file, enc_params={"preset": "ultrafast"}, **options)
+    return file.getvalue()
+
+
+def swapped_profile() -> bytes:
+    """A colour space whose red is the blue of sRGB."""
+    srgb = ImageCms.ImageCmsProfile(ImageCms.createProfile("sRGB")).tobytes()
+    return srgb.replace(b"rXYZ", b"----").replace(b"bXYZ", b"rXYZ").replace(b"----", b"bXYZ")
+
+
+@pytest.mark.parametrize("kind", ["JPEG", "PNG", "WEBP"])
+@pytest.mark.parametrize(
+    ("orientation", "stored"),
+    list(
+        enumerate([T.FLIP_LEFT_RIGHT, T.ROTATE_180, T.FLIP_TOP_BOTTOM, T.TRANSPOSE, T.ROTATE_90, T.TRANSVERSE, T.ROTATE_270], 2)
+    ),
+)
+def test_it_is_turned_upright(kind: str, orientation: int, stored: Image.Transpose) -> None:
+    made = result_of(scene().transpose(stored), kind, exif=exif(orientation))
+    assert (made.format, made.size) == (kind, (64, 48)) and shows_scene(made) and not made.getexif()
+
+
+def test_nothing_but_pixels_is_carried_over() -> None:
+    text = PngImagePlugin.PngInfo()
+    text.add_text("Location", SECRET)
+    large, turned = scene((1400, 100)), scene().rotate(180)
+    for kind, data in (
+        ("JPEG", photo((1400, 100)) + SECRET.encode()),
+        ("PNG", encoded(large, "PNG", pnginfo=text, exif=exif())),
+        ("WEBP", encoded(large, "WEBP", exif=exif(), xmp=SECRET.encode())),
+        ("WEBP", encoded(scene(), "WEBP", exif=exif(), xmp=SECRET.encode(), save_all=True, append_images=[turned])),
+        ("GIF", encoded(scene(), "GIF", comment=SECRET)),
+        ("HEIF", heic(scene(), exif=exif(), xmp=SECRET.encode())),
+    ):
+        assert SECRET.encode() in data
+        for version in filter(None, convert(data, kind)):
+            assert SECRET.encode() not in version and not {"exif", "xmp", "comment", "icc_profile"} & set(opened(version).info)
+
+
+@pytest.mark.parametrize(
+    ("kind", "mode", "options"),
+    [
+        ("JPEG", "CMYK", {}),
+        ("JPEG", "RGB", {"progressive": True}),
+        ("JPEG", "RGB", {"exif": b"Exif\0\0damaged", "icc_profile": b"damaged"}),
+        ("JPEG", "CMYK", {"icc_profile": swapped_profile()}),
+        ("PNG", "P", {}),
+        ("PNG", "RGBA", {}),
+        ("GIF", "P", {}),
+    ],
+)
+def test_modes_and_variants_keep_their_colours(kind: str, mode: str, options: dict[str, Any]) -> None:
+    made = result_of(scene().convert(mode), kind, **options)
+    assert made.mode == "RGB" and shows_scene(made)
+
+
+def test_of_a_jpeg_with_several_pictures_the_first_is_kept() -> None:
+    made = opened(convert(encoded(scene(), "MPO", save_all=True, append_images=[Image.new("RGB", (8, 8))]), "JPEG")[0])
+    assert made.format == "JPEG" and shows_scene(made)
+
+
+def test_a_colour_profile_is_applied() -> None:
+    red = Image.new("RGB", (64, 64), RED)
+    for kind, data in (
+        ("JPEG", encoded(red, "JPEG", icc_profile=swapped_profile())),
+        ("PNG", encoded(red, "PNG", icc_profile=swapped_profile())),
+        ("HEIF", heic(red, icc_profile=swapped_profile())),
+    ):
+        assert is_near(opened(convert(data, kind)[0]).getpixel((4, 4)), BLUE), kind
+
+
+def test_sixteen_bits_and_transparency() -> None:
+    assert result_of(Image.new("I;16", (4, 4), 0x8000), "PNG").getpixel((0, 0)) == (128, 128, 128)
+    assert result_of(Image.new("1", (4, 4), 1), "PNG").getpixel((0, 0)) == (255, 255, 255)
+    assert result_of(Image.new("LA", (4, 4), (9, 77)), "PNG").getpixel((0, 0)) == (9, 9, 9, 77)
+    assert result_of(Image.new("RGBA", (4, 4), (*RED, 77)), "WEBP").getchannel("A").getpixel((0, 0)) == 77
+    for mode, kind in (("P", "GIF"), ("L", "PNG"), ("I;16", "PNG")):
+        assert result_of(Image.new(mode, (4, 4), 0), kind, transparency=0).getchannel("A").getpixel((0, 0)) == 0, mode
+
+
+def test_heic_is_turned_once_and_reduced_without_seams(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(decoding, "STRIP_ROWS", 16)
+    monkeypatch.setattr(sizes.fit, "__defaults__", (101 * 75, sizes.KEPT_SIDE))
+    made = opened(convert(heic(scene((202, 150)).transpose(T.ROTATE_90), exif=exif(6)), "HEIF")[0])
+    assert (made.format, made.size) == ("JPEG", (101, 75)) and shows_scene(made)
+    assert all(is_near(made.getpixel((90, y)), BLUE) for y in range(75))
+
+
+def test_heic_with_ten_bits_or_transparency() -> None:
+    grey = opened(convert(heic(Image.new("I;16", (64, 64), 0x8000)), "HEIF")[0])
+    assert is_near(grey.getpixel((9, 9)), (128, 128, 128))
+    clear = opened(convert(heic(Image.new("RGBA", (64, 64), (*RED, 128))), "HEIF")[0])
+    assert clear.format == "WEBP" and is_near(clear.getpixel((9, 9)), (*RED, 128))
+
+
+def test_a_wide_picture_gets_a_version_for_pages() -> None:
+    whole, page = convert(photo((2688, 400)), "JPEG")
+    assert (opened(whole).size, opened(page).size) == ((2688, 400), (1344, 200)) and shows_scene(opened(page))
+    assert convert(photo((1344, 200)), "JPEG")[1] == b""
+
+
+def test_sizes() -> None:
+    assert sizes.fit((16320, 12240)) == (4096, 3072)
+    assert sizes.fit((1080, 10_000)) == sizes.for_page((1080, 10_000)) == (1080, 10_000)
+    assert (sizes.fit((1, 60_000)), sizes.for_page((16_383, 1))) == ((1, 16_383), (1344, 1))
+
+
+def test_a_photo_in_a_png_is_stored_as_webp() -> None:
+    assert result_of(Image.frombytes("RGB", (400, 400), random.Random(1).randbytes(480_000)), "PNG").format == "WEBP"
+
+
+@pytest.mark.parametrize("kind", ["GIF", "PNG", "WEBP"])
+def test_an_animation_keeps_its_frames_and_times(kind: str) -> None:
+    first, second = (Image.new("RGB", (16, 16), colour) for colour in (RED, BLUE))
+    made = result_of(first, kind, save_all=True, append_images=[second], duration=[50, 300], loop=0)
+    seen = [(frame.convert("RGB").getpixel((8, 8)), frame.info["duration"]) for frame in ImageSequence.Iterator(made)]
+    assert [time for _, time in seen] == [50, 300] and is_near(seen[0][0], RED) and is_near(seen[1][0], BLUE)
+    assert made.info["loop"] == 0
+
+
+def test_animations_are_bounded() -> None:
+    frames = [Image.new("L", (2, 2), number % 2 * 255) for number in range(sizes.FRAMES_MAX + 1)]
+    many = encoded(frames[0], "GIF", save_all=True, append_images=frames[1:])
+    few = encoded(frames[0], "GIF", save_all=True, append_images=frames[1:9])
+    for data in (many, few[:6] + struct.pack("<HH", 8000, 8000) + few[10:]):
+        with pytest.raises(decoding.Refused, match="too_long"):
+            convert(data, "GIF")

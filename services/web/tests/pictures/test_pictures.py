@@ -1,0 +1,312 @@
+"""Pictures through the pages and the REST API: adding them, who sees them, and when they go."""
+
+import base64
+import json
+import re
+import shutil
+import struct
+import threading
+from collections.abc import Callable
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+from board_services import BoardServices
+from board_web.accounts import keys, limits
+from board_web.accounts.models import User
+from board_web.pages.markdown import excerpt, render
+from board_web.personal import clearing, leaving
+from board_web.pictures import converting, files, removing, sizes
+from board_web.pictures.addresses import Address
+from board_web.pictures.models import Picture
+from board_web.pictures.places import Places
+from board_web.pictures.refusals import NotTaken
+from django.core.files.uploadedfile import SimpleUploadedFile
+from django.test import Client
+from page_visitor import Page, Visitor
+from photos import encoded, opened, photo, scene, shows_scene
+from servicekit.erasing.waiting import NotErased
+from servicekit.outbox.publishing import now
+
+Join = Callable[..., Visitor]
+SVG = b'<svg xmlns="http://www.w3.org/2000/svg"><script>alert(1)</script></svg>'
+
+
+@pytest.fixture(autouse=True)
+def uploads(settings: Any, tmp_path: Path) -> Path:
+    settings.MEDIA_ROOT = tmp_path / "uploads"
+    return tmp_path / "uploads"
+
+
+@pytest.fixture
+def mina(join: Join) -> Visitor:
+    return join("mina", language="en")
+
+
+def file(data: bytes | None = None, name: str = "IMG_1.jpg") -> SimpleUploadedFile:
+    return SimpleUploadedFile(name, photo() if data is None else data, "image/jpeg")
+
+
+def program(visitor: Visitor) -> Client:
+    token = keys.token_for(User.objects.get(id=visitor.id), timedelta(minutes=5))
+    return Client(enforce_csrf_checks=True, headers={"Authorization": f"Bearer {token}"})
+
+
+def upload(visitor: Visitor, data: bytes | None = None, **headers: str) -> Any:
+    return program(visitor).post("/v1/pictures", photo() if data is None else data, "image/jpeg", headers=headers)
+
+
+def fetch(client: Client, path: str, **headers: str) -> tuple[int, bytes]:
+    response = client.get(path, headers=headers)
+    return response.status_code, response.getvalue()
+
+
+def statuses(path: str, *visitors: Visitor) -> list[int]:
+    return [fetch(visitor.client, path)[0] for visitor in visitors]
+
+
+def stored(uploads: Path) -> set[str]:
+    return {f"/pictures/{path.name}" for path in uploads.rglob("*.*")}
+
+
+def test_a_text_shows_a_picture_with_its_size_and_description() -> None:
+    address = Address("a" * 24, (2688, 400), "jpg")
+    text = "봐!" + address.markdown('[산] `"<b>"\\\n*위*')
+    html = render(text)
+    assert f'<a href="{address.path}"' in html and f'<img src="{address.page_path}"' in html
+    assert 'alt="(산) \'&quot;‹b›&quot;/ *위*" width="1344" height="200" loading="lazy">' in html
+    assert excerpt(text) == '봐!(산) \'"‹b›"/ *위*' and excerpt(f"![산]({address.path[:20]}") == "산"
+    assert "<img" not in render(f"![a](//other.example{address.path}) ![a](/logout) `{address.markdown('a')}`")
+
+
+def test_a_form_without_javascript_posts_pictures(mina: Visitor, guest: Visitor) -> None:
+    assert 'enctype="multipart/form-data"' in mina.get("/b/free/new").html
+    pictures = [file(photo((2688, 400))), file(encoded(scene(), "PNG"))]
+    sent = mina.post("/b/free/new", board="free", title="산", content="다녀왔어요", pictures=pictures, picture_alt="남산")
+    shown = re.findall(r'<img src="(.*?)" alt="남산" width="(\d+)" height="(\d+)"', guest.get(sent.location).html)
+    assert [size for _, *size in shown] == [["1344", "200"], ["64", "48"]]
+    for path, width, height in shown:
+        image = opened(fetch(guest.client, path)[1])
+        assert image.size == (int(width), int(height)) and shows_scene(image)
+
+
+def test_a_picture_alone_is_a_comment_and_one_when_sent_twice(mina: Visitor, services: BoardServices, uploads: Path) -> None:
+    article = services.article()["id"]
+    html = mina.get(f"/a/{article}").html
+    assert not re.search("<textarea[^>]* required", html)
+    hidden = dict(re.findall(r'name="(csrfmiddlewaretoken|key)" value="(.*?)"', html))
+    for _ in range(2):
+        assert mina.client.post(f"/a/{article}/comments", hidden | {"content": "", "pictures": file()}).status_code == 303
+    (comment,), (path,) = services.now.comments[article], stored(uploads)
+    assert comment["content"] == f"![Picture]({path})"
+
+
+def test_edits_and_previews_take_pictures(mina: Visitor, services: BoardServices) -> None:
+    article = services.article(writer_id=mina.id)
+    comment = services.comment(article["id"], writer_id=mina.id)
+    mina.post(f"/a/{article['id']}/edit", title="t", content="글", version=1, pictures=file())
+    assert article["content"].startswith("글\n\n![Picture](/pictures/")
+    preview = mina.post(f"/c/{comment['id']}/edit", content="댓글", preview="1", pictures=file())
+    (path,) = re.findall('<img src="(.*?)"', preview.html)
+    assert f"댓글\n\n![Picture]({path})</textarea>" in preview.html and statuses(path, mina) == [200]
+
+
+def test_a_refused_file_costs_neither_the_text_nor_the_other_files(mina: Visitor, services: BoardServices) -> None:
+    page = mina.post("/b/free/new", board="free", title="산", content="긴 글", pictures=[file(SVG, "<a>.png"), file()])
+    assert page.status == 422 and "&lt;a&gt;.png: This is not a picture" in page.html and not services.now.articles
+    assert "긴 글\n\n![Picture](/pictures/" in page.html and 'value="산"' in page.html
+
+
+def test_who_was_logged_out_keeps_the_text_and_is_told_of_the_pictures(mina: Visitor) -> None:
+    token = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', mina.get("/b/free/new").html)[0]
+    mina.client.session.flush()
+    page = Page(mina.client.post("/b/free/new", {"csrfmiddlewaretoken": token, "content": "긴 글", "pictures": file()}))
+    assert "긴 글" in page.text and "The pictures that you chose have not been kept" in page.text
+    answer = mina.client.post("/pictures", {"csrfmiddlewaretoken": token, "pictures": file()})
+    assert answer.status_code == 403 and "logged out" in answer.json()["problem"]
+
+
+def test_a_text_that_is_far_too_long_is_told_the_limits(mina: Visitor) -> None:
+    page = mina.post("/b/free/new", content="x" * (2 << 20))
+    assert page.status == 413 and "65,536 characters" in page.text
+
+
+def with_size(data: bytes, width: int, height: int) -> bytes:
+    at = data.index(b"\xff\xc0") + 5
+    return data[:at] + struct.pack(">HH", height, width) + data[at + 4 :]
+
+
+@pytest.mark.parametrize(
+    ("data", "code"),
+    [
+        (SVG, "no_picture"),
+        (b"<!doctype html>", "no_picture"),
+        (encoded(scene(), "TIFF"), "no_picture"),
+        (b"GIF89a<script>", "damaged"),
+        (b"\0\0\0\x18ftypheic" + bytes(99), "damaged"),
+        (photo((800, 600))[:-2000], "damaged"),
+        (with_size(photo(), 20_000, 20_000), "too_many_pixels"),
+    ],
+    ids=lambda value: value if isinstance(value, str) else "",
+)
+def test_what_is_no_good_picture_is_refused(mina: Visitor, uploads: Path, data: bytes, code: str) -> None:
+    answer = upload(mina, data)
+    assert (answer.status_code, answer.json()["code"], answer.json()["errors"][0]["field"]) == (400, code, "file")
+    assert not stored(uploads) and not Picture.objects.exists()
+
+
+@pytest.mark.parametrize(
+    ("module", "name", "value", "status", "code"),
+    [
+        (sizes, "BYTES_MAX", 100, 413, "too_large"),
+        (converting, "RUN_SECONDS", 0, 400, "too_complex"),
+        (converting, "_line", Places(total=0, each=1), 503, "busy"),
+        (limits, "PICTURES_PER_ACCOUNT", 0, 429, "too_often"),
+        (files, "FREE_BYTES_MIN", 1 << 62, 503, "not_stored"),
+    ],
+)
+def test_past_each_bound_nothing_is_stored(
+    mina: Visitor, uploads: Path, monkeypatch: pytest.MonkeyPatch, module: Any, name: str, value: Any, status: int, code: str
+) -> None:
+    monkeypatch.setattr(module, name, value)
+    answer = upload(mina)
+    assert (answer.status_code, answer.json()["code"]) == (status, code)
+    assert ("Retry-After" in answer) == (code in ("busy", "too_often"))
+    assert not stored(uploads) and not Picture.objects.exists()
+
+
+def test_one_member_cannot_take_all_places() -> None:
+    places = Places(total=2, each=1)
+    with places.take(1):
+        with pytest.raises(NotTaken), places.take(1):
+            pass
+        with places.take(2), pytest.raises(NotTaken), places.take(3):
+            pass
+
+
+def test_the_rest_api(mina: Visitor, join: Join, uploads: Path) -> None:
+    client, other = program(mina), program(join("jun"))
+    assert Client().post("/v1/pictures", photo(), "image/jpeg").status_code == 401
+    assert upload(mina, b"").status_code == 400
+    first = client.post("/v1/pictures", {"file": file(), "alt": "남산"}).json()
+    assert (first["markdown"], first["width"], first["height"]) == (f"![남산]({first['url']})", 64, 48)
+    second, again = (upload(mina, **{"Idempotency-Key": "k"}).json() for _ in range(2))
+    assert second == again and stored(uploads) == {first["url"], second["url"]}
+    page = client.get("/v1/pictures?page_size=1").json()
+    rest = client.get(f"/v1/pictures?cursor={page['next_cursor']}").json()
+    assert [one["id"] for one in page["items"] + rest["items"]] == sorted([first["id"], second["id"]])
+    assert (page["used_bytes"], page["quota_bytes"]) == (40_000, 500_000_000)
+    assert [fetch(one, first["url"])[0] for one in (client, other)] == [200, 404]
+    assert [one.delete(f"/v1/pictures/{first['id']}").status_code for one in (other, client, client)] == [404, 204, 404]
+    assert stored(uploads) == {second["url"]}
+
+
+def test_a_picture_follows_its_post(mina: Visitor, guest: Visitor, join: Join, services: BoardServices) -> None:
+    picture, jun, staff = upload(mina).json(), join("jun"), join("boss", is_staff=True)
+    everybody = picture["url"], guest, jun, mina, staff
+    services.comment(
+        services.article(writer_id=jun.id, content=picture["markdown"])["id"], writer_id=jun.id, content=picture["url"]
+    )
+    assert statuses(*everybody) == [404, 404, 200, 404]
+    article = services.article(writer_id=mina.id, content=picture["markdown"])
+    assert statuses(*everybody) == [200, 200, 200, 200]
+    article["hidden_reason"] = "spam"
+    assert statuses(*everybody) == [404, 404, 200, 200]
+    article["hidden_reason"] = ""
+    assert statuses(*everybody) == [200, 200, 200, 200]
+    article["content"] = "edited"
+    assert statuses(*everybody) == [404, 404, 404, 404]
+
+
+def test_a_picture_follows_its_comment_and_the_post_above(mina: Visitor, guest: Visitor, services: BoardServices) -> None:
+    picture, article = upload(mina).json(), services.article()
+    comment = services.comment(article["id"], writer_id=mina.id, content=picture["markdown"])
+    for hidden in (comment, article):
+        assert statuses(picture["url"], guest) == [200]
+        hidden["hidden_reason"] = "spam"
+        assert statuses(picture["url"], guest) == [404]
+        hidden["hidden_reason"] = ""
+    services.now.deleted.add(article["id"])
+    assert statuses(picture["url"], guest, mina) == [404, 404]
+
+
+def test_browsers_ask_again_and_that_costs_one_question(mina: Visitor, guest: Visitor, services: BoardServices) -> None:
+    path = upload(mina).json()["url"]
+    services.article(writer_id=mina.id, content=path)
+    first = guest.client.get(path, headers={"Accept-Encoding": "gzip"})
+    assert len(first.getvalue()) == int(first["Content-Length"]) and "Content-Encoding" not in first
+    assert (first["Content-Type"], first["X-Content-Type-Options"]) == ("image/jpeg", "nosniff")
+    assert first["Cache-Control"] == "private, no-cache"
+    services.asked.clear()
+    assert fetch(guest.client, path, **{"If-None-Match": first["ETag"]}) == (304, b"") and len(services.asked) == 1
+    for wrong in (
+        path.replace("64x48", "640x48"),
+        path.replace(".jpg", ".png"),
+        path.replace(".jpg", ".page.jpg"),
+        "/pictures/..",
+    ):
+        assert statuses(wrong, guest) == [404]
+    services.down.add("article")
+    assert fetch(guest.client, path, **{"If-None-Match": first["ETag"]})[0] == 503
+
+
+def test_the_quota_has_room_again_when_a_post_is_deleted(mina: Visitor, services: BoardServices, settings: Any) -> None:
+    settings.PICTURE_QUOTA_MB = 1
+    mina.post("/b/free/new", board="free", title="산", content="", pictures=file())
+    Picture.objects.update(stored_bytes=990_000)
+    refused = upload(mina)
+    assert (refused.status_code, refused.json()["code"]) == (409, "over_quota") and "1 MB" in refused.json()["title"]
+    services.now.articles.clear()
+    assert upload(mina).status_code == 201 and Picture.objects.count() == 1
+
+
+def test_unused_pictures_go_after_two_days_and_in_a_purge(
+    mina: Visitor, services: BoardServices, uploads: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    draft, hidden, deleted = (upload(mina).json()["url"] for _ in range(3))
+    services.article(writer_id=mina.id, content=hidden, hidden_reason="spam")
+    services.article(content=f"{draft} {deleted}")
+    comment = services.comment("1", writer_id=mina.id, content=deleted)
+    removing.sweep()
+    comment["deleted"] = True
+    removing.sweep()
+    assert stored(uploads) == {draft, hidden, deleted}
+    removing.erase_unused(now())
+    assert stored(uploads) == {draft, hidden}
+
+    shutil.copy(next(uploads.rglob("*.jpg")), uploads / "pictures" / mina.id / "without-a-row.jpg")
+    shutil.copytree(uploads / "pictures" / mina.id, unknown := uploads / "pictures" / "77")
+    monkeypatch.setattr(removing, "now", lambda: now() + removing.KEPT_UNUSED)
+    removing.sweep()
+    assert stored(uploads / "pictures" / mina.id) == {hidden} and Picture.objects.count() == 1 and len(stored(unknown)) == 3
+
+
+def test_nothing_goes_while_a_service_cannot_tell(
+    mina: Visitor, services: BoardServices, uploads: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    path = upload(mina).json()["url"]
+    Picture.objects.update(seen_at=now())
+    services.down.add("comment")
+    with pytest.raises(NotErased):
+        removing.erase_unused(now())
+    services.down.clear()
+    monkeypatch.setattr("board_web.pages.board.outbox", lambda url: {"log": "lost database"})
+    with pytest.raises(NotErased, match="lost database"):
+        removing.erase_unused(now())
+    assert stored(uploads) == {path}
+
+
+def test_they_are_exported_and_erased_with_the_account(
+    mina: Visitor, guest: Visitor, services: BoardServices, uploads: Path
+) -> None:
+    path = upload(mina).json()["url"]
+    services.article(writer_id=mina.id, content=path)
+    (exported,) = json.loads(fetch(program(mina), "/v1/accounts/me/data")[1])["pictures"]
+    assert (exported["url"], base64.b64decode(exported["base64"])) == (path, fetch(guest.client, path)[1])
+    user = User.objects.get(id=mina.id)
+    leaving.account_delete(user, by=user)
+    assert statuses(path, guest) == [404]
+    services.down |= {"article", "comment"}
+    clearing.Clearer().clear_due(threading.Event())
+    assert not stored(uploads) and not Picture.objects.exists()

@@ -1,0 +1,89 @@
+"""Large bodies on their way to Django."""
+
+import asyncio
+import io
+import re
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+from board_web.pictures import receiving
+from board_web.pictures.places import Places
+from board_web.request_threads import RequestThreads
+from django.core.handlers.wsgi import WSGIHandler
+from django.db import connections
+from django.test.client import BOUNDARY, MULTIPART_CONTENT, encode_multipart
+from page_visitor import Visitor
+from photos import photo
+
+PIECE = 1 << 16
+# As the photo of a phone with a film behind it.
+LARGE = photo() + bytes(3 << 20)
+
+
+class Exchange:
+    """A form with a large picture, sent in pieces. `unsent`: how many were left when the answer had come."""
+
+    def __init__(self, visitor: Visitor, path: str = "/b/free/new", *, declared: int | None = None, places: int = 1) -> None:
+        token = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', visitor.get("/login").html + visitor.get("/").html)[0]
+        form = {"csrfmiddlewaretoken": token, "board": "free", "title": "산", "content": "긴 글", "pictures": io.BytesIO(LARGE)}
+        body = encode_multipart(BOUNDARY, form)
+        self.pieces = [body[at : at + PIECE] for at in range(0, len(body), PIECE)]
+        self.status, self.text, self.unsent = 0, "", 0
+        cookies = "; ".join(f"{name}={cookie.value}" for name, cookie in visitor.client.cookies.items())
+        headers = {"host": "testserver", "cookie": cookies, "content-type": MULTIPART_CONTENT, "accept-language": "en"}
+        headers |= {} if declared is None else {"content-length": str(declared)}
+        scope = {"method": "POST", "scheme": "http", "http_version": "1.1", "path": path, "raw_path": path.encode()}
+        where = {"query_string": b"", "server": ("testserver", 80), "client": ("127.0.0.1", 1)}
+        encoded = [(name.encode(), value.encode()) for name, value in headers.items()]
+        threads = Threads(WSGIHandler())
+        application = receiving.Uploads(threads)
+        application._places = Places(total=places, each=1)
+        with asyncio.Runner() as runner:
+            runner.run(application(scope | where | {"headers": encoded}, self.receive, self.send))
+
+    async def receive(self) -> dict[str, Any]:
+        return {"type": "http.request", "body": self.pieces.pop(0), "more_body": bool(self.pieces)}
+
+    async def send(self, message: Any) -> None:
+        self.status = message.get("status", self.status)
+        if message.get("body"):
+            self.text, self.unsent = self.text + message["body"].decode(), len(self.pieces)
+
+
+class Threads(RequestThreads):
+    """Its threads leave no connection to the database open."""
+
+    async def in_thread(self, function: Callable[..., Any], *arguments: Any) -> Any:
+        def closing() -> Any:
+            try:
+                return function(*arguments)
+            finally:
+                connections.close_all()
+
+        return await super().in_thread(closing)
+
+
+def test_a_member_sends_more_than_other_requests_may_have(join: Callable[..., Visitor], services: Any) -> None:
+    mina = join("mina")
+    assert Exchange(mina).status == 303
+    assert [one["content"][:24] for one in services.now.articles.values()] == ["긴 글\n\n![Picture](/picture"]
+    assert Exchange(mina, "/settings").status == 413
+
+
+@pytest.mark.parametrize(
+    ("options", "reason"),
+    [({"declared": 10**9}, "may have 100 MB"), ({}, "may have 100 MB"), ({"places": 0}, "busy with other pictures")],
+)
+def test_a_form_that_is_cut_off_comes_back_early_with_its_text(
+    join: Callable[..., Visitor], monkeypatch: pytest.MonkeyPatch, options: dict[str, int], reason: str
+) -> None:
+    monkeypatch.setattr(receiving, "REQUEST_BYTES_MAX", 2 << 20)
+    done = Exchange(join("mina"), **options)
+    assert done.status == 422 and reason in done.text and "긴 글</textarea>" in done.text
+    assert done.unsent > 0 and not done.pieces
+
+
+def test_a_guest_gets_no_room_and_keeps_the_text(guest: Visitor) -> None:
+    done = Exchange(guest)
+    assert done.status == 403 and "긴 글</textarea>" in done.text and "have not been kept" in done.text and done.unsent > 0
