@@ -57,7 +57,7 @@ def test_sasl_with_librdkafka(broker: BrokerProcess) -> None:
         return sum(error.code() == KafkaError._AUTHENTICATION for error in errors) >= 2
 
     wait_until(failed_twice, "two failed logins")
-    assert logged(broker, "client 'eager' at 127.0.0.1: this broker does not support SASL") == 1
+    assert logged(broker, "client 'eager' at 127.0.0.1: the client logs in, and this listener has no SASL") == 1
 
 
 def test_sasl_with_aiokafka(broker: BrokerProcess) -> None:
@@ -71,4 +71,4 @@ def test_sasl_with_aiokafka(broker: BrokerProcess) -> None:
 
     with pytest.raises(KafkaConnectionError):
         asyncio.run(start())
-    assert logged(broker, "client 'aio' at 127.0.0.1: this broker does not support SASL") == 1
+    assert logged(broker, "client 'aio' at 127.0.0.1: the client logs in, and this listener has no SASL") == 1

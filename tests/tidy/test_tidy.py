@@ -31,6 +31,8 @@ SEAM = (
     "storage/real.py",
     "storage/worker.py",
     "network/real.py",
+    # A thread that reads the keys of OAUTHBEARER.
+    "network/errand.py",
     # A thread for codecs that cannot pause. It computes, and only how long that takes depends on the machine.
     "log/decompressor.py",
     "node/runtime.py",

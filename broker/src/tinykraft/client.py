@@ -6,20 +6,24 @@ Bound: a connection attempt lasts no longer than the requests that wait for it, 
 """
 
 import asyncio
+import logging
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from tinykraft_wire.client.exchange import IN_FLIGHT_MAX, Exchange, OnDone
+from tinykraft_wire.client.exchange import IN_FLIGHT_MAX, Exchange, Login, LoginFailed, OnDone
 from tinykraft_wire.protocol.message import Request
 
 from tinykraft.clock.port import Clock, Timer
 from tinykraft.network.port import Network
 
+log = logging.getLogger("tinykraft.connection")
 SCRATCH_BYTES = 64 << 10
 # Kafka's socket.connection.setup.timeout.ms.
 CONNECT_MS = 10_000
 # How long a connection attempt between nodes lasts: after a cut the next one gets through, the old one may not.
 PEER_CONNECT_MS = 2_000
+# Nodes try again many times a second: a refused login is logged once in this time.
+REFUSAL_EVERY_MS = 60_000
 
 
 @dataclass(frozen=True)
@@ -27,6 +31,7 @@ class LinkSecurity:
     """What secures connections to one listener of other nodes. `tls(protocol, host, port)` puts TLS below a protocol."""
 
     tls: Callable[[asyncio.BufferedProtocol, str, int], asyncio.BufferedProtocol] | None = None
+    login: Login | None = None
 
 
 UNSECURED = LinkSecurity()
@@ -108,6 +113,7 @@ class ClientConnection:
         self._timer: Timer | None = None
         self._timer_at_ms = 0
         self._closed = False
+        self._refusal_due_ms: int | None = None
 
     @property
     def connected(self) -> bool:
@@ -142,6 +148,8 @@ class ClientConnection:
     def progressed(self, link: _Link) -> None:
         """Write what is to be written, or drop a link that has failed."""
         if link.exchange.failure is not None:
+            if isinstance(link.exchange.failure, LoginFailed):
+                self._log_refusal(link.exchange.failure)
             self._drop(link, str(link.exchange.failure))
             return
         link.write()
@@ -149,8 +157,20 @@ class ClientConnection:
     def lost(self, link: _Link, reason: str) -> None:
         self._drop(link, reason)
 
+    def _log_refusal(self, failure: LoginFailed) -> None:
+        now = self._clock.monotonic_ms()
+        if self._refusal_due_ms is None or now >= self._refusal_due_ms:
+            self._refusal_due_ms = now + REFUSAL_EVERY_MS
+            log.error("%s cannot log in at %s:%d: %s", self._client_id, *self._address, failure)
+
     def _open(self) -> _Link:
-        exchange = Exchange(self._client_id, in_flight_max=self._in_flight_max, reuse_buffer=self._reuse_buffer)
+        exchange = Exchange(
+            self._client_id,
+            in_flight_max=self._in_flight_max,
+            reuse_buffer=self._reuse_buffer,
+            login=self._security.login,
+            now_ms=self._clock.monotonic_ms,
+        )
         link = self._link = _Link(self, exchange, self._clock.monotonic_ms() + self._connect_ms)
         host, port = self._address
         tls = self._security.tls

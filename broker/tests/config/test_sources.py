@@ -210,7 +210,7 @@ def test_a_variable_of_another_program_is_ignored_and_named() -> None:
     ("variable", "name"),
     [
         ("KAFKA_AUTHORIZER_CLASS_NAME", "authorizer.class.name"),
-        ("KAFKA_SASL_JAAS_CONFIG", "sasl.jaas.config"),
+        ("KAFKA_SASL_LOGIN_CLASS", "sasl.login.class"),
         ("KAFKA_DELEGATION_TOKEN_SECRET_KEY", "delegation.token.secret.key"),
         ("KAFKA_LISTENER_NAME_INTERNAL_SSL_PROVIDER", "listener.name.internal.ssl.provider"),
     ],
@@ -224,7 +224,7 @@ def test_a_variable_that_kafka_has_and_this_broker_has_not_is_refused_with_the_w
     assert "s3cret" not in text
 
 
-@pytest.mark.parametrize("name", ["ssl.keystore.passwort", "sasl.jaas.config", "listener.name.x.sasl.jaas.config", "metrics.url"])
+@pytest.mark.parametrize("name", ["ssl.keystore.passwort", "sasl.jaas.konfig", "listener.name.x.sasl.jaas.konfig", "metrics.url"])
 def test_no_password_of_a_file_or_an_override_is_shown(name: str) -> None:
     value = "https://board:s3cret@host" if name == "metrics.url" else "s3cret"
     for sources in ((f"node.id=1\n{name}={value}", []), (None, [f"{name}={value}"]), (None, [f"{name} {value}"])):

@@ -12,8 +12,6 @@ from tinykraft_wire.protocol.messages.metadata_records import (
     QuotaEntity,
     RemoveAccessControlEntryRecord,
     RemoveDelegationTokenRecord,
-    RemoveUserScramCredentialRecord,
-    UserScramCredentialRecord,
 )
 
 ONE, OTHER = uuid.UUID(int=1), uuid.UUID(int=2)
@@ -28,15 +26,10 @@ def quota(key: str, value: float = 1.0, *, remove: bool = False, turned: bool = 
     ("removed", "stays", "removal"),
     [
         (quota("producer_byte_rate"), quota("consumer_byte_rate"), quota("producer_byte_rate", remove=True, turned=True)),
-        (
-            UserScramCredentialRecord(name="minji", mechanism=1),
-            UserScramCredentialRecord(name="minji", mechanism=2),
-            RemoveUserScramCredentialRecord(name="minji", mechanism=1),
-        ),
         (AccessControlEntryRecord(id=ONE), AccessControlEntryRecord(id=OTHER), RemoveAccessControlEntryRecord(id=ONE)),
         (DelegationTokenRecord(token_id="a"), DelegationTokenRecord(token_id="b"), RemoveDelegationTokenRecord(token_id="a")),
     ],
-    ids=["quota", "SCRAM", "ACL", "token"],
+    ids=["quota", "ACL", "token"],
 )
 def test_a_removal_takes_what_it_names(removed: Record, stays: Record, removal: Record) -> None:
     image = MetadataImage().apply([removed, stays], 1)

@@ -163,8 +163,8 @@ WHOLE: list[Record] = [
     ),
     ConfigRecord(resource_type=TOPIC_RESOURCE, resource_name="t", name="retention.ms", value="1"),
     ProducerIdsRecord(broker_id=-1, next_producer_id=2000),
-    ClientQuotaRecord(entity=[QuotaEntity(entity_type="user", entity_name="minji")], key="consumer_byte_rate", value=1.5),
     UserScramCredentialRecord(name="minji", mechanism=1, salt=b"s", stored_key=b"k", server_key=b"v", iterations=4096),
+    ClientQuotaRecord(entity=[QuotaEntity(entity_type="user", entity_name="minji")], key="consumer_byte_rate", value=1.5),
     AccessControlEntryRecord(
         id=ID,
         resource_type=2,

@@ -4,19 +4,25 @@ import argparse
 import asyncio
 import sys
 
+from tinykraft_wire.protocol.errors import KafkaError
+
 from tinykraft.cli.failures import UsageError
 from tinykraft.cli.feature_options import first_levels
+from tinykraft.cli.scram_options import EXAMPLE, parse_add_scram
 from tinykraft.cli.start import load_config
 from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.real import RealClock
 from tinykraft.config import ConfigError
+from tinykraft.controller.scram import SCRAM_SINCE, record_of
 from tinykraft.log.log_manager import LogManager
 from tinykraft.log.properties import DirectoryError
+from tinykraft.metadata.records import METADATA_VERSION_FEATURE
+from tinykraft.metadata.releases import RELEASES
 from tinykraft.node.identity import format_directory
 from tinykraft.storage.real import RealStorage
 
 
-def main(argv: list[str]) -> int:
+def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="tinykraft format", description=__doc__)
     parser.add_argument("-t", "--cluster-id", required=True, help="any text, such as an id from `tinykraft random-uuid`")
     parser.add_argument("-c", "--config", help="server.properties")
@@ -33,12 +39,27 @@ def main(argv: list[str]) -> int:
         "-r", "--release-version", help="a new cluster begins with the feature levels of this release, such as 4.1"
     )
     parser.add_argument("-f", "--feature", action="append", default=[], metavar="NAME=LEVEL", help="and with this level")
-    options = parser.parse_args(argv)
+    parser.add_argument(
+        "-S",
+        "--add-scram",
+        action="append",
+        default=[],
+        metavar="USER",
+        help=f"a first user, as '{EXAMPLE}'; give it to every node",
+    )
+    return parser
+
+
+def main(argv: list[str]) -> int:
+    options = _parser().parse_args(argv)
     loop = asyncio.new_event_loop()
     storage = RealStorage(loop.call_soon_threadsafe)
     try:
         chosen = options.release_version is not None or options.feature
         levels = first_levels(options.release_version, options.feature) if chosen else None
+        users = [record_of(parse_add_scram(option)) for option in options.add_scram]
+        if users and levels is not None and levels[METADATA_VERSION_FEATURE] < SCRAM_SINCE:
+            raise UsageError(f"--add-scram needs {METADATA_VERSION_FEATURE} {RELEASES[SCRAM_SINCE]} or later")
         config = load_config(options.config, options.override)
         for line in config.doubtful_paths():
             print(f"tinykraft format: warning: {line}", file=sys.stderr)
@@ -48,10 +69,10 @@ def main(argv: list[str]) -> int:
             if logs.meta is not None and options.ignore_formatted:
                 print(f"{config.log_directory} is already formatted for cluster {logs.meta.cluster_id}")
                 return 0
-            format_directory(logs, storage, options.cluster_id, config.node_id, Randomness(), levels=levels)
+            format_directory(logs, storage, options.cluster_id, config.node_id, Randomness(), levels=levels, users=users)
         finally:
             logs.release()
-    except (ConfigError, DirectoryError, OSError, UsageError) as error:
+    except (ConfigError, DirectoryError, KafkaError, OSError, UsageError) as error:
         print(f"tinykraft format: {error}", file=sys.stderr)
         return 1
     finally:

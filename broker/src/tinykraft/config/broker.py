@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache, partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from tinykraft.config.definitions import BROKER_SETTINGS, BY_NAME, TOPIC_ONLY, TOPIC_SETTINGS, find, parse_topic
 from tinykraft.config.later import DYNAMIC_TUNING, TUNING, can_do_without, is_ignored_by_kafka
@@ -15,6 +15,9 @@ from tinykraft.config.listeners import PROTOCOL_MAP, find_override, is_override_
 from tinykraft.config.security import SecurityProtocol
 from tinykraft.config.setting import ConfigError, Setting, shown
 from tinykraft.config.sources import BOOTSTRAP_SERVERS, SHIPPED
+
+if TYPE_CHECKING:
+    from tinykraft_wire.client.jaas import LoginModule
 
 log = logging.getLogger("tinykraft.config")
 WARNINGS_MAX = 1000
@@ -103,6 +106,8 @@ class BrokerConfig:
         # Without roles it is the file of a broker under ZooKeeper, which must not become a cluster of its own.
         self._ignored = sorted(filter(is_ignored_by_kafka, settings)) if "process.roles" in settings else []
         self.given: dict[str, Any] = {}
+        # Of the JAAS file, if the command line has read one.
+        self.jaas_sections: Mapping[str, list[LoginModule]] = {}
         for name, text in settings.items():
             if name not in self._done_without and name not in self._ignored:
                 setting = _find(name, text)
@@ -183,6 +188,10 @@ class BrokerConfig:
                 return self._values[key]
         return self._values[name]
 
+    @property
+    def sasl_listener_names(self) -> list[str]:
+        return [name for name, protocol in self._protocols.items() if protocol.uses_sasl]
+
     def security_protocol(self, listener: str) -> SecurityProtocol:
         return self._protocols[listener]
 
@@ -231,9 +240,6 @@ class BrokerConfig:
                 raise ConfigError(f"advertised.listeners={text} is not allowed: it takes an address that clients can reach")
 
     def _check_protocols(self) -> None:
-        for listener, protocol in self._protocols.items():
-            if protocol.uses_sasl:
-                raise ConfigError(f"{PROTOCOL_MAP}={listener}:{protocol} is not supported yet")
         name, names = self.inter_broker_listener_name, [endpoint.name for endpoint in self.broker_listeners]
         if name not in names and set(self._protocols.values()) != {PLAINTEXT}:
             raise ConfigError(f"inter.broker.listener.name={name} is not allowed: it takes one of {', '.join(names)}")

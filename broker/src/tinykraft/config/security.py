@@ -81,4 +81,66 @@ TLS_SETTINGS = (
     Setting("ssl.allow.dn.changes", "boolean", False, "Whether a renewed certificate may have another subject."),
     Setting("ssl.allow.san.changes", "boolean", False, "Whether a renewed certificate may name fewer hosts."),
 )
-SECURITY_SETTINGS = (*TLS_SETTINGS,)
+
+
+def _of_mechanism(name: str, kind: str, default: Any, doc: str, **bounds: Any) -> Setting:
+    return Setting(name, kind, default, doc, per_listener=True, per_mechanism=True, **bounds)
+
+
+_KAFKA = "org.apache.kafka.common.security"
+_OAUTH_PACKAGES = (f"{_KAFKA}.oauthbearer", f"{_KAFKA}.oauthbearer.secured")
+# With these a node gets its own access token.
+OAUTH_CLIENT_SETTINGS = (
+    _of_mechanism("sasl.oauthbearer.token.endpoint.url", "string", "", "Where this node gets its own access token."),
+    _of_mechanism("sasl.oauthbearer.client.credentials.client.id", "string", "", "Its client id there."),
+    _of_mechanism("sasl.oauthbearer.client.credentials.client.secret", "password", NO_PASSWORD, "Its secret there."),
+    _of_mechanism("sasl.oauthbearer.scope", "string", "", "The scope that it asks for."),
+)
+SASL_SETTINGS = (
+    Setting(
+        "sasl.enabled.mechanisms", "list", ("GSSAPI",), "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER.", per_listener=True
+    ),
+    _of_mechanism("sasl.jaas.config", "password", NO_PASSWORD, "The users of PLAIN, and this node's own login."),
+    Setting("sasl.mechanism.inter.broker.protocol", "string", "GSSAPI", "The mechanism with which brokers log in at each other."),
+    Setting("sasl.mechanism.controller.protocol", "string", "GSSAPI", "The mechanism with which nodes log in at controllers."),
+    Setting("sasl.server.max.receive.size", "int", 524288, "The largest request before a login.", low=0, per_listener=True),
+    Setting("connection.failed.authentication.delay.ms", "int", 100, "How long a failed login waits for its answer.", low=0),
+    _of_mechanism("connections.max.reauth.ms", "long", 0, "After this long a client must log in again; 0: never.", low=0),
+    _of_mechanism(
+        "sasl.server.callback.handler.class",
+        "string",
+        "",
+        "Only Kafka's own classes, which are built in.",
+        choices=(
+            "",
+            f"{_KAFKA}.plain.internals.PlainServerCallbackHandler",
+            f"{_KAFKA}.scram.internals.ScramServerCallbackHandler",
+            *(f"{package}.OAuthBearerValidatorCallbackHandler" for package in _OAUTH_PACKAGES),
+        ),
+    ),
+    _of_mechanism(
+        "sasl.login.callback.handler.class",
+        "string",
+        "",
+        "Only Kafka's own class, which is built in.",
+        choices=("", *(f"{package}.OAuthBearerLoginCallbackHandler" for package in _OAUTH_PACKAGES)),
+    ),
+    _of_mechanism("sasl.oauthbearer.jwks.endpoint.url", "string", "", "The keys that sign access tokens: an https or file URL."),
+    _of_mechanism("sasl.oauthbearer.jwks.endpoint.refresh.ms", "long", 3_600_000, "Older keys are read again.", low=0),
+    _of_mechanism("sasl.oauthbearer.expected.audience", "list", (), "A token must name one of these audiences."),
+    _of_mechanism("sasl.oauthbearer.expected.issuer", "string", "", "A token must name this issuer."),
+    _of_mechanism("sasl.oauthbearer.clock.skew.seconds", "int", 30, "How far the provider's clock may differ.", low=0),
+    _of_mechanism("sasl.oauthbearer.sub.claim.name", "string", "sub", "The claim that names the user."),
+    _of_mechanism(
+        "sasl.oauthbearer.scope.claim.name",
+        "string",
+        "scope",
+        "The claim that has the scope.",
+        without_effect="only ACLs say what a user may do",
+    ),
+    *OAUTH_CLIENT_SETTINGS,
+)
+SECURITY_SETTINGS = (
+    *TLS_SETTINGS,
+    *SASL_SETTINGS,
+)

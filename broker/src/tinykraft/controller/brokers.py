@@ -49,8 +49,10 @@ RESERVED_DIRECTORIES = 100
 FENCE, UNFENCE, IN_CONTROLLED_SHUTDOWN = 1, -1, 1
 
 
-def activation_records(image: MetadataImage, config: BrokerConfig, levels: Mapping[str, int] = NEWEST_LEVELS) -> list[Record]:
-    """What an empty metadata log begins with: the feature `levels`, and one min.insync.replicas for all (KIP-966).
+def activation_records(
+    image: MetadataImage, config: BrokerConfig, levels: Mapping[str, int] = NEWEST_LEVELS, users: Sequence[Record] = ()
+) -> list[Record]:
+    """What an empty log begins with: feature `levels`, first `users`, and one min.insync.replicas for all (KIP-966).
 
     A transaction in which another controller of Apache Kafka was cut off is aborted before (KIP-868).
     Source: ``ActivationRecordsGenerator``.
@@ -60,7 +62,7 @@ def activation_records(image: MetadataImage, config: BrokerConfig, levels: Mappi
         records.append(AbortTransactionRecord(reason="the controller was replaced"))
         image = image.before_transaction
     if not image.features:
-        records += level_records(levels)
+        records += [*level_records(levels), *users]
     if ELR_FEATURE in (image.features or levels):
         records += one_minimum(image, config)
     return records

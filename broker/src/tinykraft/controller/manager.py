@@ -17,6 +17,7 @@ from tinykraft_wire.protocol.message import Record, Request, Response
 from tinykraft_wire.protocol.messages.allocate_producer_ids import AllocateProducerIdsRequest, AllocateProducerIdsResponse
 from tinykraft_wire.protocol.messages.alter_configs import AlterConfigsRequest
 from tinykraft_wire.protocol.messages.alter_partition import AlterPartitionRequest, AlterPartitionResponse
+from tinykraft_wire.protocol.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest
 from tinykraft_wire.protocol.messages.assign_replicas_to_dirs import AssignReplicasToDirsRequest, AssignReplicasToDirsResponse
 from tinykraft_wire.protocol.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
 from tinykraft_wire.protocol.messages.broker_registration import BrokerRegistrationRequest, BrokerRegistrationResponse
@@ -35,7 +36,7 @@ from tinykraft_wire.protocol.messages.update_features import UpdateFeaturesReque
 from tinykraft.clock.port import Clock, Timer
 from tinykraft.clock.randomness import Randomness
 from tinykraft.config import BrokerConfig
-from tinykraft.controller import brokers, configs, directories, elections, features, isr, leaders, topics
+from tinykraft.controller import brokers, configs, directories, elections, features, isr, leaders, scram, topics
 from tinykraft.controller.context import DecisionContext, Wait
 from tinykraft.controller.sessions import BrokerSession, BrokerSessions
 from tinykraft.core import Result
@@ -68,6 +69,7 @@ DECISIONS: dict[type[Request], tuple[Decide, Refuse]] = {
     AlterConfigsRequest: (configs.replace_configs, configs.refuse_replace),
     ElectLeadersRequest: (leaders.elect_leaders, leaders.refuse_elections),
     UpdateFeaturesRequest: (features.update_features, features.refuse_update),
+    AlterUserScramCredentialsRequest: (scram.alter_credentials, scram.refuse_alter),
     ControllerRegistrationRequest: (brokers.register_controller, _refusing(ControllerRegistrationResponse)),
     UnregisterBrokerRequest: (brokers.unregister, _refusing(UnregisterBrokerResponse)),
     AlterPartitionRequest: (isr.alter_partition, _refusing(AlterPartitionResponse)),
@@ -97,7 +99,7 @@ def is_undecided(response: Response) -> bool:
 class ControllerManager:
     """See the module. It listens to the Raft driver. `on_active` is called when this controller begins to decide.
 
-    `first_levels`: the feature levels that it gives to an empty metadata log.
+    `first_levels`: the feature levels, and `first_users`: the SCRAM credentials that it gives to an empty metadata log.
     """
 
     def __init__(
@@ -110,6 +112,7 @@ class ControllerManager:
         *,
         on_active: Callable[[], None],
         first_levels: Mapping[str, int] = NEWEST_LEVELS,
+        first_users: Sequence[Record] = (),
     ) -> None:
         self._config = config
         self._cluster_id = cluster_id
@@ -118,6 +121,7 @@ class ControllerManager:
         self._driver = driver
         self._on_active = on_active
         self._first_levels = first_levels
+        self._first_users = first_users
         self._committed = MetadataImage()
         self._image = self._committed
         self._sessions = BrokerSessions(config.broker_session_timeout_ms)
@@ -150,7 +154,7 @@ class ControllerManager:
     def _activate(self, epoch: int) -> None:
         """Nothing is decided before that is agreed on which everybody must know; a full disk makes it wait."""
         self._image = self._committed
-        if not self._append_own(brokers.activation_records(self._image, self._config, self._first_levels)):
+        if not self._append_own(brokers.activation_records(self._image, self._config, self._first_levels, self._first_users)):
             again = self._clock.monotonic_ms() + ACTIVATE_AGAIN_MS
             self._timers["activate"] = self._clock.call_at(again, lambda: self._activate(epoch))
             return

@@ -114,6 +114,8 @@ class MetadataImage:
     configs: Mapping[ResourceKey, Mapping[str, str]] = field(default_factory=dict)
     features: Mapping[str, int] = field(default_factory=dict)
     next_producer_id: int = 0
+    # By user and the code of the mechanism.
+    scram: Mapping[tuple[str, int], records.UserScramCredentialRecord] = field(default_factory=dict)
     kept: Mapping[Key, Record] = field(default_factory=dict)
     # While a transaction of the controller lasts: what holds again if it is aborted (KIP-868).
     before_transaction: "MetadataImage | None" = None
@@ -318,6 +320,12 @@ class _Builder:
             self.features[record.name] = record.feature_level
         else:
             self.features.pop(record.name, None)
+
+    def _UserScramCredentialRecord(self, record: records.UserScramCredentialRecord, offset: int) -> None:
+        self._part("scram")[record.name, record.mechanism] = record
+
+    def _RemoveUserScramCredentialRecord(self, record: records.RemoveUserScramCredentialRecord, offset: int) -> None:
+        self._part("scram").pop((record.name, record.mechanism), None)
 
     def _BeginTransactionRecord(self, record: records.BeginTransactionRecord, offset: int) -> None:
         before = self.build(offset)

@@ -1,4 +1,4 @@
-"""Metadata that this broker stores but does not use: quotas, SCRAM credentials, ACLs, delegation tokens.
+"""Metadata that this broker stores but does not use: quotas, ACLs, delegation tokens.
 
 It is kept for the Apache Kafka nodes that the cluster has, had or will have.
 """
@@ -12,14 +12,12 @@ from tinykraft_wire.protocol.messages import metadata_records as records
 Key = tuple[Any, ...]
 FIELDS: dict[type[Record], tuple[str, ...]] = {
     records.ClientQuotaRecord: ("entity", "key"),
-    records.UserScramCredentialRecord: ("name", "mechanism"),
     records.AccessControlEntryRecord: ("id",),
     records.DelegationTokenRecord: ("token_id",),
     records.ZkMigrationStateRecord: (),
 }
 # These have the same fields as what they remove. A quota is removed by one of its own type.
 REMOVALS: dict[type[Record], type[Record]] = {
-    records.RemoveUserScramCredentialRecord: records.UserScramCredentialRecord,
     records.RemoveAccessControlEntryRecord: records.AccessControlEntryRecord,
     records.RemoveDelegationTokenRecord: records.DelegationTokenRecord,
 }

@@ -45,6 +45,7 @@ def image_records(image: MetadataImage) -> Iterator[Record]:
             yield ConfigRecord(resource_type=resource_type, resource_name=resource_name, name=name, value=value)
     if image.next_producer_id:
         yield ProducerIdsRecord(broker_id=NO_BROKER, next_producer_id=image.next_producer_id)
+    yield from image.scram.values()
     yield from image.kept.values()
 
 

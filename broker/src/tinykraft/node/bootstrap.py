@@ -1,14 +1,15 @@
-"""`bootstrap.checkpoint`: the feature levels that were chosen when a log directory was formatted.
+"""`bootstrap.checkpoint`: the feature levels and SCRAM users that were chosen when a log directory was formatted.
 
 They count only when this node is the first controller of its cluster. The file has the format of a metadata snapshot, and
 `kafka-storage.sh format` writes it too. Source: ``BootstrapDirectory``.
 """
 
 import logging
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from tinykraft_wire.protocol.codec import MalformedMessage
-from tinykraft_wire.protocol.messages.metadata_records import FeatureLevelRecord
+from tinykraft_wire.protocol.message import Record
+from tinykraft_wire.protocol.messages.metadata_records import FeatureLevelRecord, UserScramCredentialRecord
 
 from tinykraft.controller.features import level_records
 from tinykraft.log.properties import DirectoryError
@@ -22,12 +23,12 @@ log = logging.getLogger("tinykraft.node")
 FILE = "bootstrap.checkpoint"
 
 
-def write_bootstrap(storage: Storage, directory: str, levels: Mapping[str, int]) -> None:
+def write_bootstrap(storage: Storage, directory: str, levels: Mapping[str, int], users: Sequence[Record] = ()) -> None:
     """Durably, into a directory that is about to be formatted."""
     file = storage.open(f"{directory}/{FILE}")
     try:
         writer = SnapshotWriter(file, EpochEnd(0, 0), 0, 0)
-        writer.append([encode_record(record) for record in level_records(levels)])
+        writer.append([encode_record(record) for record in [*level_records(levels), *users]])
         writer.finish()
         file.fsync()
     finally:
@@ -39,12 +40,22 @@ def read_bootstrap(storage: Storage, directory: str) -> Mapping[str, int]:
     path = f"{directory}/{FILE}"
     if not storage.exists(path):
         return NEWEST_LEVELS
-    try:
-        records = [decode_record(value) for values in read_values(storage, path) for value in values]
-    except (DirectoryError, MalformedMessage):
-        records = []
-    levels = {one.name: one.feature_level for one in records if isinstance(one, FeatureLevelRecord)}
+    levels = {one.name: one.feature_level for one in _records(storage, path) if isinstance(one, FeatureLevelRecord)}
     if not levels.get(METADATA_VERSION_FEATURE):
-        log.warning("%s is damaged; it matters only to a new cluster, which begins with the newest feature levels", path)
+        log.warning("%s is damaged; it matters only to a new cluster, which begins with the newest levels, and no user", path)
         return NEWEST_LEVELS
     return within_support(levels)
+
+
+def read_first_users(storage: Storage, directory: str) -> list[Record]:
+    """The SCRAM credentials of the file."""
+    path = f"{directory}/{FILE}"
+    return [one for one in _records(storage, path) if isinstance(one, UserScramCredentialRecord)] if storage.exists(path) else []
+
+
+def _records(storage: Storage, path: str) -> list[Record]:
+    """None of a damaged file."""
+    try:
+        return [decode_record(value) for values in read_values(storage, path) for value in values]
+    except (DirectoryError, MalformedMessage):
+        return []

@@ -29,7 +29,7 @@ from tinykraft.metadata.publisher import MetadataPublisher
 from tinykraft.metadata.snapshot import image_batches
 from tinykraft.metadata.topic_names import CLUSTER_METADATA, CONSUMER_OFFSETS, INTERNAL
 from tinykraft.network.port import Network
-from tinykraft.node.bootstrap import read_bootstrap
+from tinykraft.node.bootstrap import read_bootstrap, read_first_users
 from tinykraft.node.controller_channel import ControllerChannel
 from tinykraft.node.coordinator_log import NodeCoordinatorLog, offsets_topic, transaction_topic
 from tinykraft.node.disk_watch import DiskWatch
@@ -40,7 +40,7 @@ from tinykraft.node.lifecycle import Lifecycle, Phase
 from tinykraft.node.metadata_log import METADATA_TOPIC_ID, MetadataLogConfig
 from tinykraft.node.origin import check_origin
 from tinykraft.node.registration import ControllerRegistration, controller_registration_request, registration_request
-from tinykraft.node.security import link_security, tls_listeners
+from tinykraft.node.security import link_security, sasl_listeners, tls_listeners
 from tinykraft.node.upkeep import Upkeep
 from tinykraft.peers import Peers
 from tinykraft.raft.driver import RaftDriver
@@ -98,8 +98,9 @@ class Broker:
         self.metadata = MetadataPublisher()
         self._slices = Slices(self.world.clock)
         self._tls = tls_listeners(self.config, self._slices, self.world.storage)
-        self._to_brokers = link_security(self.config.inter_broker_listener_name, self._tls)
-        self._to_controllers = link_security(self.config.quorum_listener_name, self._tls)
+        self._sasl = sasl_listeners(self.config, self.world.clock, self.world.randomness, lambda: self.metadata.image)
+        self._to_brokers = link_security(self.config.inter_broker_listener_name, self._tls, self.config, self.world.randomness)
+        self._to_controllers = link_security(self.config.quorum_listener_name, self._tls, self.config, self.world.randomness)
         self.peers = Peers(
             self.config,
             self.world.network,
@@ -162,6 +163,7 @@ class Broker:
             self.driver,
             on_active=self._controller_active,
             first_levels=read_bootstrap(world.storage, config.log_directory),
+            first_users=read_first_users(world.storage, config.log_directory),
         )
         self.channel = ControllerChannel(
             world.network,
@@ -232,7 +234,7 @@ class Broker:
         )
         self.metadata.subscribe(self.services.lately_fenced.follow)
         self._make_transactions(replicas)
-        self.acceptor = Acceptor(config, world.clock, world.network, self.services, tls=self._tls)
+        self.acceptor = Acceptor(config, world.clock, world.network, self.services, tls=self._tls, sasl=self._sasl)
         self._make_upkeep(replicas)
 
     def _make_transactions(self, replicas: ReplicaManager) -> None:

@@ -19,12 +19,20 @@ from tinykraft.transaction.coordinator import TransactionCoordinator
 
 # A transaction is late when it is silent for this much longer than transaction.max.timeout.ms.
 LATE_TRANSACTION_BUFFER_MS = 5 * 60_000
+LOGIN_EVENTS = {
+    "successful_authentication": "Logins.",
+    "failed_authentication": "Connections that were closed without a login.",
+    "successful_reauthentication": "Sessions that were renewed.",
+    "failed_reauthentication": "Renewals that failed.",
+    "expired_connections_killed": "Connections that were closed for a request after the end of their session.",
+}
 
 
 def page_of(broker: Broker, loop_delay: Summary, started_ms: int) -> Page:
     """All figures. `loop_delay`: see `node.monitor`; `started_ms`: when the process began, by its wall clock."""
     page = Page()
     _requests(page, broker.acceptor)
+    _logins(page, broker.acceptor)
     _traffic(page, broker.services.replicas)
     others = broker.metadata.image.brokers.keys() - {broker.config.node_id}
     _partitions(page, broker.services.replicas, sorted(others), broker.world.clock.monotonic_ms())
@@ -58,6 +66,14 @@ def _requests(page: Page, acceptor: Acceptor) -> None:
     name, budget = "kafka_network_socketserver_memorypool", acceptor.budget
     page.gauge(f"{name}used", "Memory of large requests that are arriving or waiting.", budget.used_bytes)
     page.gauge(f"{name}available", "What is left of queued.max.request.bytes.", max(0, budget.limit_bytes - budget.used_bytes))
+
+
+def _logins(page: Page, acceptor: Acceptor) -> None:
+    """By SASL listener."""
+    name = "kafka_server_socket_server_metrics"
+    for event, meaning in LOGIN_EVENTS.items():
+        counts = {listener: sasl.counts[event] for listener, sasl in acceptor.sasl.items()}
+        page.counter(f"{name}_{event}_total", meaning, counts, "listener")
 
 
 def _traffic(page: Page, replicas: ReplicaManager) -> None:

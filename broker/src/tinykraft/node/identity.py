@@ -5,13 +5,15 @@ Source: ``StorageTool``, ``MetaPropertiesEnsemble``.
 
 import logging
 import uuid
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
+from tinykraft_wire.protocol.message import Record
 from tinykraft_wire.protocol.types import uuid_to_base64
 
 from tinykraft.clock.randomness import Randomness
 from tinykraft.log.log_manager import LogManager
 from tinykraft.log.properties import DirectoryError, MetaProperties
+from tinykraft.metadata.features import NEWEST_LEVELS
 from tinykraft.node.bootstrap import write_bootstrap
 from tinykraft.storage.port import Storage
 
@@ -39,8 +41,9 @@ def format_directory(
     randomness: Randomness,
     *,
     levels: Mapping[str, int] | None = None,
+    users: Sequence[Record] = (),
 ) -> MetaProperties:
-    """Write the identity of an empty directory, and the feature `levels` if chosen. DirectoryError when it is not empty."""
+    """Write the identity of a directory, and the feature `levels` and `users` if chosen. DirectoryError when it is not empty."""
     if logs.meta is not None:
         raise DirectoryError(f"{logs.directory} is already formatted for cluster {logs.meta.cluster_id}")
     found = [name for name in storage.list_directory(logs.directory) if name not in HARMLESS]
@@ -49,8 +52,8 @@ def format_directory(
             f"{logs.directory} has no {MetaProperties.FILE} and is not empty (it holds {found[0]}); choose an empty directory"
         )
     meta = MetaProperties(check_cluster_id(cluster_id), node_id, randomness.uuid4())
-    if levels is not None:
-        write_bootstrap(storage, logs.directory, levels)
+    if levels is not None or users:
+        write_bootstrap(storage, logs.directory, levels or NEWEST_LEVELS, users)
     logs.format(meta)
     return meta
 

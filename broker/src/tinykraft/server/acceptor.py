@@ -21,6 +21,7 @@ from tinykraft.server.request_budget import Budget
 from tinykraft.server.services import BrokerServices
 
 if TYPE_CHECKING:
+    from tinykraft.server.authentication import SaslListener
     from tinykraft.server.tls_listener import TlsListener
 
 log = logging.getLogger("tinykraft.connection")
@@ -32,7 +33,7 @@ CLOSING_LINES_PER_SWEEP = 10
 
 
 class Acceptor:
-    """See the module. `tls`: by name, for each listener whose security protocol has it."""
+    """See the module. `tls`, `sasl`: by name, for each listener whose security protocol has it."""
 
     def __init__(
         self,
@@ -42,8 +43,10 @@ class Acceptor:
         services: BrokerServices,
         *,
         tls: "Mapping[str, TlsListener] | None" = None,
+        sasl: "Mapping[str, SaslListener] | None" = None,
     ) -> None:
         self._tls = tls or {}
+        self.sasl = sasl or {}
         self.config = config
         self.clock = clock
         self.services = services
@@ -72,7 +75,8 @@ class Acceptor:
         self.clock.call_at(self.clock.monotonic_ms() + SWEEP_MS, self._sweep)
 
     def _protocol(self, name: str) -> asyncio.BufferedProtocol:
-        connection = Connection(self, name, self._kind(name))
+        sasl = self.sasl[name] if self.config.security_protocol(name).uses_sasl else None
+        connection = Connection(self, name, self._kind(name), sasl)
         return self._tls[name].accepted(connection) if self.config.security_protocol(name).uses_tls else connection
 
     def _kind(self, name: str) -> str:

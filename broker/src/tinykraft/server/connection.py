@@ -12,7 +12,7 @@ from collections import deque
 from collections.abc import Iterator
 from functools import partial
 from types import GeneratorType
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from tinykraft_wire.protocol.api_keys import ApiKey
 from tinykraft_wire.protocol.codec import MalformedMessage
@@ -27,7 +27,7 @@ from tinykraft.config import BrokerConfig
 from tinykraft.log.file_slice import FileSlice
 from tinykraft.metrics import RequestFigures
 from tinykraft.network.port import Network
-from tinykraft.principal import ANONYMOUS
+from tinykraft.principal import ANONYMOUS, Principal
 from tinykraft.server import frames, requests
 from tinykraft.server.api_table import NODES
 from tinykraft.server.frames import FrameReader
@@ -37,6 +37,9 @@ from tinykraft.server.requests import FETCH_FOLLOWER, read_request
 from tinykraft.server.responses import LONG_ARRAY_MIN, ResponseQueue, Slot, framed, framed_in_steps
 from tinykraft.server.services import NO_RESPONSE, BrokerServices, CloseConnection, Reply, RequestContext, Waiting, closing_reason
 from tinykraft.server.transfer import Transfer
+
+if TYPE_CHECKING:
+    from tinykraft.server.authentication import SaslListener, Session
 
 log = logging.getLogger("tinykraft.connection")
 # Close the connection of a client that has not read its responses for this long, or has not finished a frame. A response with
@@ -68,7 +71,7 @@ class Server(Protocol):
 class Connection(asyncio.BufferedProtocol):
     """See the module."""
 
-    def __init__(self, acceptor: Server, listener_name: str, listener_kind: str) -> None:
+    def __init__(self, acceptor: Server, listener_name: str, listener_kind: str, sasl: "SaslListener | None" = None) -> None:
         self._acceptor = acceptor
         self.listener_name = listener_name
         self._listener_kind = listener_kind
@@ -89,6 +92,10 @@ class Connection(asyncio.BufferedProtocol):
         self._in_steps = False
         self._steps_share: Share | None = None
         self._running = False
+        # On a SASL listener: the login, and whether one of its frames waits for the answer. Nothing is run or read meanwhile.
+        self._sasl = sasl
+        self._session: Session | None = None
+        self._in_login = False
         # Since the others last had their turn.
         self._requests_run = self._busy_ms = 0
         self._gives_way = False
@@ -107,6 +114,10 @@ class Connection(asyncio.BufferedProtocol):
         self._transport = transport  # type: ignore[assignment]
         peer = transport.get_extra_info("peername")
         self.client_host = str(peer[0]) if peer else "?"
+        if self._sasl is not None:
+            self._session = self._sasl.session(self, self._acceptor.services)
+            bytes_max = self._acceptor.config.listener_value(self.listener_name, "sasl.server.max.receive.size")
+            self._frames.limits = frames.before_login(bytes_max, self._sasl.budget)
         self._acceptor.opened(self)
 
     def connection_lost(self, exc: Exception | None) -> None:
@@ -177,6 +188,7 @@ class Connection(asyncio.BufferedProtocol):
             or self._write_paused
             or self.transfer
             or self._in_steps
+            or self._in_login
             or self._gives_way
             or len(self._slots) >= self._acceptor.config.queued_max_requests
         ):
@@ -218,6 +230,10 @@ class Connection(asyncio.BufferedProtocol):
         self._advance()
 
     def _run(self, frame: Buffer, arrived_ms: int, queued_ms: int) -> None:
+        if self._session is not None and self._session.takes(frame):
+            self._session.take(bytes(frame))
+            self._throttle()
+            return
         api, version, client_id, request, counted_as, response_header, response_version = read_request(
             frame, self.listener_name, self._listener_kind
         )
@@ -284,6 +300,21 @@ class Connection(asyncio.BufferedProtocol):
             context.respond(reply)
         elif slot.parts is None:
             slot.context = context
+
+    # The login's side (`authentication`).
+
+    def hold(self) -> None:
+        self._in_login = True
+
+    def reply(self, parts: list[Buffer]) -> None:
+        self._in_login = False
+        if self._transport is not None and not self._transport.is_closing():
+            self._transport.writelines(parts)  # type: ignore[arg-type]
+        self._advance()
+
+    def logged_in(self, principal: Principal) -> None:
+        self.principal = principal
+        self._frames.limits = self._frames.usual_limits
 
     # Answers.
 
@@ -366,7 +397,7 @@ class Connection(asyncio.BufferedProtocol):
     def is_held(self) -> bool:
         """Whether reading is paused."""
         share = self._frames.share
-        return bool(self._waiting or self._write_paused or self._in_steps or (share and share.is_waiting))
+        return bool(self._waiting or self._write_paused or self._in_steps or self._in_login or (share and share.is_waiting))
 
     @property
     def frame_since_ms(self) -> int | None:
@@ -393,21 +424,30 @@ class Connection(asyncio.BufferedProtocol):
         return not self.is_held and self._frames.is_slow(now_ms)
 
     def _release(self) -> None:
-        """Drop all received frames that have not run."""
+        """Drop all received frames that have not run, and a login that is under way."""
+        if self._session is not None:
+            self._session.close()
         shares = [share for _, share, _ in self._waiting if share is not None]
         self._waiting.clear()
         self._frames.close()
         for share in shares:
             share.give_back()
 
-    def abort(self, reason: str, *, once: bool = False) -> None:
-        """Close the connection at once and log why; with `once`, not again for a client that keeps trying."""
+    def abort(self, reason: str, *, once: bool = False, last_words: list[Buffer] | None = None) -> None:
+        """Close the connection at once and log why; with `once`, not again for a client that keeps trying.
+
+        `last_words`: a small response, which is sent first, unless the client has stopped reading.
+        """
         self._acceptor.log_closing(self.client_host, self.listener_name, reason, once=once)
         self._end_transfer()
         self._release()
         self._acceptor.closed(self)
         if self._transport is not None:
-            self._transport.abort()
+            if last_words and not self._transport.is_closing() and not self._transport.get_write_buffer_size():
+                self._transport.writelines(last_words)  # type: ignore[arg-type]
+                self._transport.close()
+            else:
+                self._transport.abort()
             self._transport = None
 
     def close(self) -> None:

@@ -7,6 +7,7 @@ frames is read. Leaves out: what a frame says (`requests`), when it runs (`conne
 
 import struct
 from collections.abc import Callable, Iterator
+from typing import NamedTuple
 
 from tinykraft_wire.protocol.codec import MalformedMessage
 from tinykraft_wire.protocol.types import Buffer
@@ -31,6 +32,23 @@ WAITING_BYTES_MIN = 256
 # The minimum rate of a large frame while others wait for its room: at this rate 1 MB arrives within `FRAME_MS`.
 SLOW_BYTES_PER_MS = 16
 SLOW_AFTER_MS = 5_000
+# What a client that has not logged in is read at once, and the first size of a buffer for its frame.
+STRANGER_BYTES = 4096
+
+
+class Limits(NamedTuple):
+    """The sizes of frames that `setting` allows, the budget for large ones, and the first size of their buffers."""
+
+    setting: str
+    bytes_min: int
+    bytes_max: int
+    budget: Budget
+    room_bytes: int
+
+
+def before_login(bytes_max: int, budget: Budget) -> Limits:
+    """A token of SASL may come without a header, and be as short as it likes."""
+    return Limits("sasl.server.max.receive.size", 0, bytes_max, budget, STRANGER_BYTES)
 
 
 class FrameReader:
@@ -38,9 +56,8 @@ class FrameReader:
 
     def __init__(self, scratch: memoryview, budget: Budget, clock: Clock, bytes_max: int, on_wait: Callable[[], None]) -> None:
         self._scratch = scratch
-        self._budget = budget
         self._clock = clock
-        self._bytes_max = bytes_max
+        self.limits = self.usual_limits = Limits("socket.request.max.bytes", FRAME_BYTES_MIN, bytes_max, budget, FRAME_ROOM_BYTES)
         self._on_wait = on_wait
         # The start of a frame whose length is not known yet.
         self._head = b""
@@ -56,8 +73,10 @@ class FrameReader:
         """Where the next bytes are to be received. Then call `fill` when there is a `partial` frame, and `cut` otherwise."""
         if self.partial is not None:
             return self.partial[self._filled :]
+        if self.limits is not self.usual_limits:
+            return self._scratch[: self.limits.room_bytes]
         # While there is no room for large frames, read only as much of one as a small frame may have.
-        return self._scratch[:SMALL_FRAME_BYTES] if self._budget.is_full else self._scratch
+        return self._scratch[:SMALL_FRAME_BYTES] if self.limits.budget.is_full else self._scratch
 
     def cut(self, nbytes: int) -> Iterator[memoryview]:
         """The complete frames in the scratch buffer, valid until the next read; the rest begins the next one.
@@ -71,11 +90,12 @@ class FrameReader:
         position, end = 0, len(data)
         while end - position >= LENGTH_BYTES:
             (length,) = LENGTH.unpack_from(data, position)
-            if not FRAME_BYTES_MIN <= length <= self._bytes_max:
+            limits = self.limits
+            if not limits.bytes_min <= length <= limits.bytes_max:
                 if length >> 16 == TLS_HANDSHAKE:
                     raise NotServed(TLS)
                 raise MalformedMessage(
-                    f"invalid request size {length}; socket.request.max.bytes allows {FRAME_BYTES_MIN} to {self._bytes_max}"
+                    f"invalid request size {length}; {limits.setting} allows {limits.bytes_min} to {limits.bytes_max}"
                 )
             start = position + LENGTH_BYTES
             if end - start < length:
@@ -103,7 +123,7 @@ class FrameReader:
         self.partial, self._frame_bytes, self._filled = part, length, len(part)
         self.since_ms = self._clock.monotonic_ms()
         if length > SMALL_FRAME_BYTES:
-            self.share = Share(self._budget, self._on_room)
+            self.share = Share(self.limits.budget, self._on_room)
         self._ask_for_room()
         if self.share is not None and self.share.is_waiting:
             self.partial = memoryview(bytes(part))
@@ -118,7 +138,7 @@ class FrameReader:
     @property
     def _room_wanted(self) -> int:
         """Twice as much as has arrived: claiming a large length costs the sender nothing."""
-        return min(self._frame_bytes, max(FRAME_ROOM_BYTES, 2 * self._filled))
+        return min(self._frame_bytes, max(self.limits.room_bytes, 2 * self._filled))
 
     def _enlarge(self) -> None:
         assert self.partial is not None
@@ -132,7 +152,7 @@ class FrameReader:
 
     def share_of_copy(self, frame: Buffer) -> Share:
         """Count a frame that is kept beyond this read."""
-        share = Share(self._budget, self._on_room)
+        share = Share(self.limits.budget, self._on_room)
         share.hold(max(len(frame), WAITING_BYTES_MIN))
         return share
 

@@ -18,7 +18,7 @@ CLIENT_ID_SHOWN = 100
 CONSUMER_GROUPS = "this broker does not support the consumer protocol of KIP-848; set group.protocol=classic"
 STREAMS_GROUPS = "this broker does not support streams groups (KIP-1071); set group.protocol=classic"
 SHARE_GROUPS = "this broker does not support share groups (KIP-932); use a consumer group"
-SASL = "this broker does not support SASL; set security.protocol=PLAINTEXT"
+SASL = "the client logs in, and this listener has no SASL; use a listener with SASL, or a security.protocol without"
 TLS = "the client speaks TLS, and this listener does not; use a listener with SSL, or a security.protocol without"
 ACLS = "this broker does not support ACLs; every client may do everything"
 QUOTAS = "this broker does not support quotas"

@@ -1,4 +1,4 @@
-"""SaslHandshake (API key 17), versions 0-1: refused, as by a PLAINTEXT listener of Kafka."""
+"""SaslHandshake (API key 17), versions 0-1, where no login is expected; `authentication` takes it where one is."""
 
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
@@ -8,5 +8,6 @@ from tinykraft.server.services import BrokerServices, RequestContext
 
 
 def handle(request: SaslHandshakeRequest, context: RequestContext, broker: BrokerServices) -> SaslHandshakeResponse:
-    broker.missing.note(context, SASL)
+    if not broker.config.security_protocol(context.listener_name).uses_sasl:
+        broker.missing.note(context, SASL)
     return SaslHandshakeResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE)

@@ -23,8 +23,9 @@ DOCUMENT_BYTES_MAX = 1 << 20
 TIMEOUT_S = 10.0
 # Kafka's sasl.login.refresh.window.factor.
 REFRESH_AT = 0.8
-# For a token whose lifetime is not known, or that comes from a file which another program renews.
-UNKNOWN_LIFETIME_S, FILE_LIFETIME_S = 60.0, 1.0
+UNKNOWN_LIFETIME_S = 60.0
+# Another program renews the token in a file.
+FILE_READ_EVERY_S = 1.0
 _TOKEN = re.compile(r"[-\w~+/.]+=*", re.ASCII)
 
 
@@ -76,7 +77,8 @@ class AccessTokens:
         return cls(url, *given)
 
     def current(self) -> str | None:
-        return self._token
+        """None when there is none, or it has expired."""
+        return self._token if time.monotonic() < self._expires_at else None
 
     @property
     def is_due(self) -> bool:
@@ -86,23 +88,25 @@ class AccessTokens:
         """Get a token if one is due. LoginFailed when it is refused; ConnectionFailed without an answer or a valid token."""
         if not self.is_due:
             return
-        began = time.monotonic()
+        began, is_file = time.monotonic(), self._url.startswith("file:")
         try:
-            token, lifetime_s = self._from_file() if self._url.startswith("file:") else self._from_endpoint()
+            token, lifetime_s = self._from_file() if is_file else self._from_endpoint()
         except OSError as error:
             text = f"cannot get an access token from {TOKEN_URL}: {error}"
             if isinstance(error, urllib.error.HTTPError) and error.code in (400, 401, 403):
                 raise LoginFailed(f"{text}; check the client id, the secret and the scope") from None
-            if began >= self._expires_at:
+            if is_file or began >= self._expires_at:
                 raise ConnectionFailed(text) from None
             self._due_at = (time.monotonic() + self._expires_at) / 2
             return
         if not _TOKEN.fullmatch(token):
             raise LoginFailed(f"what {TOKEN_URL} gives is not an access token")
-        self._token, self._due_at, self._expires_at = token, began + lifetime_s * REFRESH_AT, began + lifetime_s
+        self._token, self._expires_at = token, began + lifetime_s
+        self._due_at = began + (FILE_READ_EVERY_S if is_file else lifetime_s * REFRESH_AT)
 
     def _from_file(self) -> tuple[str, float]:
-        return read_url(self._url).decode("utf-8-sig", "replace").strip(), FILE_LIFETIME_S
+        """Whether it has expired is for the broker to say."""
+        return read_url(self._url).decode("utf-8-sig", "replace").strip(), math.inf
 
     def _from_endpoint(self) -> tuple[str, float]:
         form = {"grant_type": "client_credentials"} | ({"scope": self._scope} if self._scope else {})

@@ -17,7 +17,7 @@ FILE_PROPERTY = "java.security.auth.login.config"
 EXAMPLE = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="…" password="…";'
 _FLAGS = ("required", "requisite", "sufficient", "optional")
 _QUOTES = "\"'\u201c\u201d\u2018\u2019"
-_STRING = r'"(?:\\.|[^"\\\n])*+"' r"|'(?:\\.|[^'\\\n])*+'" "|[\u201c\u201d][^\u201d\n]*+\u201d|[\u2018\u2019][^\u2019\n]*+\u2019"
+_STRING = r'"(?:\\.|[^"\\\n])*"' r"|'(?:\\.|[^'\\\n])*'" "|[\u201c\u201d][^\u201d\n]*\u201d|[\u2018\u2019][^\u2019\n]*\u2019"
 _TOKEN = re.compile(
     rf"(?P<blank>[\s\\{BLANKS}]+|//[^\r\n]*|/\*.*?\*/)|(?P<string>{_STRING})|(?P<mark>[;={{}}])"
     rf"|(?P<word>(?!/\*)[^\s\\;={{}}{_QUOTES}{BLANKS}]+)",

@@ -91,9 +91,8 @@ def tls_for_librdkafka(properties: Mapping[str, str]) -> dict[str, str]:
         java = _without(java, "ssl.keystore.")
     stores = pem_of(java)
     texts = {"ssl.ca.pem": stores.trusted, "ssl.certificate.pem": stores.chain, "ssl.key.pem": stores.key}
+    texts["ssl.key.password"] = stores.key_password or properties.get("ssl.key.password", "")
     found |= {name: text for name, text in texts.items() if text}
-    if properties.get("ssl.key.password"):
-        found["ssl.key.password"] = properties["ssl.key.password"]
     if HOST_CHECK in properties:
         found[HOST_CHECK] = properties[HOST_CHECK].strip().lower() or "none"
     return found

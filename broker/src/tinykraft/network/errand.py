@@ -1,0 +1,40 @@
+"""A blocking job beside the loop, such as reading a URL: one run at a time, in a thread that ends with the process.
+
+The loop is never called back: it looks at `is_running`, and at what the job has stored.
+"""
+
+import logging
+import threading
+from collections.abc import Callable
+
+log = logging.getLogger("tinykraft.network")
+
+
+class Errand:
+    """See the module. A failure of the job is logged, once until it changes; its text must hold no secret."""
+
+    def __init__(self, name: str, job: Callable[[], None]) -> None:
+        self._name = name
+        self._job = job
+        self._thread: threading.Thread | None = None
+        self._failure = ""
+
+    @property
+    def is_running(self) -> bool:
+        return self._thread is not None and self._thread.is_alive()
+
+    def start(self) -> None:
+        """Unless it is running."""
+        if not self.is_running:
+            self._thread = threading.Thread(target=self._run, name=self._name, daemon=True)
+            self._thread.start()
+
+    def _run(self) -> None:
+        try:
+            self._job()
+        except Exception as error:  # noqa: BLE001 - what another server sends must not end the node
+            if str(error) != self._failure:
+                log.warning("failed to %s: %s", self._name, error)
+            self._failure = str(error)
+        else:
+            self._failure = ""

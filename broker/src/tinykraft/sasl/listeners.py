@@ -1,0 +1,178 @@
+"""From a node's settings: the mechanisms of each SASL listener, and the login with which this node asks other nodes.
+
+What is missing or not supported is a ConfigError at the start, which names the setting and no secret. The JAAS entry of a
+mechanism is `listener.name.LISTENER.MECHANISM.sasl.jaas.config`, else a section of the JAAS file, else (beyond Kafka) a
+`sasl.jaas.config` that names no mechanism. Source: ``JaasContext``, ``ChannelBuilders``.
+"""
+
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Any, NamedTuple
+
+from tinykraft_wire.client import jaas, spelling
+from tinykraft_wire.client.login import MECHANISMS, OAUTHBEARER, PLAIN, BearerLogin, PlainLogin, SaslLogin, ScramLogin
+from tinykraft_wire.client.scram import SCRAMS
+
+from tinykraft.clock.port import Clock
+from tinykraft.clock.randomness import Randomness
+from tinykraft.config import BrokerConfig, ConfigError
+from tinykraft.config.listeners import override_name
+from tinykraft.config.security import OAUTH_CLIENT_SETTINGS
+from tinykraft.config.setting import Password
+from tinykraft.metadata.image import MetadataImage
+from tinykraft.sasl.mechanisms import Mechanism, PlainMechanism, ScramMechanism
+
+JAAS_CONFIG, ENABLED = "sasl.jaas.config", "sasl.enabled.mechanisms"
+INTER_BROKER_MECHANISM, CONTROLLER_MECHANISM = "sasl.mechanism.inter.broker.protocol", "sasl.mechanism.controller.protocol"
+JWKS_URL = "sasl.oauthbearer.jwks.endpoint.url"
+SERVER_SECTION = "KafkaServer"
+MODULES = {
+    PLAIN: "org.apache.kafka.common.security.plain.PlainLoginModule",
+    **dict.fromkeys(SCRAMS, "org.apache.kafka.common.security.scram.ScramLoginModule"),
+    OAUTHBEARER: "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule",
+}
+
+
+class Offer(NamedTuple):
+    """One mechanism of a listener: what begins a login, and how long a session lasts at most; 0 has no end."""
+
+    begin: Callable[[], Mechanism]
+    session_ms: int
+
+
+def offers_of(
+    config: BrokerConfig, listener: str, clock: Clock, randomness: Randomness, image: Callable[[], MetadataImage]
+) -> dict[str, Offer]:
+    """By the name of the mechanism."""
+
+    def beginning(mechanism: str) -> Callable[[], Mechanism]:
+        modules = _modules(config, listener, mechanism)
+        if mechanism == PLAIN:
+            return partial(PlainMechanism, _passwords(modules, listener))
+        if mechanism == OAUTHBEARER:
+            return _bearer(partial(config.listener_value, listener, mechanism=mechanism), listener, clock)
+        scram = SCRAMS[mechanism]
+        return partial(ScramMechanism, scram, lambda user: image().scram.get((user, scram.code)), randomness)
+
+    return {
+        name: Offer(beginning(name), config.listener_value(listener, "connections.max.reauth.ms", name))
+        for name in _enabled(config, listener)
+    }
+
+
+def login_of(config: BrokerConfig, listener: str, randomness: Randomness) -> SaslLogin | None:
+    """For the same listener of other nodes. A node that is alone needs none."""
+    in_quorum = listener in config.controller_listener_names
+    setting = CONTROLLER_MECHANISM if in_quorum else INTER_BROKER_MECHANISM
+    mechanism, enabled = config.value(setting).upper(), _enabled(config, listener)
+    try:
+        if mechanism not in enabled:
+            raise ConfigError(f"{setting}={mechanism} is not allowed: it takes {' or '.join(enabled)}, as {listener} has these")
+        if in_quorum and mechanism in SCRAMS:
+            raise ConfigError(
+                f"{setting}={mechanism} is not allowed: SCRAM users are in the metadata log, which needs the quorum first; "
+                "use PLAIN over SASL_SSL, or SSL with client certificates"
+            )
+        return _login(config, listener, mechanism, randomness)
+    except ConfigError:
+        if len(config.voters) > 1:
+            raise
+        return None
+
+
+def _enabled(config: BrokerConfig, listener: str) -> list[str]:
+    names = list(dict.fromkeys(name.upper() for name in config.listener_value(listener, ENABLED)))
+    if not names or not set(names) <= set(MECHANISMS):
+        raise ConfigError(
+            f"{ENABLED}={','.join(names)} is not allowed for the listener {listener}: it takes {', '.join(MECHANISMS)}"
+        )
+    return names
+
+
+def _modules(config: BrokerConfig, listener: str, mechanism: str) -> list[jaas.LoginModule]:
+    """The entries that apply; those of the mechanism's own class come first."""
+    name = override_name(listener, JAAS_CONFIG, mechanism)
+    modules = config.jaas_sections.get(f"{listener.lower()}.{SERVER_SECTION}") or config.jaas_sections.get(SERVER_SECTION)
+    if name in config.given or not modules:
+        text = config.listener_value(listener, JAAS_CONFIG, mechanism).value
+        try:
+            modules = [jaas.parse_module(text)] if text else []
+        except jaas.JaasError as error:
+            raise ConfigError(f"{name if name in config.given else JAAS_CONFIG}: {error}") from None
+    own = [module for module in modules if module.name in MODULES.values()]
+    if modules and not own:
+        raise ConfigError(
+            f"the JAAS configuration of {listener} has a login module that is not supported; use {MODULES[mechanism]}"
+        )
+    return sorted(own, key=lambda module: module.name != MODULES[mechanism])
+
+
+def _passwords(modules: list[jaas.LoginModule], listener: str) -> Mapping[str, Password]:
+    passwords = {
+        option.removeprefix("user_"): Password(value)
+        for module in reversed(modules)
+        for option, value in module.options.items()
+        if module.name == MODULES[PLAIN] and option.startswith("user_")
+    }
+    if not passwords:
+        raise ConfigError(
+            f"the listener {listener} has PLAIN and no user: set {override_name(listener, JAAS_CONFIG, PLAIN)}="
+            f'{MODULES[PLAIN]} required user_alice="…"; or name a JAAS file in KAFKA_OPTS=-D{jaas.FILE_PROPERTY}=FILE'
+        )
+    return passwords
+
+
+def _bearer(value: Callable[[str], Any], listener: str, clock: Clock) -> Callable[[], Mechanism]:
+    if value(JWKS_URL).partition(":")[0] not in ("https", "http", "file"):
+        raise ConfigError(
+            f"the listener {listener} has OAUTHBEARER: set {JWKS_URL} to the https or file URL of the signing keys; "
+            "tokens without a signature are not supported"
+        )
+    try:
+        import cryptography  # noqa: F401, PLC0415 - without it, PyJWT would find no usable key
+
+        from tinykraft.sasl.oauthbearer import BearerMechanism, Expectations, KeySet  # noqa: PLC0415 - an extra
+
+        keys = KeySet(value(JWKS_URL), value("sasl.oauthbearer.jwks.endpoint.refresh.ms"), clock)
+    except ImportError:
+        raise ConfigError("OAUTHBEARER needs PyJWT and cryptography: install tinykraft[oauth]") from None
+    except (OSError, ValueError) as error:
+        raise ConfigError(f"{JWKS_URL}={value(JWKS_URL)} cannot be used: {error}") from None
+    names = ("expected.audience", "expected.issuer", "clock.skew.seconds", "sub.claim.name")
+    return partial(BearerMechanism, Expectations(keys, *(value(f"sasl.oauthbearer.{name}") for name in names)), clock)
+
+
+def _login(config: BrokerConfig, listener: str, mechanism: str, randomness: Randomness) -> SaslLogin:
+    modules = _modules(config, listener, mechanism)
+    if mechanism == OAUTHBEARER:
+        given = {one.name: config.listener_value(listener, one.name, mechanism) for one in OAUTH_CLIENT_SETTINGS}
+        texts = {name: value.value if isinstance(value, Password) else value for name, value in given.items()}
+        return _bearer_login(spelling.sasl_for_librdkafka(texts, modules[0] if modules else None))
+    options = next((one.options for one in modules if one.options.get("username") and one.options.get("password")), None)
+    if options is None:
+        raise ConfigError(
+            f"this node has no login for the listener {listener} of other nodes: "
+            f'add username="…" password="…" to {override_name(listener, JAAS_CONFIG, mechanism)}'
+        )
+    if mechanism == PLAIN:
+        return PlainLogin(options["username"], options["password"])
+    return ScramLogin(mechanism, options["username"], options["password"], lambda: randomness.uuid4().hex)
+
+
+def _bearer_login(settings: Mapping[str, str]) -> SaslLogin:
+    from tinykraft_wire.client.access_tokens import AccessTokens  # noqa: PLC0415 - an HTTP client, and a thread
+
+    from tinykraft.network.errand import Errand  # noqa: PLC0415
+
+    try:
+        tokens = AccessTokens.of(settings)
+    except ValueError as error:
+        raise ConfigError(f"between nodes, {error}") from None
+    errand = Errand("get this node's access token", tokens.refresh)
+
+    def token() -> str | None:
+        if tokens.is_due:
+            errand.start()
+        return tokens.current()
+
+    return BearerLogin(token, spelling.extensions_of(settings))

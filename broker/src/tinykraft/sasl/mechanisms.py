@@ -1,0 +1,130 @@
+"""What a SASL mechanism is to the broker, and two of them: PLAIN (RFC 4616) and SCRAM (RFC 5802).
+
+One object checks one login. A check costs microseconds: the slow hash of SCRAM is the client's work. Clients get Kafka's words,
+which do not tell an unknown user from a wrong password. The log gets the reason, and a name only if it is that of a user:
+people type passwords into the wrong field. Source: ``PlainSaslServer``, ``ScramSaslServer``.
+"""
+
+import base64
+import binascii
+import hashlib
+import hmac
+import re
+from collections.abc import Callable, Mapping
+from typing import NamedTuple, Protocol
+
+from tinykraft_wire.client.scram import ITERATIONS_MIN, Scram, unescape_name
+from tinykraft_wire.protocol.messages.metadata_records import UserScramCredentialRecord
+
+from tinykraft.clock.randomness import Randomness
+from tinykraft.config.setting import Password
+
+OTHER_IDENTITY = "Authentication failed: Client requested an authorization id that is different from username"
+# What a login holds of a message until the next one comes.
+SCRAM_MESSAGE_BYTES_MAX = 4096
+SASL_NAME = rb"(?:[^\0=,]|=2C|=3D)+"
+_NONCE = rb"[\x21-\x2b\x2d-\x7e]+"
+_EXTENSIONS = rb"(?:,(?!p=)[A-Za-z]+=[^\0,]+)*"
+_CLIENT_FIRST = re.compile(
+    rb"n,(?:a=(?P<as>%b))?,(?P<bare>n=(?P<user>%b),r=(?P<nonce>%b)(?P<more>%b))" % (SASL_NAME, SASL_NAME, _NONCE, _EXTENSIONS)
+)
+_CLIENT_FINAL = re.compile(rb"(?P<signed>c=[^,]*,r=(?P<nonce>%b)%b),p=(?P<proof>[^,]*)" % (_NONCE, _EXTENSIONS))
+
+
+class Proven(NamedTuple):
+    """The end of a login: who it is, the broker's last token, and the wall time at which the credential expires."""
+
+    user: str
+    reply: bytes = b""
+    expires_ms: int | None = None
+
+
+class Rejected(Exception):
+    """The text is for the log. `told` is for the client; without it, the client hears of invalid credentials."""
+
+    def __init__(self, reason: str, told: str | None = None) -> None:
+        super().__init__(reason)
+        self.told = told
+
+
+class Mechanism(Protocol):
+    """One login."""
+
+    def evaluate(self, token: bytes) -> bytes | Proven | None:
+        """The next challenge, or the end; None when the same token is to be given again a little later. Rejected."""
+
+
+class PlainMechanism:
+    """`passwords`: by user, from the JAAS configuration."""
+
+    def __init__(self, passwords: Mapping[str, Password]) -> None:
+        self._passwords = passwords
+
+    def evaluate(self, token: bytes) -> Proven:
+        parts = token.split(b"\0", 4)
+        if len(parts) != 3:
+            raise Rejected("a malformed message", f"Invalid SASL/PLAIN response: expected 3 tokens, got {min(len(parts), 4)}")
+        acts_as, name, password = parts
+        for what, given in (("username", name), ("password", password)):
+            if not given:
+                raise Rejected(f"no {what}", f"Authentication failed: {what} not specified")
+        user = name.decode(errors="surrogateescape")
+        known = self._passwords.get(user)
+        # Hashes have one length, so the time of a comparison says nothing about the password.
+        expected = hashlib.sha256((known.value if known else "").encode(errors="surrogateescape")).digest()
+        if not hmac.compare_digest(hashlib.sha256(password).digest(), expected) or not known:
+            reason = f"a wrong password for user {user!r}" if known else "an unknown user"
+            raise Rejected(reason, "Authentication failed: Invalid username or password")
+        if acts_as not in (b"", name):
+            raise Rejected(f"user {user!r} asks to act as another", OTHER_IDENTITY)
+        return Proven(user)
+
+
+class ScramMechanism:
+    """`credential_of` looks a user up in the metadata."""
+
+    def __init__(
+        self, scram: Scram, credential_of: Callable[[str], UserScramCredentialRecord | None], randomness: Randomness
+    ) -> None:
+        self._scram = scram
+        self._credential_of = credential_of
+        self._randomness = randomness
+        self._credential: UserScramCredentialRecord | None = None
+        self._nonces: tuple[bytes, ...] = ()
+        self._first_messages = b""
+
+    def evaluate(self, token: bytes) -> bytes | Proven:
+        if len(token) > SCRAM_MESSAGE_BYTES_MAX:
+            raise Rejected(f"a message of more than {SCRAM_MESSAGE_BYTES_MAX} bytes")
+        return self._challenge(token) if self._credential is None else self._verify(token, self._credential)
+
+    def _challenge(self, token: bytes) -> bytes:
+        found = _CLIENT_FIRST.fullmatch(token)
+        if found is None:
+            raise Rejected("a malformed first message")
+        if b",tokenauth=true" in found["more"].lower():
+            raise Rejected("a delegation token, which this broker does not support")
+        credential = self._credential_of(unescape_name(found["user"].decode(errors="surrogateescape")))
+        if credential is None or credential.iterations < ITERATIONS_MIN:
+            raise Rejected("a user without a password for this mechanism")
+        if found["as"] not in (None, found["user"]):
+            raise Rejected(f"user {credential.name!r} asks to act as another", OTHER_IDENTITY)
+        nonce = found["nonce"] + self._randomness.uuid4().hex.encode()
+        # librdkafka before 2.6.1 puts its own part in front once more.
+        self._credential, self._nonces = credential, (nonce, found["nonce"] + nonce)
+        challenge = b"r=%b,s=%b,i=%d" % (nonce, base64.b64encode(credential.salt), credential.iterations)
+        self._first_messages = found["bare"] + b"," + challenge
+        return challenge
+
+    def _verify(self, token: bytes, credential: UserScramCredentialRecord) -> Proven:
+        found = _CLIENT_FINAL.fullmatch(token)
+        if found is None or found["nonce"] not in self._nonces:
+            raise Rejected("a final message that is malformed, or of another login")
+        try:
+            proof = base64.b64decode(found["proof"], validate=True)
+        except binascii.Error:
+            raise Rejected("a proof that is not base64") from None
+        auth_message = self._first_messages + b"," + found["signed"]
+        if not self._scram.is_proof(proof, credential.stored_key, auth_message):
+            raise Rejected(f"a wrong password for user {credential.name!r}")
+        return Proven(credential.name, b"v=" + base64.b64encode(self._scram.sign(credential.server_key, auth_message)))

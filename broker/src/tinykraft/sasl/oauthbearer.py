@@ -1,0 +1,171 @@
+"""OAUTHBEARER (RFC 7628, KIP-768): the client's token is a JWT, signed with a key of the identity provider's JWKS.
+
+PyJWT checks signature, times, audience and issuer. A token without a signature is never accepted. The JWKS is read beside the
+loop, when a login finds it old or lacking a key; that login waits for it, for at most `WAIT_MS`. Keys stay while their source
+fails. Source: ``OAuthBearerSaslServer``, ``BrokerJwtValidator``.
+"""
+
+import json
+import re
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+import jwt
+from tinykraft_wire.client.access_tokens import read_url
+from tinykraft_wire.client.scram import unescape_name
+
+from tinykraft.clock.port import Clock
+from tinykraft.network.errand import Errand
+from tinykraft.sasl.mechanisms import OTHER_IDENTITY, SASL_NAME, Proven, Rejected
+
+INVALID_TOKEN = '{"status":"invalid_token"}'  # noqa: S105 - an error
+WAIT_MS = 3000
+# Anybody can name an unknown key, so the source is asked no more often than this. A file is as often.
+READ_EVERY_MS = 1000
+TOKEN_BYTES_MAX = 64 << 10
+KEYS_MAX = 100
+# By the type of a key. With a shared secret, whoever can read the JWKS could sign.
+ALGORITHMS = {
+    "RSA": ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512"),
+    "EC": ("ES256", "ES384", "ES512"),
+    "OKP": ("EdDSA",),
+}
+_MESSAGE = re.compile(rb"n,(?:a=(%b))?,\x01((?:[A-Za-z]+=[^\0\x01]+\x01)*)\x01" % SASL_NAME)
+_BEARER = re.compile(rb"(?:^|\x01)auth=(?i:bearer) +([-\w~+/.]+=*)\x01")
+
+
+class Key(NamedTuple):
+    """One public key of a JWKS."""
+
+    key_id: str | None
+    algorithms: tuple[str, ...]
+    public_key: Any
+
+
+class KeySet:
+    """The JWKS at a URL. OSError or ValueError when it is a file that cannot be used."""
+
+    def __init__(self, url: str, refresh_ms: int, clock: Clock) -> None:
+        self._url = url
+        self._clock = clock
+        self._keys: tuple[Key, ...] = ()
+        self._errand = Errand("read the JWKS of sasl.oauthbearer.jwks.endpoint.url", self._read)
+        self._asked_ms = clock.monotonic_ms()
+        if url.startswith("file:"):
+            self._refresh_ms = READ_EVERY_MS
+            self._read()
+        else:
+            self._refresh_ms = max(refresh_ms, READ_EVERY_MS)
+            self._errand.start()
+        # When the keys were last asked for with success, which the loop notices by a new tuple.
+        self._noticed, self._fresh_ms = self._keys, self._asked_ms
+
+    def find(self, key_id: object, since_ms: int) -> list[Key] | None:
+        """The keys that a token can mean; None while a login that began at `since_ms` should wait for newer ones."""
+        now, is_reading = self._clock.monotonic_ms(), self._errand.is_running
+        keys = self._keys
+        if keys is not self._noticed:
+            self._noticed, self._fresh_ms = keys, self._asked_ms
+        found = [key for key in keys if key_id in (None, key.key_id)]
+        if (found and now - self._fresh_ms < self._refresh_ms) or now - since_ms >= WAIT_MS:
+            return found
+        if is_reading:
+            return None
+        if self._asked_ms > since_ms:
+            return found
+        if now - self._asked_ms < READ_EVERY_MS:
+            return found or None
+        self._asked_ms = max(now, since_ms + 1)
+        self._errand.start()
+        return None
+
+    def _read(self) -> None:
+        document = json.loads(read_url(self._url))
+        entries = document.get("keys") if isinstance(document, dict) else None
+        keys = tuple(filter(None, map(_key_of, entries[:KEYS_MAX]))) if isinstance(entries, list) else ()
+        if not keys:
+            raise ValueError('it has no RSA, EC or OKP key for signatures under "keys"')
+        self._keys = keys
+
+
+def _key_of(entry: Any) -> Key | None:
+    """None for an entry that cannot check a signature: providers also list keys for encryption."""
+    try:
+        algorithms = tuple(one for one in ALGORITHMS[entry["kty"]] if entry.get("alg", one) == one)
+        if not algorithms or entry.get("use", "sig") != "sig":
+            return None
+        return Key(entry.get("kid"), algorithms, jwt.PyJWK({name: entry[name] for name in entry if name != "d"}).key)
+    except (KeyError, TypeError, ValueError, jwt.PyJWTError):
+        return None
+
+
+@dataclass(frozen=True)
+class Expectations:
+    """What a listener demands of a token. Without `audiences` it must name none; without `issuer` it may name any."""
+
+    keys: KeySet
+    audiences: tuple[str, ...]
+    issuer: str
+    clock_skew_s: int
+    user_claim: str
+
+
+class BearerMechanism:
+    """One login. A refusal takes two steps: the error is a challenge, which the client acknowledges."""
+
+    def __init__(self, expected: Expectations, clock: Clock) -> None:
+        self._expected = expected
+        self._clock = clock
+        self._since_ms: int | None = None
+        self._refusal: Rejected | None = None
+
+    def evaluate(self, token: bytes) -> bytes | Proven | None:
+        if self._refusal is not None:
+            raise self._refusal
+        message = _MESSAGE.fullmatch(token) if len(token) <= TOKEN_BYTES_MAX else None
+        bearer = _BEARER.search(message[2]) if message is not None else None
+        if message is None or bearer is None:
+            raise Rejected("a malformed message")
+        try:
+            proven = self._check(bearer[1])
+        except (jwt.PyJWTError, ValueError, TypeError, OverflowError, RecursionError) as error:
+            # The name of the error is enough, and its text may quote the token.
+            self._refusal = Rejected(f"an invalid token ({type(error).__name__})", INVALID_TOKEN)
+            return INVALID_TOKEN.encode()
+        if proven is not None and message[1] and unescape_name(message[1].decode(errors="replace")) != proven.user:
+            raise Rejected(f"user {proven.user!r} asks to act as another", OTHER_IDENTITY)
+        return proven
+
+    def _check(self, token: bytes) -> Proven | None:
+        if self._since_ms is None:
+            self._since_ms = self._clock.monotonic_ms()
+        header = jwt.get_unverified_header(token)
+        if not any(header.get("alg") in family for family in ALGORITHMS.values()):
+            raise jwt.InvalidAlgorithmError
+        keys = self._expected.keys.find(header.get("kid"), self._since_ms)
+        if keys is None:
+            return None
+        failure: jwt.PyJWTError = jwt.InvalidKeyError()
+        for key in keys:
+            try:
+                return self._decode(token, key)
+            except (jwt.InvalidSignatureError, jwt.InvalidAlgorithmError) as error:
+                failure = error
+        raise failure
+
+    def _decode(self, token: bytes, key: Key) -> Proven:
+        expected = self._expected
+        claims = jwt.decode(
+            token,
+            key.public_key,
+            key.algorithms,
+            options={"require": ["exp", "iat", expected.user_claim]},
+            audience=expected.audiences or None,
+            issuer=expected.issuer or None,
+            leeway=expected.clock_skew_s,
+        )
+        user = claims[expected.user_claim]
+        # A name goes into requests and logs: it must be text that can be encoded.
+        if not isinstance(user, str) or not user.strip() or not user.isprintable():
+            raise jwt.MissingRequiredClaimError(expected.user_claim)
+        return Proven(user.strip(), expires_ms=int(float(claims["exp"]) * 1000))

@@ -1,0 +1,43 @@
+"""DescribeUserScramCredentials (API key 50), version 0: from this node's image. Source: ``ScramImage.describe``."""
+
+from collections import Counter
+
+from tinykraft_wire.client.scram import SCRAMS_BY_CODE
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.describe_user_scram_credentials import (
+    CredentialInfo,
+    DescribeUserScramCredentialsRequest,
+    DescribeUserScramCredentialsResponse,
+    DescribeUserScramCredentialsResult,
+)
+
+from tinykraft.clock.slices import Steps
+from tinykraft.metadata.image import MetadataImage
+from tinykraft.server.services import BrokerServices, RequestContext
+
+USERS_PER_STEP = 200
+
+
+def handle(
+    request: DescribeUserScramCredentialsRequest, context: RequestContext, broker: BrokerServices
+) -> Steps[DescribeUserScramCredentialsResponse]:
+    image = broker.metadata.image
+    asked = Counter(user.name for user in request.users or ()) or dict.fromkeys((name for name, _ in image.scram), 1)
+    results = []
+    for name, times in asked.items():
+        results.append(_described(name, times, image))
+        if len(results) % USERS_PER_STEP == 0:
+            yield
+    return DescribeUserScramCredentialsResponse(results=results)
+
+
+def _described(name: str, times: int, image: MetadataImage) -> DescribeUserScramCredentialsResult:
+    found = [image.scram[name, code] for code in SCRAMS_BY_CODE if (name, code) in image.scram]
+    if times > 1:
+        code, text = ErrorCode.DUPLICATE_RESOURCE, "Cannot describe SCRAM credentials for the same user twice in a single request"
+    elif not found:
+        code, text = ErrorCode.RESOURCE_NOT_FOUND, "Attempt to describe a user credential that does not exist"
+    else:
+        infos = [CredentialInfo(mechanism=one.mechanism, iterations=one.iterations) for one in found]
+        return DescribeUserScramCredentialsResult(user=name, credential_infos=infos)
+    return DescribeUserScramCredentialsResult(user=name, error_code=code, error_message=f"{text}: {name[:1000]}")

@@ -1,0 +1,11 @@
+"""SaslAuthenticate (API key 36), versions 0-2, outside a login; `authentication` takes it within one."""
+
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.sasl_authenticate import SaslAuthenticateRequest, SaslAuthenticateResponse
+
+from tinykraft.server.services import BrokerServices, RequestContext
+
+
+def handle(request: SaslAuthenticateRequest, context: RequestContext, broker: BrokerServices) -> SaslAuthenticateResponse:
+    message = "SaslAuthenticate request received after successful authentication"
+    return SaslAuthenticateResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE, error_message=message)
