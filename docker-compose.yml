@@ -242,7 +242,7 @@ services:
         for topic in user-topic article-topic comment-topic; do
           create --topic $$topic --partitions 3 --config retention.ms=-1
           attempt keeps_events $$topic
-          for group in popular read-view; do
+          for group in popular read-view notification; do
             create --topic $$topic.$$group.dlt --partitions 3 --config retention.ms=-1
           done
         done
@@ -262,13 +262,13 @@ services:
     image: postgres:17
     logging: *logging
     environment: { PGHOST: /run/postgresql, PGUSER: board, PGDATABASE: postgres }
-    volumes: [postgres-socket:/run/postgresql, web-password:/passwords/web, article-password:/passwords/article, comment-password:/passwords/comment]
+    volumes: [postgres-socket:/run/postgresql, web-password:/passwords/web, article-password:/passwords/article, comment-password:/passwords/comment, notification-password:/passwords/notification]
     depends_on: { postgres: *healthy }
     entrypoint: [sh, -ec]
     command:
       - |
         umask 077
-        for name in web article comment; do
+        for name in web article comment notification; do
           file=/passwords/$$name/pgpass
           [ -s $$file ] || echo "*:*:*:$$name:$$(od -An -N24 -tx1 -w24 /dev/urandom | tr -d ' ')" >$$file
           chown 1000 $$file
@@ -420,6 +420,32 @@ services:
     volumes: [public-keys:/keys/public:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, read-view: *started, republish: *completed }
 
+  notification-migrate:
+    <<: *migrate
+    build: { context: ., target: service, args: { MEMBER: notification } }
+    image: board/notification
+    environment: &notification-environment
+      <<: *service-environment
+      DATABASE_URL: postgresql://notification@postgres:5432/notification
+      PGPASSFILE: /passwords/notification/pgpass
+    volumes: [public-keys:/keys/public:ro, notification-password:/passwords/notification:ro]
+    depends_on: { databases: *completed }
+
+  notification:
+    <<: *web
+    image: board/notification
+    environment: *notification-environment
+    volumes: [public-keys:/keys/public:ro, notification-password:/passwords/notification:ro]
+    depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, notification-migrate: *completed }
+    ports: ["127.0.0.1:${NOTIFICATION_PORT:-8007}:8000"]
+
+  notification-worker:
+    <<: *worker
+    image: board/notification
+    environment: *notification-environment
+    volumes: [public-keys:/keys/public:ro, notification-password:/passwords/notification:ro]
+    depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, notification-migrate: *completed }
+
   board:
     <<: *ours
     image: board/web
@@ -433,7 +459,7 @@ services:
       BOARD_COMMAND: docker compose run --rm board
       BOARD_DATA: /data
     volumes: &commands-volumes
-      [data:/data, ledger:/data/ledger, public-keys:/keys/public:ro, private-keys:/keys/private:ro, broker-1:/brokers/broker-1:ro, broker-2:/brokers/broker-2:ro, broker-3:/brokers/broker-3:ro, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro]
+      [data:/data, ledger:/data/ledger, public-keys:/keys/public:ro, private-keys:/keys/private:ro, broker-1:/brokers/broker-1:ro, broker-2:/brokers/broker-2:ro, broker-3:/brokers/broker-3:ro, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro, notification-password:/passwords/notification:ro]
 
   restore:
     <<: *ours
@@ -443,7 +469,7 @@ services:
     command: ["-"]
     init: true
     environment: *commands-environment
-    volumes: [data:/data, public-keys:/keys/public, private-keys:/keys/private, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro]
+    volumes: [data:/data, public-keys:/keys/public, private-keys:/keys/private, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro, notification-password:/passwords/notification:ro]
     depends_on: { databases: *completed }
 
   republish:
@@ -457,8 +483,8 @@ services:
         rm -f /data/republish-pending
     init: true
     environment: *commands-environment
-    volumes: [data:/data, public-keys:/keys/public:ro, private-keys:/keys/private:ro, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro]
-    depends_on: { web: *started, web-worker: *started, article: *started, article-worker: *started, comment: *started, comment-worker: *started, popular: *started, popular-worker: *started, read-view: *started, read-view-worker: *started }
+    volumes: [data:/data, public-keys:/keys/public:ro, private-keys:/keys/private:ro, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro, notification-password:/passwords/notification:ro]
+    depends_on: { web: *started, web-worker: *started, article: *started, article-worker: *started, comment: *started, comment-worker: *started, popular: *started, popular-worker: *started, read-view: *started, read-view-worker: *started, notification: *started, notification-worker: *started }
 
   purge:
     <<: *ours
@@ -480,6 +506,7 @@ volumes:
   web-password:
   article-password:
   comment-password:
+  notification-password:
   # Above: written by `./board compose`.
   broker-1:
   broker-2:

@@ -9,7 +9,7 @@ from servicekit.envelope import Envelope, decode
 
 TIMEOUT_SECONDS = 60.0
 # All groups of the board read the topics of articles and comments; these also that of users.
-READERS_OF_USERS = {"read-view"}
+READERS_OF_USERS = {"notification", "read-view"}
 
 
 @dataclass(frozen=True)

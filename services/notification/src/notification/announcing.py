@@ -1,0 +1,79 @@
+"""A component of the worker: it keeps the counts in Valkey up to date, and removes old rows.
+
+All counts are compared whenever some may have been missed: at the start, after a failure, and when Valkey has lost its keys.
+"""
+
+import logging
+import math
+import threading
+import time
+from contextlib import suppress
+
+from django.db import Error, connection
+from redis import RedisError
+from servicekit.pruning import Pruning
+
+from notification import badges
+from notification.models import KEEP, Decision, Notification
+
+log = logging.getLogger(__name__)
+BEAT_SECONDS = 5.0
+ALIVE_SECONDS = 8
+RETRY_SECONDS = 1.0
+# Changes that come faster are announced together.
+PAUSE_SECONDS = 0.05
+# For what changes without a word: old rows are removed, and Valkey may lose its last second.
+COMPARE_SECONDS = 600.0
+
+
+class Announcer:
+    """See the module. Notifications are made without Valkey, so trouble with it is only a warning."""
+
+    name = "badges"
+
+    def __init__(self) -> None:
+        self._pruning = Pruning(KEEP, {Notification: "at", Decision: "at"})
+        self._beat_at = self._compared_at = -math.inf
+        self._trouble: str | None = None
+
+    def run(self, stop: threading.Event) -> None:
+        threading.Thread(target=badges.touched.end_with, args=(stop,), name="end of badges", daemon=True).start()
+        member_ids: set[int] = set()
+        while not stop.is_set():
+            self.turn(member_ids)
+            if self._trouble or member_ids:
+                stop.wait(RETRY_SECONDS if self._trouble else PAUSE_SECONDS)
+            member_ids = badges.touched.take(max(0.0, self._beat_at + BEAT_SECONDS - time.monotonic()))
+        with suppress(RedisError):
+            badges.valkey().delete(badges.ALIVE)
+
+    def turn(self, member_ids: set[int]) -> None:
+        try:
+            badges.announce(member_ids)
+            if time.monotonic() - self._beat_at >= BEAT_SECONDS:
+                self._beat()
+        except (RedisError, Error) as error:
+            if self._trouble is None:
+                log.warning("badges are not updated: %s", error)
+            self._trouble, self._beat_at, self._compared_at = str(error), -math.inf, -math.inf
+            connection.close()
+        else:
+            self._trouble = None
+
+    def _beat(self) -> None:
+        self._beat_at = time.monotonic()
+        was_alive = badges.valkey().set(badges.ALIVE, 1, ex=ALIVE_SECONDS, get=True)
+        if not was_alive or self._beat_at - self._compared_at >= COMPARE_SECONDS:
+            badges.announce_all()
+            self._compared_at = self._beat_at
+        self._pruning.turn()
+
+    def problem(self) -> str | None:
+        return None
+
+    def warning(self) -> str | None:
+        return self._trouble
+
+
+def make_announcer() -> Announcer:
+    return Announcer()

@@ -1,0 +1,224 @@
+"""The REST API: shapes in, shapes out. No business rules. Everything is the caller's own."""
+
+from collections.abc import Sequence
+from typing import Any
+
+from drf_spectacular.utils import extend_schema
+from rest_framework import serializers
+from rest_framework.permissions import IsAuthenticated
+from rest_framework.request import Request
+from rest_framework.response import Response
+from rest_framework.views import APIView
+from servicekit.fields import ID, IdField, IdInputField, TimeField
+from servicekit.identity import caller_of
+from servicekit.pagination import CursorField, PageQuery, listed, page
+from servicekit.parsing import body_of, query_of
+
+from notification import badges, selectors, services
+from notification.models import Kind, Notification, Text
+
+Json = dict[str, Any]
+
+
+class ArticleOutput(serializers.Serializer[Any]):
+    article_id = IdField(allow_null=True, help_text="Null for a decision about all texts of the caller.")
+    title = serializers.CharField(help_text="Of the article; empty if that is deleted or hidden, or its writer has left.")
+    article_shown = serializers.BooleanField(help_text="False if the article is deleted or hidden.")
+    muted = serializers.BooleanField(help_text="Whether the caller has muted the article.")
+
+
+class NotificationOutput(ArticleOutput):
+    id = IdField()
+    kind = serializers.ChoiceField(Kind.values)
+    created_at = TimeField(help_text="The time of its cause.")
+    comment_id = IdField(allow_null=True, help_text="Null if it is about the article itself.")
+    actor_id = IdField(allow_null=True, help_text="Who wrote the cause; null for a decision.")
+    excerpt = serializers.CharField(help_text="The beginning of the comment, in Markdown; empty if it cannot be read.")
+    action = serializers.CharField(help_text="Of a decision, as in the log of decisions; else empty.")
+    reason = serializers.CharField(help_text="Of a decision; else empty.")
+    seen = serializers.BooleanField(help_text="Whether it was in a list that the caller opened.")
+    read = serializers.BooleanField(help_text="Whether the caller followed it.")
+
+
+class EntryOutput(NotificationOutput):
+    """The newest of some notifications of one kind about one article."""
+
+    count = serializers.IntegerField(help_text="How many are folded into it.")
+    actor_count = serializers.IntegerField(help_text="How many people wrote them.")
+    first_comment_id = IdField(allow_null=True, help_text="The `comment_id` of the earliest.")
+
+
+class CountsOutput(serializers.Serializer[Any]):
+    unseen = serializers.IntegerField(help_text="The number in the header. Each folded notification counts.")
+    unread = serializers.IntegerField()
+    up_to = IdField(allow_null=True, help_text="The highest id; null without notifications.")
+
+
+class EntryListOutput(CountsOutput):
+    items = EntryOutput(many=True)
+    next_cursor = serializers.CharField(allow_null=True)
+    delayed = serializers.BooleanField(help_text="Whether the worker is stopped: new notifications wait in the log.")
+
+
+class CauseListOutput(serializers.Serializer[Any]):
+    items = NotificationOutput(many=True)
+    next_cursor = serializers.CharField(allow_null=True)
+
+
+class MuteListOutput(serializers.Serializer[Any]):
+    items = ArticleOutput(many=True)
+    next_cursor = serializers.CharField(allow_null=True)
+
+
+class EntryQuery(PageQuery):
+    cursor = CursorField(selectors.POSITION)
+
+
+class IdQuery(PageQuery):
+    cursor = CursorField(ID, int)
+
+
+class MarkInput(serializers.Serializer[Any]):
+    up_to = IdInputField(allow_null=True, default=None, help_text="`up_to` of the list that was shown; null for all.")
+
+
+class BlocksInput(serializers.Serializer[Any]):
+    user_ids = serializers.ListField(child=IdInputField(), max_length=services.BLOCKS_MAX)
+
+
+def _article(article_id: int | None, article: Text | None, *, is_muted: bool) -> Json:
+    title, is_shown = (article.excerpt, article.is_shown) if article is not None else ("", False)
+    return {"article_id": article_id, "title": title, "article_shown": is_shown, "muted": is_muted}
+
+
+def _comment_id(one: Notification) -> int | None:
+    return one.text.subject_id if one.text is not None and one.text.is_comment else None
+
+
+def _notifications(member_id: int, found: Sequence[Notification]) -> list[Json]:
+    muted = selectors.muted_among(member_id, {one.text.article_id for one in found if one.text is not None})
+    items = []
+    for one in found:
+        article_id = one.text.article_id if one.text is not None else None
+        item = _article(article_id, one.article, is_muted=article_id in muted)
+        excerpt = one.text.excerpt if one.text is not None and one.text.is_comment and item["article_shown"] else ""
+        item |= {
+            "comment_id": _comment_id(one),
+            "excerpt": excerpt,
+            "created_at": one.at,
+            "seen": one.is_seen,
+            "read": one.is_read,
+        }
+        items.append(item | {name: getattr(one, name) for name in ("id", "kind", "actor_id", "action", "reason")})
+    return items
+
+
+def _entries(member_id: int, entries: Sequence[selectors.Entry]) -> list[Json]:
+    newest = _notifications(member_id, [entry.newest for entry in entries])
+    return [
+        item
+        | {"count": entry.count, "actor_count": entry.actors, "first_comment_id": _comment_id(entry.first), "seen": entry.is_seen}
+        for item, entry in zip(newest, entries, strict=True)
+    ]
+
+
+class OwnView(APIView):
+    permission_classes = (IsAuthenticated,)
+
+
+class NotificationsView(OwnView):
+    """The list as a member reads it."""
+
+    @extend_schema(operation_id="notifications_list", parameters=[EntryQuery], responses=EntryListOutput)
+    def get(self, request: Request) -> Response:
+        """Unread ones first, then the newest. Those of one kind about one article are folded. It marks nothing as seen."""
+        query, member_id = query_of(request, EntryQuery), caller_of(request).id
+        # First: `up_to` must not cover one that comes after the list was read.
+        counts = selectors.counts(member_id)
+        found = selectors.entries(member_id, after=query["cursor"], limit=query["page_size"] + 1)
+        entries, next_cursor = page(found, query["page_size"], lambda entry: entry.position)
+        body = listed(_entries(member_id, entries), next_cursor) | counts | {"delayed": badges.is_worker_stopped()}
+        return Response(EntryListOutput(body).data)
+
+
+class CausesView(OwnView):
+    """All that is kept for a member."""
+
+    @extend_schema(operation_id="notifications_all", parameters=[IdQuery], responses=CauseListOutput)
+    def get(self, request: Request) -> Response:
+        """One for each cause, the last one first; also those that a mute or a block keeps out of the list."""
+        query, member_id = query_of(request, IdQuery), caller_of(request).id
+        found = selectors.causes(member_id, before_id=query["cursor"], limit=query["page_size"] + 1)
+        items, next_cursor = page(found, query["page_size"], lambda one: str(one.id))
+        return Response(CauseListOutput(listed(_notifications(member_id, items), next_cursor)).data)
+
+
+class CountsView(OwnView):
+    @extend_schema(responses=CountsOutput)
+    def get(self, request: Request) -> Response:
+        """How many notifications are unseen, and how many unread."""
+        return Response(CountsOutput(selectors.counts(caller_of(request).id)).data)
+
+
+class MarkView(OwnView):
+    as_read = False
+
+    @extend_schema(request=MarkInput, responses=CountsOutput)
+    def post(self, request: Request) -> Response:
+        """Mark all notifications, up to an id. What is read is seen as well."""
+        member_id = caller_of(request).id
+        services.mark(member_id, as_read=self.as_read, **body_of(request, MarkInput))
+        return Response(CountsOutput(selectors.counts(member_id)).data)
+
+
+class ReadView(OwnView):
+    @extend_schema(operation_id="notification_read", request=None, responses=EntryOutput)
+    def put(self, request: Request, notification_id: int) -> Response:
+        """Mark a notification as read, with the earlier ones that are folded into it."""
+        member_id = caller_of(request).id
+        (entry,) = _entries(member_id, [services.read(member_id, notification_id)])
+        return Response(EntryOutput(entry | {"seen": True, "read": True}).data)
+
+
+class MutesView(OwnView):
+    @extend_schema(operation_id="mutes_list", parameters=[IdQuery], responses=MuteListOutput)
+    def get(self, request: Request) -> Response:
+        """The muted articles, the newest first."""
+        query = query_of(request, IdQuery)
+        found = selectors.mutes(caller_of(request).id, before_id=query["cursor"], limit=query["page_size"] + 1)
+        ids, next_cursor = page([mute.article_id for mute in found], query["page_size"], str)
+        articles = selectors.articles(ids)
+        return Response(
+            MuteListOutput(listed([_article(one, articles.get(one), is_muted=True) for one in ids], next_cursor)).data
+        )
+
+
+class MuteView(OwnView):
+    """Whether the caller hears of an article."""
+
+    @extend_schema(responses=ArticleOutput)
+    def get(self, request: Request, article_id: int) -> Response:
+        is_muted = bool(selectors.muted_among(caller_of(request).id, [article_id]))
+        return Response(
+            ArticleOutput(_article(article_id, selectors.articles([article_id]).get(article_id), is_muted=is_muted)).data
+        )
+
+    @extend_schema(request=None, responses=ArticleOutput)
+    def put(self, request: Request, article_id: int) -> Response:
+        """Mute its comments, replies and mentions from now on; decisions of staff still come. 409 when too many are muted."""
+        services.mute_set(caller_of(request).id, article_id, is_muted=True)
+        return self.get(request, article_id)
+
+    @extend_schema(responses={200: ArticleOutput})
+    def delete(self, request: Request, article_id: int) -> Response:
+        """Unmute it. What was written meanwhile is not made up for."""
+        services.mute_set(caller_of(request).id, article_id, is_muted=False)
+        return self.get(request, article_id)
+
+
+class BlocksView(OwnView):
+    @extend_schema(request=BlocksInput, responses={204: None})
+    def put(self, request: Request) -> Response:
+        """Say whom the caller has blocked. The pages do that after each change, and replace what a program has said."""
+        services.blocks_set(caller_of(request).id, set(body_of(request, BlocksInput)["user_ids"]))
+        return Response(status=204)

@@ -1,0 +1,8 @@
+"""The Django app."""
+
+from django.apps import AppConfig
+
+
+class NotificationConfig(AppConfig):
+    name = "notification"
+    worker_components = ("notification.announcing.make_announcer",)

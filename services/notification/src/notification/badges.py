@@ -1,0 +1,123 @@
+"""How many unseen notifications each member has, in Valkey, where services/web follows them without asking this service.
+
+Invariant: an older count never replaces a newer one. Whoever announces draws a number first and counts then, so the count with
+the highest number has seen every transaction that was committed before any of them.
+"""
+
+import logging
+import threading
+from collections.abc import Collection
+from functools import cache, partial
+
+from django.conf import settings
+from django.db import transaction
+from django.db.models import QuerySet
+from redis import Redis, RedisError
+
+from notification import selectors
+from notification.models import Notification
+
+log = logging.getLogger(__name__)
+# A hash, member id -> count above 0; and the channel that says "MEMBER COUNT" for each change.
+COUNTS = CHANNEL = "notification:unseen"
+# The last number that was drawn, and by member that of their count.
+DRAWN, NUMBERS = "notification:drawn", "notification:numbers"
+# Exists while a worker runs.
+ALIVE = "notification:alive"
+TIMEOUT_SECONDS = 1.0
+BATCH = 200
+_ANNOUNCE = """
+for at = 2, #ARGV, 2 do
+  local member, count = ARGV[at], ARGV[at + 1]
+  if tonumber(ARGV[1]) > tonumber(redis.call('HGET', KEYS[2], member) or 0) then
+    redis.call('HSET', KEYS[2], member, ARGV[1])
+    if (redis.call('HGET', KEYS[1], member) or '0') ~= count then
+      if count == '0' then redis.call('HDEL', KEYS[1], member) else redis.call('HSET', KEYS[1], member, count) end
+      redis.call('PUBLISH', KEYS[1], member .. ' ' .. count)
+    end
+  end
+end
+"""
+
+
+class Touched:
+    """The members whose counts the consumer has changed. Another thread announces them, so no event waits for Valkey."""
+
+    def __init__(self) -> None:
+        self._changed = threading.Condition()
+        self._ids: set[int] = set()
+        self._has_ended = False
+
+    def end_with(self, stop: threading.Event) -> None:
+        """Blocks. Once `stop` is set nobody waits in `take`, or the process would end seconds later."""
+        stop.wait()
+        with self._changed:
+            self._has_ended = True
+            self._changed.notify()
+
+    def add(self, member_id: int) -> None:
+        with self._changed:
+            self._ids.add(member_id)
+            self._changed.notify()
+
+    def take(self, timeout_seconds: float) -> set[int]:
+        """As soon as there are any."""
+        with self._changed:
+            self._changed.wait_for(lambda: self._ids or self._has_ended, timeout_seconds)
+            taken, self._ids = self._ids, set()
+        return taken
+
+
+touched = Touched()
+
+
+def touch(member_id: int) -> None:
+    """In a transaction that may change the member's count."""
+    transaction.on_commit(partial(touched.add, member_id))
+
+
+def touch_recipients(notifications: QuerySet[Notification]) -> None:
+    for member_id in notifications.filter(is_seen=False).values_list("recipient_id", flat=True).distinct():
+        touch(member_id)
+
+
+@cache
+def _client(url: str) -> Redis:
+    return Redis.from_url(url, socket_timeout=TIMEOUT_SECONDS, socket_connect_timeout=TIMEOUT_SECONDS)
+
+
+def valkey() -> Redis:
+    return _client(settings.VALKEY_URL)
+
+
+def announce(member_ids: Collection[int]) -> None:
+    """RedisError, DatabaseError."""
+    ids = sorted(member_ids)
+    for first in range(0, len(ids), BATCH):
+        number, some = valkey().incr(DRAWN), ids[first : first + BATCH]
+        counts = selectors.unseen_counts(some)
+        valkey().eval(
+            _ANNOUNCE, 2, COUNTS, NUMBERS, str(number), *(str(part) for one in some for part in (one, counts.get(one, 0)))
+        )
+
+
+def announce_all() -> None:
+    """Correct every count that differs. RedisError, DatabaseError."""
+    said = {int(member_id): int(count) for member_id, count in valkey().hscan_iter(COUNTS, count=BATCH)}
+    announce({member_id for member_id, _ in said.items() ^ selectors.unseen_counts().items()})
+
+
+def try_to_announce(member_id: int) -> None:
+    """The worker announces all counts when Valkey is back."""
+    try:
+        announce([member_id])
+    except RedisError as error:
+        log.warning("a badge is not updated: %s", error)
+
+
+def is_worker_stopped() -> bool:
+    """False when nobody knows."""
+    try:
+        return not valkey().exists(ALIVE)
+    except RedisError:
+        return False

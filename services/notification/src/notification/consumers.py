@@ -1,0 +1,148 @@
+"""What each event means here. The inbox calls these functions, in the transaction that moves the group's position.
+
+Invariant: the rows after some events do not depend on their order between partitions, nor on how often each came. A function
+notes what its event says, unless a newer version is known, and `notifying` then makes whatever notifications are missing. The
+inbox's ids alone would not do: a republished event has a new one.
+"""
+
+from collections.abc import Callable
+from datetime import datetime
+
+from django.db.models import Q
+from events import article, comment, user
+from events.catalog import CATALOG
+from servicekit.envelope import Envelope
+from servicekit.excerpts import excerpt
+from servicekit.inbox.handling import Handler, handles
+
+from notification import badges, mentions, notifying
+from notification.models import ARTICLE, COMMENT, NAME_MAX, Block, Decision, Member, Mention, Mute, Notification, Text, key_of
+from notification.notifying import Notifier
+
+# Removing likes, or dismissing reports, is no decision about a text.
+ABOUT_ALL_TEXTS = ("remove_articles", "remove_comments")
+Effect = Callable[[Envelope, Notifier], None]
+HANDLERS: dict[str, Handler] = {}
+
+
+def _on(*types: str) -> Callable[[Effect], Effect]:
+    def register(effect: Effect) -> Effect:
+        for one in types:
+            HANDLERS[one] = handles(one, topic=CATALOG[one].topic)(lambda event: effect(event, notifying.begin()))
+        return effect
+
+    return register
+
+
+def text_key(event: Envelope) -> str:
+    """Of the text that an event of an article or a comment is about."""
+    return key_of(COMMENT, event.data["comment_id"]) if "comment_id" in event.data else key_of(ARTICLE, event.subject)
+
+
+@_on(article.CREATED, article.UPDATED, article.HIDDEN, article.DELETED, comment.CREATED, comment.UPDATED, comment.DELETED)
+def text_changed(event: Envelope, notifier: Notifier) -> None:
+    data, key, version = event.data, text_key(event), event.aggregateversion or 0
+    stored = Text.objects.filter(key=key).first()
+    text = stored or Text(key=key, article_id=int(data["article_id"]))
+    was_shown, is_introduced = text.is_shown, text.writer_id is None and "writer_id" in data
+    if is_introduced:
+        text.writer_id, text.created_at = int(data["writer_id"]), datetime.fromisoformat(data["created_at"])
+        text.parent = key_of(COMMENT, data["parent_id"]) if data.get("parent_id") else ""
+    if version >= text.version:
+        text.version = version
+        _take_words(text, event, notifier, is_new=stored is None)
+    text.save(force_insert=stored is None)
+    notifier.settle(text, is_new=stored is None)
+    if is_introduced:
+        notifier.settle_dependents(text)
+    if text.is_shown != was_shown and not (stored is None and text.is_comment):
+        badges.touch_recipients(Notification.objects.filter(Q(cause=key) if text.is_comment else Q(article=key)))
+
+
+def _take_words(text: Text, event: Envelope, notifier: Notifier, *, is_new: bool) -> None:
+    data = event.data
+    has_words = "content" in data and not notifier.has_left(text.writer_id)
+    # The article of somebody who has left stays for the comments of others.
+    text.is_shown = has_words if text.is_comment else "content" in data
+    text.excerpt = (data.get("title") or excerpt(data["content"])) if has_words else ""
+    words = mentions.words_in(f"{data.get('title', '')}\n\n{data['content']}") if has_words else []
+    known = set() if is_new else set(text.mentions.values_list("word", flat=True))
+    if gone := known - set(words):
+        text.mentions.filter(word__in=gone).delete()
+    if added := [word for word in words if word not in known]:
+        at = datetime.fromisoformat(data.get("modified_at") or data["created_at"])
+        Mention.objects.bulk_create(_with_members([Mention(text_id=text.key, word=word, at=at) for word in added]))
+
+
+def _with_members(found: list[Mention]) -> list[Mention]:
+    """Each means the longest name that somebody had at its time: who signs up later is not meant by older texts."""
+    names = [mentions.names_in(one.word) for one in found]
+    members = Member.objects.filter(name__in={name for some in names for name in some}).order_by("joined_at")
+    by_name: dict[str, list[Member]] = {}
+    for member in members:
+        by_name.setdefault(member.name, []).insert(0, member)
+    for mention, some in zip(found, names, strict=True):
+        meant = (one.id for name in some for one in by_name.get(name, ()) if one.joined_at and one.joined_at <= mention.at)
+        mention.member_id = next(meant, None)
+    return found
+
+
+@_on(article.DECIDED, comment.DECIDED)
+def decided(event: Envelope, notifier: Notifier) -> None:
+    data = event.data
+    decision = Decision(
+        key=key_of(event.type, data["decision_id"]),
+        subject=key_of(data["kind"], data["subject_id"]),
+        action=data["action"],
+        reason=data["reason"],
+        staff_id=int(data["staff_id"]) if data["staff_id"] else None,
+        at=datetime.fromisoformat(data["created_at"]),
+    )
+    if decision.action in ABOUT_ALL_TEXTS:
+        notifier.tell_decision(decision, int(data["subject_id"]), None)
+    elif data["kind"] in (ARTICLE, COMMENT):
+        text = Text.objects.filter(key=decision.subject).first()
+        if text is None or text.writer_id is None:
+            decision.save()
+        else:
+            notifier.tell_decision(decision, text.writer_id, text)
+
+
+@_on(user.CREATED)
+def joined(event: Envelope, notifier: Notifier) -> None:
+    data = event.data
+    name, joined_at = mentions.fold(data["name"])[:NAME_MAX], datetime.fromisoformat(data["created_at"])
+    member, known = Member(int(event.subject), name, joined_at, data["version"]), notifier.member(int(event.subject))
+    if known is not None and known.version > member.version:
+        return
+    notifier.note(member)
+    if known is not None and (known.name, known.joined_at) == (name, joined_at):
+        return
+    if Notification.objects.filter(recipient_id=member.id, at__lt=joined_at).update(is_seen=True, is_read=True):
+        badges.touch(member.id)
+    for mention in _with_members(list(Mention.objects.filter(at__gte=joined_at, word__startswith=name))):
+        if mention.member_id == member.id:
+            mention.save()
+            notifier.settle(mention.text)
+
+
+@_on(user.DELETED)
+def left(event: Envelope, notifier: Notifier) -> None:
+    known = notifier.member(int(event.subject))
+    if known is None or known.version <= event.data["version"]:
+        notifier.note(Member(int(event.subject), "", None, event.data["version"]))
+        if known is None or not known.has_left:
+            forget(int(event.subject))
+
+
+def forget(member_id: int) -> None:
+    """All that somebody wrote, was told and chose. Their texts are deleted as well, but those events may come much later."""
+    theirs = Notification.objects.filter(Q(recipient_id=member_id) | Q(actor_id=member_id))
+    badges.touch_recipients(theirs)
+    theirs.delete()
+    Mute.objects.filter(member_id=member_id).delete()
+    Block.objects.filter(Q(member_id=member_id) | Q(blocked_id=member_id)).delete()
+    Mention.objects.filter(text__writer_id=member_id).delete()
+    written = Text.objects.filter(writer_id=member_id)
+    written.update(excerpt="")
+    written.filter(key__startswith=COMMENT).update(is_shown=False)

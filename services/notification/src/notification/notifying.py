@@ -1,0 +1,114 @@
+"""Who is told of what: the notifications that follow from the known texts, mentions and decisions.
+
+Invariant: a member has at most one notification of a cause, and nothing here makes a seen or read one unread again. So every
+method can be called again whenever something more is known.
+"""
+
+from datetime import datetime, timedelta
+
+from django.utils import timezone
+from servicekit.ids import made_at
+
+from notification import badges
+from notification.models import ARTICLE, KEEP, Beginning, Decision, Kind, Member, Mute, Notification, Text, key_of
+
+# One text names so many people; and over all of its edits, so many are told of it.
+MENTIONS_MAX, RECIPIENTS_MAX = 10, 22
+# What is written on this board has its time in its id, give or take the wait for a lock.
+ID_TOLERANCE = timedelta(minutes=1)
+RECENT = timedelta(minutes=10)
+
+
+def begin() -> "Notifier":
+    """Call it in the event's transaction. Workers take turns, or two could each miss what the other is just adding."""
+    return Notifier(Beginning.objects.select_for_update().get().at)
+
+
+class Notifier:
+    """The effects of one event. `began_at`: see `Beginning`."""
+
+    def __init__(self, began_at: datetime) -> None:
+        self._began_at, self._now = began_at, timezone.now()
+        self._members: dict[int, Member | None] = {}
+
+    def member(self, member_id: int) -> Member | None:
+        """None for a writer without an account, and while its event is on the way."""
+        if member_id not in self._members:
+            self._members[member_id] = Member.objects.filter(id=member_id).first()
+        return self._members[member_id]
+
+    def note(self, member: Member) -> None:
+        member.save()
+        self._members[member.id] = member
+
+    def has_left(self, member_id: int | None) -> bool:
+        member = self.member(member_id) if member_id is not None else None
+        return member is not None and member.has_left
+
+    def settle(self, text: Text, *, is_new: bool = False) -> None:
+        """Make the notifications of a text those that it calls for. `is_new`: it cannot have any yet."""
+        if text.writer_id is None or self.has_left(text.writer_id):
+            return
+        wanted = self._wanted(text)
+        stored = [] if is_new else list(Notification.objects.filter(cause=text.key))
+        for one in stored:
+            kind = wanted.pop(one.recipient_id, (None,))[0]
+            if (kind or one.kind, kind is None) != (one.kind, one.is_withdrawn):
+                one.kind, one.is_withdrawn = kind or one.kind, kind is None
+                one.save(update_fields=["kind", "is_withdrawn"])
+                badges.touch(one.recipient_id)
+        for recipient_id, (kind, at) in list(wanted.items())[: max(0, RECIPIENTS_MAX - len(stored))]:
+            new = Notification(recipient_id=recipient_id, cause=text.key, kind=kind, at=at, actor_id=text.writer_id)
+            self._add(new, text, is_imported=at == text.created_at and self._is_imported(text.subject_id, at))
+
+    def _wanted(self, text: Text) -> dict[int, tuple[Kind, datetime]]:
+        """By recipient. Who has several reasons is told of one: a reply before a mention, and that before a comment."""
+        assert text.created_at is not None, "it comes with the writer"
+        named: dict[int, datetime] = {}
+        for member_id, at in text.mentions.exclude(member_id=None).order_by("id").values_list("member_id", "at"):
+            if member_id is not None and member_id != text.writer_id and len(named) < MENTIONS_MAX:
+                named.setdefault(member_id, at)
+        article = key_of(ARTICLE, text.article_id)
+        above = (
+            dict(Text.objects.filter(key__in=(article, text.parent)).values_list("key", "writer_id")) if text.is_comment else {}
+        )
+        wanted: dict[int, tuple[Kind, datetime]] = {}
+        if author_id := above.get(article):
+            wanted[author_id] = Kind.COMMENT, text.created_at
+        wanted |= {member_id: (Kind.MENTION, at) for member_id, at in named.items()}
+        if answered_id := above.get(text.parent):
+            wanted[answered_id] = Kind.REPLY, text.created_at
+        return {member_id: why for member_id, why in wanted.items() if member_id != text.writer_id}
+
+    def settle_dependents(self, text: Text) -> None:
+        """Now that the writer of a text is known: the comments and decisions that came before it."""
+        assert text.writer_id is not None
+        below = Text.objects.filter(parent=text.key) if text.is_comment else Text.objects.filter(article_id=text.article_id)
+        for one in below.exclude(key=text.key).filter(created_at__gte=self._now - KEEP).order_by("created_at"):
+            self.settle(one)
+        for decision in Decision.objects.filter(subject=text.key):
+            self.tell_decision(decision, text.writer_id, text)
+            decision.delete()
+
+    def tell_decision(self, decision: Decision, writer_id: int, text: Text | None) -> None:
+        if writer_id != decision.staff_id and not Notification.objects.filter(cause=decision.key).exists():
+            said = {"action": decision.action, "reason": decision.reason}
+            self._add(Notification(recipient_id=writer_id, cause=decision.key, kind=Kind.DECISION, at=decision.at, **said), text)
+
+    def _add(self, new: Notification, text: Text | None, *, is_imported: bool = False) -> None:
+        if new.at < self._now - KEEP or self.has_left(new.recipient_id):
+            return
+        if text is not None:
+            new.text_id, new.article_id = text.key, key_of(ARTICLE, text.article_id)
+            mutes = Mute.objects.filter(member_id=new.recipient_id, article_id=text.article_id, since__lte=new.at)
+            new.is_muted = new.kind != Kind.DECISION and mutes.exists()
+        member = self.member(new.recipient_id)
+        is_history = is_imported or new.at < max(self._began_at, (member and member.joined_at) or self._began_at)
+        new.is_seen = new.is_read = is_history or new.is_muted
+        new.save()
+        if not new.is_seen:
+            badges.touch(new.recipient_id)
+
+    def _is_imported(self, text_id: int, created_at: datetime) -> bool:
+        """No event says so. Its age alone would not do: what waited while this service was stopped is old as well."""
+        return abs(made_at(text_id) - created_at) > ID_TOLERANCE and created_at < self._now - RECENT

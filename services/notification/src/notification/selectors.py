@@ -1,0 +1,137 @@
+"""Reading: which notifications a member is shown, and how they are folded."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from typing import Any, Self
+
+from django.db.models import Case, Count, Exists, F, Max, Min, OuterRef, Q, QuerySet, Value, When
+from servicekit.problems import NotFound
+
+from notification.models import ARTICLE, Block, Kind, Mute, Notification, Text, key_of
+
+POSITION = "[01]-[0-9]{1,14}-[0-9]{1,18}"
+_EPOCH, _MILLISECOND = datetime.fromtimestamp(0, UTC), timedelta(milliseconds=1)
+
+
+@dataclass(frozen=True)
+class Entry:
+    """One line of a member's list. `newest` and `first` are of the `count` notifications in it, by `actors` people."""
+
+    newest: Notification
+    first: Notification
+    at: datetime
+    count: int
+    actors: int
+    is_seen: bool
+
+    @classmethod
+    def alone(cls, one: Notification) -> Self:
+        return cls(one, one, one.at, 1, int(one.actor_id is not None), one.is_seen)
+
+    @property
+    def position(self) -> str:
+        return f"{self.newest.is_read:d}-{(self.at - _EPOCH) // _MILLISECOND}-{self.newest.id}"
+
+
+def _existing() -> QuerySet[Notification]:
+    """A decision stays when its text is gone: that is what it tells."""
+    return Notification.objects.filter(Q(kind=Kind.DECISION) | Q(text__is_shown=True, article__is_shown=True), is_withdrawn=False)
+
+
+def shown() -> QuerySet[Notification]:
+    """Those that their recipients get to see."""
+    is_blocked = Exists(Block.objects.filter(member_id=OuterRef("recipient_id"), blocked_id=OuterRef("actor_id")))
+    return _existing().filter(~is_blocked, is_muted=False)
+
+
+def unseen_counts(member_ids: Iterable[int] | None = None) -> dict[int, int]:
+    """Of these members, or of all; those without any are left out."""
+    found = shown().filter(is_seen=False)
+    if member_ids is not None:
+        found = found.filter(recipient_id__in=member_ids)
+    return dict(found.values_list("recipient_id").annotate(Count("id")))
+
+
+def counts(member_id: int) -> dict[str, int]:
+    """`unseen`, `unread`, and `up_to`, the highest id."""
+    mine = shown().filter(recipient_id=member_id)
+    return mine.aggregate(unseen=Count("id", Q(is_seen=False)), unread=Count("id", Q(is_read=False)), up_to=Max("id"))
+
+
+def folded_with(one: Notification) -> QuerySet[Notification]:
+    """Itself, and the earlier ones that are in one line with it."""
+    if one.kind == Kind.DECISION:
+        return Notification.objects.filter(id=one.id)
+    return shown().filter(
+        recipient_id=one.recipient_id, article=one.article_id, kind=one.kind, is_read=one.is_read, id__lte=one.id
+    )
+
+
+def notification_get(member_id: int, notification_id: int) -> Notification:
+    """NotFound, also for that of somebody else."""
+    found = shown().filter(recipient_id=member_id, id=notification_id).select_related("text", "article").first()
+    if found is None:
+        raise NotFound(f"notification not found: {notification_id}")
+    return found
+
+
+def entry_of(one: Notification) -> Entry:
+    """The line that ends with this one."""
+    return _entries(_folds(folded_with(one)))[0]
+
+
+def entries(member_id: int, *, after: str | None, limit: int) -> list[Entry]:
+    """Unread ones first, then the newest; behind this position. Those of one kind about one article are folded."""
+    found = _folds(shown().filter(recipient_id=member_id))
+    if after is not None:
+        is_read, milliseconds, last_id = map(int, after.split("-"))
+        at = _EPOCH + milliseconds * _MILLISECOND
+        is_older = Q(last_at__lt=at) | Q(last_at=at, last_id__lt=last_id)
+        found = found.filter(Q(is_read=True) & is_older if is_read else Q(is_read=True) | is_older)
+    return _entries(found.order_by("is_read", "-last_at", "-last_id")[:limit])
+
+
+def _folds(found: QuerySet[Notification]) -> QuerySet[Any, Any]:
+    apart = Case(When(kind=Kind.DECISION, then=F("cause")), default=Value(""))
+    return found.values("is_read", "article", "kind", apart=apart).annotate(
+        last_at=Max("at"),
+        first_id=Min("id"),
+        last_id=Max("id"),
+        count=Count("id"),
+        actors=Count("actor_id", distinct=True),
+        unseen=Count("id", Q(is_seen=False)),
+    )
+
+
+def _entries(folds: Iterable[dict[str, Any]]) -> list[Entry]:
+    folds = list(folds)
+    rows = Notification.objects.select_related("text", "article").in_bulk(
+        {fold[name] for fold in folds for name in ("first_id", "last_id")}
+    )
+    return [
+        Entry(rows[fold["last_id"]], rows[fold["first_id"]], fold["last_at"], fold["count"], fold["actors"], not fold["unseen"])
+        for fold in folds
+        if fold["first_id"] in rows and fold["last_id"] in rows
+    ]
+
+
+def causes(member_id: int, *, before_id: int | None, limit: int) -> list[Notification]:
+    """Each by itself, the last one first; also those that a mute or a block keeps from the member."""
+    found = _existing().filter(recipient_id=member_id).select_related("text", "article")
+    return list((found if before_id is None else found.filter(id__lt=before_id)).order_by("-id")[:limit])
+
+
+def mutes(member_id: int, *, before_id: int | None, limit: int) -> list[Mute]:
+    """Those of the newest articles first, below `before_id`."""
+    found = Mute.objects.filter(member_id=member_id)
+    return list((found if before_id is None else found.filter(article_id__lt=before_id)).order_by("-article_id")[:limit])
+
+
+def muted_among(member_id: int, article_ids: Iterable[int]) -> set[int]:
+    return set(Mute.objects.filter(member_id=member_id, article_id__in=article_ids).values_list("article_id", flat=True))
+
+
+def articles(article_ids: Iterable[int]) -> dict[int, Text]:
+    """Those of them that are known here."""
+    return {one.article_id: one for one in Text.objects.filter(key__in=[key_of(ARTICLE, one) for one in article_ids])}

@@ -1,0 +1,13 @@
+"""Settings of the notification service; everything that varies comes from the environment."""
+
+from servicekit import environment
+from servicekit.settings import *
+
+SERVICE = "notification"
+INSTALLED_APPS = [*COMMON_APPS, "servicekit.inbox", "notification"]
+DATABASES = {"default": environment.database()}
+INBOX_GROUP = GROUP = "notification"
+INBOX_IN_BATCHES = True
+# A topic that the broker creates by itself has too few partitions, and deletes old events.
+OUTBOX_CREATES_TOPICS = False
+REBUILD = "notification.rebuilding.rebuild"

@@ -1,0 +1,146 @@
+"""A board whose events go straight to the inbox, and a real Valkey."""
+
+import uuid
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from datetime import datetime, timedelta
+from itertools import count
+from typing import Any
+
+import pytest
+from board_events import id_of
+from django.utils import timezone
+from notification import badges
+from notification.models import Beginning
+from peers.valkey import ValkeyServer, valkey
+from service_suite import client_of
+from servicekit.consuming.positions import Step
+from servicekit.envelope import Envelope, decode, encode, format_time
+from servicekit.inbox.handling import make_inbox
+
+DAY = timedelta(days=1)
+
+
+class Board:
+    """Each method returns the event that a service would publish, and delivers it unless `is_held`. `log` has all of them."""
+
+    def __init__(self) -> None:
+        self.inbox, self.log, self.is_held = make_inbox(), list[Envelope](), False
+        self.now = timezone.now() - DAY
+        self._versions = count(1)
+        self._made: dict[str, Envelope] = {}
+
+    def deliver(self, events: Iterable[Envelope]) -> None:
+        for event in events:
+            self.inbox.apply(Step("topic", 0, 0, 1, is_repeated=True), event)
+
+    def republished(self, events: Iterable[Envelope]) -> list[Envelope]:
+        return [replace(event, id=str(uuid.uuid4()), republished=timezone.now()) for event in events]
+
+    def _time(self, at: datetime | None = None) -> tuple[str, str]:
+        """A new id, and its time."""
+        self.now += timedelta(seconds=1)
+        return id_of(at or self.now), format_time(at or self.now)
+
+    def _publish(self, event_type: str, subject: object, version: int, /, **data: Any) -> Envelope:
+        event = Envelope(str(uuid.uuid4()), "board/test", event_type, 1, self.now, str(subject), "some", version, "a-test", data)
+        # Through the schemas.
+        self.log.append(decode(encode(event)))
+        if not self.is_held:
+            self.deliver(self.log[-1:])
+        return self.log[-1]
+
+    def join(self, user_id: int, name: str, at: datetime | None = None) -> None:
+        self._publish("user.created", user_id, 1, user_id=str(user_id), name=name, created_at=self._time(at)[1], version=1)
+
+    def leave(self, user_id: int) -> None:
+        self._publish("user.deleted", user_id, 2, user_id=str(user_id), version=2)
+
+    def _article(self, event_type: str, article_id: str, /, **data: Any) -> Envelope:
+        version = next(self._versions)
+        return self._publish(
+            event_type, article_id, version, **data | {"article_id": article_id, "board_id": "1", "version": version}
+        )
+
+    def post(self, by: int, content: str = "본문", title: str = "제목", at: datetime | None = None) -> str:
+        article_id, time = self._time(at)
+        said = {"title": title, "content": content, "writer_id": str(by), "created_at": time, "modified_at": time}
+        self._made[article_id] = self._article("article.created", article_id, **said)
+        return article_id
+
+    def edit_post(self, article_id: str, **changes: str) -> None:
+        """Also shows a hidden one again."""
+        said = self._made[article_id].data | changes | {"modified_at": self._time()[1]}
+        self._article("article.updated", said.pop("article_id"), **said)
+
+    def remove_post(self, article_id: str, *, hidden: bool = False) -> None:
+        said = {"created_at": self._made[article_id].data["created_at"]} | ({"reason": "광고"} if hidden else {})
+        self._article("article.hidden" if hidden else "article.deleted", article_id, **said)
+
+    def _comment(self, event_type: str, data: dict[str, Any]) -> Envelope:
+        version = next(self._versions)
+        return self._publish(event_type, data["article_id"], version, **data | {"comment_count": 1, "comment_version": version})
+
+    def comment(
+        self, by: int, article_id: str, content: str = "댓글", parent: str | None = None, at: datetime | None = None, id: str = ""
+    ) -> str:
+        made_id, time = self._time(at)
+        said = {"comment_id": id or made_id, "article_id": article_id, "parent_id": parent, "writer_id": str(by)}
+        self._made[id or made_id] = self._comment("comment.created", said | {"content": content, "created_at": time})
+        return id or made_id
+
+    def _ids(self, comment_id: str) -> dict[str, str]:
+        return {"comment_id": comment_id, "article_id": self._made[comment_id].subject}
+
+    def edit_comment(self, comment_id: str, content: str) -> None:
+        self._comment("comment.updated", self._ids(comment_id) | {"content": content, "modified_at": self._time()[1]})
+
+    def remove_comment(self, comment_id: str) -> None:
+        self._comment("comment.deleted", self._ids(comment_id))
+
+    def restore_comment(self, comment_id: str) -> None:
+        self._comment("comment.created", self._made[comment_id].data)
+
+    def decide(self, action: str, kind: str, subject_id: object, *, by: int = 9) -> None:
+        decision_id, time = self._time()
+        said = {"action": action, "kind": kind, "subject_id": str(subject_id), "staff_id": str(by), "reason": "광고"}
+        event_type = "comment.decided" if kind == "comment" else "article.decided"
+        self._publish(event_type, decision_id, 1, decision_id=decision_id, article_id=None, created_at=time, **said)
+
+    def ask(self, user_id: int, method: str, path: str, body: Any = None, **query: Any) -> Any:
+        """The body of a good answer."""
+        client = client_of(user_id)
+        given = {"data": query} if method == "get" else {"data": body, "content_type": "application/json"}
+        answer = getattr(client, method)(f"/v1/{path}", **given)
+        assert answer.status_code in (200, 204), answer.content
+        return answer.json() if answer.content else None
+
+    def lines(self, user_id: int) -> list[dict[str, Any]]:
+        return list(self.ask(user_id, "get", "notifications", page_size=100)["items"])
+
+    def told(self, user_id: int) -> list[tuple[str, int, bool]]:
+        """Kind, count, and whether it is read, of each line."""
+        return [(line["kind"], line["count"], line["read"]) for line in self.lines(user_id)]
+
+    def unseen(self, user_id: int) -> int:
+        return int(self.ask(user_id, "get", "notifications/count")["unseen"])
+
+
+@pytest.fixture(scope="session")
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ValkeyServer]:
+    with valkey(tmp_path_factory.mktemp("valkey")) as found:
+        yield found
+
+
+@pytest.fixture
+def board(database: Any, server: ValkeyServer, settings: Any) -> Iterator[Board]:
+    """The service began two days ago, and three people joined since: 1 민지, 2 Jun, 3 철수."""
+    settings.VALKEY_URL = server.url
+    badges.valkey().flushall()
+    Beginning.objects.update(at=timezone.now() - 2 * DAY)
+    found = Board()
+    for user_id, name in enumerate(("민지", "Jun", "철수"), 1):
+        found.join(user_id, name)
+    yield found
+    badges.touched.take(0)
+    badges.valkey().connection_pool.disconnect()

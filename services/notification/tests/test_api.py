@@ -1,0 +1,158 @@
+"""The REST API, and the counts in Valkey."""
+
+from typing import Any
+
+import pytest
+from django.test import Client
+from notification import badges, selectors, services
+from notification.announcing import Announcer
+from service_suite import NOBODY, client_of
+
+MINJI, JUN, CHULSU = 1, 2, 3
+
+
+def test_many_on_one_post_are_one_line_until_it_is_read(board: Any) -> None:
+    post = board.post(MINJI)
+    comments = [board.comment(writer, post, f"댓글 {number}") for number, writer in enumerate((JUN, CHULSU, JUN))]
+    (line,) = board.lines(MINJI)
+    assert (line["count"], line["actor_count"], line["actor_id"], line["excerpt"], line["title"]) == (3, 2, "2", "댓글 2", "제목")
+    board.comment(CHULSU, post)
+    assert board.ask(MINJI, "put", f"notifications/{line['id']}/read")["first_comment_id"] == comments[0]
+    assert board.told(MINJI) == [("comment", 1, False), ("comment", 3, True)]
+
+
+def test_seen_is_not_read_and_what_came_after_the_list_stays_new(board: Any) -> None:
+    post = board.post(MINJI)
+    board.comment(JUN, post)
+    up_to = board.ask(MINJI, "get", "notifications")["up_to"]
+    board.comment(JUN, post)
+    counts = board.ask(MINJI, "post", "notifications/seen", {"up_to": up_to})
+    assert (counts["unseen"], counts["unread"]) == (1, 2)
+    counts = board.ask(MINJI, "post", "notifications/read", {})
+    assert (counts["unseen"], counts["unread"]) == (0, 0)
+
+
+def test_pages_have_each_line_once_and_unread_ones_first(board: Any) -> None:
+    posts = [board.post(MINJI) for _ in range(5)]
+    for post in posts * 2:
+        board.comment(JUN, post)
+    for line in board.lines(MINJI)[:2]:
+        board.ask(MINJI, "put", f"notifications/{line['id']}/read")
+    found, cursor = [], ""
+    while cursor is not None:
+        page = board.ask(MINJI, "get", "notifications", page_size=2, cursor=cursor)
+        found, cursor = found + [line["article_id"] for line in page["items"]], page["next_cursor"]
+    assert found == [posts[number] for number in (2, 1, 0, 4, 3)]
+
+
+def test_a_mute_silences_what_is_written_meanwhile_but_no_decision(board: Any) -> None:
+    post, other = board.post(MINJI), board.post(MINJI)
+    assert board.ask(MINJI, "put", f"mutes/{post}")["muted"]
+    board.comment(JUN, post, "written before, and late")
+    board.now += 2 * (services.timezone.now() - board.now)
+    board.comment(JUN, post, "@민지")
+    board.comment(JUN, other)
+    board.decide("lock", "article", post)
+    assert [one["title"] for one in board.ask(MINJI, "get", "mutes")["items"]] == ["제목"]
+    assert not board.ask(MINJI, "delete", f"mutes/{post}")["muted"]
+    board.deliver(board.republished(board.log))
+    assert [(line["kind"], line["article_id"]) for line in board.lines(MINJI)] == [
+        ("decision", post),
+        ("comment", other),
+        ("comment", post),
+    ]
+
+
+def test_mutes_are_bounded(board: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(services, "MUTES_MAX", 1)
+    assert [client_of(MINJI).put(f"/v1/mutes/{one}").status_code for one in (5, 5, 6)] == [200, 200, 409]
+
+
+def test_a_block_hides_a_person_and_its_end_raises_no_flood(board: Any) -> None:
+    post = board.post(MINJI)
+    board.comment(JUN, post)
+    board.ask(MINJI, "put", "blocks", {"user_ids": ["2"]})
+    board.comment(CHULSU, post, "@jun")
+    board.comment(JUN, post, "@민지 @철수")
+    assert (board.told(MINJI), board.unseen(MINJI), board.unseen(CHULSU)) == ([("comment", 1, False)], 1, 1)
+    board.ask(MINJI, "put", "blocks", {"user_ids": []})
+    assert board.unseen(MINJI) == 1
+
+
+def test_nobody_reads_or_marks_those_of_others(board: Any) -> None:
+    board.comment(JUN, board.post(MINJI))
+    (line,) = board.lines(MINJI)
+    assert client_of(JUN, staff=True).put(f"/v1/notifications/{line['id']}/read").status_code == 404
+    board.ask(JUN, "post", "notifications/read", {"up_to": line["id"]})
+    assert (board.lines(JUN), board.unseen(MINJI)) == ([], 1)
+    paths = ("notifications", "notifications/all", "notifications/count", "mutes", "mutes/1")
+    assert {Client().get(f"/v1/{path}").status_code for path in paths} == {401}
+
+
+@pytest.mark.parametrize(("cursor", "status"), [("2-1-1", 400), ("x", 400), (f"1-{'9' * 14}-{'9' * 18}", 200)])
+def test_any_cursor_is_answered_or_refused(board: Any, cursor: str, status: int) -> None:
+    assert client_of(MINJI).get("/v1/notifications", {"cursor": cursor}).status_code == status
+
+
+def test_the_document_has_every_path() -> None:
+    from drf_spectacular.drainage import GENERATOR_STATS
+    from drf_spectacular.generators import SchemaGenerator
+    from drf_spectacular.validation import validate_schema
+    from notification.urls import urlpatterns
+
+    document = SchemaGenerator().get_schema(request=None, public=True)
+    validate_schema(document)
+    assert len(document["paths"]) == len(urlpatterns) and not GENERATOR_STATS
+
+
+def announced() -> dict[int, int]:
+    return {int(member_id): int(count) for member_id, count in badges.valkey().hgetall(badges.COUNTS).items()}
+
+
+def test_valkey_has_the_counts_after_every_change(board: Any) -> None:
+    announcer, post = Announcer(), board.post(MINJI)
+    assert board.ask(MINJI, "get", "notifications")["delayed"]
+    announcer.turn(set())
+    assert not board.ask(MINJI, "get", "notifications")["delayed"]
+    comment = board.comment(JUN, post, "@철수")
+    for change, expected in (
+        (lambda: None, {MINJI: 1, CHULSU: 1}),
+        (lambda: board.remove_post(post, hidden=True), {}),
+        (lambda: board.edit_post(post), {MINJI: 1, CHULSU: 1}),
+        (lambda: board.edit_comment(comment, "nobody"), {MINJI: 1}),
+        (lambda: board.remove_comment(comment), {}),
+        (lambda: board.restore_comment(comment), {MINJI: 1, CHULSU: 1}),
+        (lambda: board.ask(CHULSU, "post", "notifications/seen", {}), {MINJI: 1}),
+        (lambda: board.leave(JUN), {}),
+    ):
+        change()
+        announcer.turn(badges.touched.take(0))
+        assert announced() == expected
+
+
+def test_counts_that_were_missed_are_corrected(board: Any, settings: Any) -> None:
+    announcer, url = Announcer(), settings.VALKEY_URL
+    announcer.turn(set())
+    badges.valkey().hset(badges.COUNTS, str(CHULSU), "5")
+    settings.VALKEY_URL = f"redis://{NOBODY}/0"
+    board.comment(JUN, board.post(MINJI))
+    announcer.turn(badges.touched.take(0))
+    assert announcer.warning() is not None and board.ask(JUN, "post", "notifications/seen", {})["unseen"] == 0
+    settings.VALKEY_URL = url
+    announcer.turn(set())
+    assert (announced(), announcer.warning()) == ({MINJI: 1}, None)
+
+
+def test_a_slow_count_does_not_replace_a_later_one(board: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    board.comment(JUN, board.post(MINJI))
+    count = selectors.unseen_counts
+
+    def overtaken(member_ids: Any) -> dict[int, int]:
+        found = count(member_ids)
+        monkeypatch.setattr(selectors, "unseen_counts", count)
+        board.ask(MINJI, "post", "notifications/seen", {})
+        return found
+
+    monkeypatch.setattr(selectors, "unseen_counts", overtaken)
+    badges.announce([MINJI])
+    assert announced() == {}

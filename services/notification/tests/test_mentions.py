@@ -1,0 +1,65 @@
+"""Which words of a text name somebody."""
+
+import unicodedata
+
+import pytest
+from notification.mentions import WORDS_MAX, names_in, words_in
+
+PEOPLE = {"민지", "민지님", "철수", "jun", "jun_h", "kafka짱"}
+
+
+def named(text: str, people: set[str] = PEOPLE - {"민지님"}) -> list[str]:
+    meant = ([name for name in names_in(word) if name in people] for word in words_in(text))
+    return [names[0] for names in meant if names]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        *(
+            f"@민지{end}"
+            for end in ("", "님", " 님", "님은", "님께서도", "님안녕하세요", "씨", "야", "가", "에게는", "랑", "언니도")
+        ),
+        *(f"@민지{end}" for end in ("대리님", "ㅋㅋ", "!", ".", ", 봐요", "~", "🙂", "님.ok")),
+        *("안녕하세요@민지님", "(@민지)", "**@민지**님", "_@민지_", "> @민지", "cc:@민지", "＠민지", "1. 하나\r\n2. @민지"),
+        *("`code` @민지 `more`", "`` ` `` @민지", "홀로 선 ` @민지", "` 여기\n\n@민지 `", "```\ncode\n```\n@민지", "~~~\n@민지"),
+        *("    @민지 들여 쓴 문단", "(´∀`) @민지 (´∀`)", "https://example.com/a @민지", "```한 줄``` @민지"),
+        unicodedata.normalize("NFD", "@민지님은"),
+    ],
+)
+def test_a_korean_name_is_found_as_people_type_it(text: str) -> None:
+    assert named(text) == ["민지"]
+
+
+@pytest.mark.parametrize(
+    "text", ["@jun", "@JUN", "@Jun님", "@jun안녕", "＠ＪＵＮ", "@jun.", "@jun's", "_@jun_", "- 목록\n\n    @jun", "줄\n    @jun"]
+)
+def test_a_latin_name_is_found_in_any_case_and_width(text: str) -> None:
+    assert named(text) == ["jun"]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        *("@민지수", "@민", "@june", "@jun2", "@jun_x", "@ 민지", "민지", "@@민지", r"\@민지"),
+        *("me@jun", "me@jun.com", "민지@jun.co.kr", "a_@jun", "user1@민지.한국", "react@jun"),
+        *("https://medium.com/@jun", "youtube.com/@민지", "[글](/u/@jun)"),
+        *("`@민지`", "`` a ` @민지 ``", "`a\n@민지`", "```\n@민지\n```", "```java\n@jun", "````\n```\n@민지\n````"),
+        *("~~~\n@민지\n~~~", "> ```\n> @민지\n> ```", "- ```\n  @민지\n  ```", "코드:\n\n    @jun\n    class A {}"),
+    ],
+)
+def test_other_words_code_and_addresses_name_nobody(text: str) -> None:
+    assert named(text) == []
+
+
+def test_the_longest_name_is_meant() -> None:
+    assert named("@민지님 @민지야 @jun_h님 @kafka짱은", PEOPLE) == ["민지님", "민지", "jun_h", "kafka짱"]
+
+
+def test_names_may_follow_each_other_without_a_space() -> None:
+    assert named("@민지@jun@철수/@jun_h") == ["민지", "jun", "철수", "jun_h"]
+
+
+def test_the_words_of_a_text_are_bounded() -> None:
+    words = words_in(" ".join(f"@same @word{number}" for number in range(1000)) + "@" + "가" * 60_000)
+    assert len(words) == len(set(words)) == WORDS_MAX
