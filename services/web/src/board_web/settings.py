@@ -24,6 +24,7 @@ INSTALLED_APPS = [
     "board_web.site",
     "board_web.moderation",
     "board_web.personal",
+    "board_web.saved",
     "board_web.pictures",
     "django.contrib.auth",
     "django.contrib.contenttypes",

@@ -12,6 +12,8 @@ urlpatterns = [
     path("", include("board_web.moderation.urls")),
     path("", include("board_web.personal.urls")),
     path("", include("board_web.pictures.urls")),
+    path("", include("board_web.saved.urls")),
+    path("", include("board_web.discovery.urls")),
     path("", include("board_web.learn.urls")),
     path("", include("board_web.console.urls")),
 ]

@@ -211,3 +211,14 @@ def test_latest_comments_reaches_the_end_of_a_long_thread(guest: Any, services: 
     first = services.comment(post)
     services.now.comments[post] += [first | {"id": str(10_000 + number)} for number in range(5000)]
     assert guest.get(f"/a/{post}/comments/latest?after=100").location == "/c/14999"
+
+
+def test_a_preview_of_a_comment_saves_nothing(join: Join, services: BoardServices) -> None:
+    minji, article_id = join("minji"), services.article()["id"]
+    comment = services.comment(article_id, writer_id=minji.id)
+    new = minji.post(f"/a/{article_id}/comments", f"/a/{article_id}", content="**굵게**", parent_id=comment["id"], preview="1")
+    edited = minji.post(f"/c/{comment['id']}/edit", content="**굵게**", version=1, preview="1")
+    for page in (new, edited):
+        assert page.status == 200 and "<strong>굵게</strong>" in page.html and "**굵게**</textarea>" in page.html
+    assert f'name="parent_id" value="{comment["id"]}"' in new.html
+    assert [one["content"] for one in services.now.comments[article_id]] == ["댓글"]

@@ -6,14 +6,17 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from functools import partial
 from typing import Any
 
+from django.conf import settings
 from django.db import connection, transaction
 from django.db.transaction import TransactionManagementError
 
 from servicekit import crash_points
 from servicekit.correlation import require_id
 from servicekit.envelope import BadEvent, Envelope, encode, topic_of
+from servicekit.outbox.changes import changes
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.waking import wake_relay
 from servicekit.project import kafka_options, service_name
@@ -75,6 +78,8 @@ def publish(event: NewEvent | str, *after_topic: NewEvent, time: datetime | None
             "an event is published in the transaction that changes the rows: inside of transaction.atomic() or unit_of_work()"
         )
     outbox_row(event, time or now()).save()
+    if getattr(settings, "OUTBOX_NOTES_CHANGES", False):
+        transaction.on_commit(partial(changes.note, str(event.subject)))
     transaction.on_commit(wake_relay, robust=True)
 
 

@@ -16,6 +16,7 @@ from django.utils.translation import get_language
 from board_web.live.heard import heard
 from board_web.pages import board
 from board_web.pages.context import choices_of
+from board_web.pages.origin import origin_of
 from board_web.site.current import current
 
 # For what changes without news: names, views, popular articles, and by how much a list is behind.
@@ -53,7 +54,8 @@ def kept_for_guests(view: View) -> View:
         news = heard.mark
         if news is None or settings.SESSION_COOKIE_NAME in request.COOKIES:
             return view(request, *args, **kwargs)
-        key = (request.get_full_path(), get_language(), current.revision, board.boards.revision, *choices_of(request).items())
+        address = origin_of(request) + request.get_full_path()
+        key = (address, get_language(), current.revision, board.boards.revision, *choices_of(request).items())
         page = _kept.find(key, news)
         if page is None:
             made = view(request, *args, **kwargs)

@@ -27,6 +27,7 @@ from board_web.pages.upstream import Refused
 from board_web.personal import writings
 from board_web.pictures.addresses import MEDIA_TYPES
 from board_web.pictures.models import Picture
+from board_web.saved.models import SavedPost
 
 POST = ("id", "board_id", "title", "content", "created_at", "modified_at", "like_count", "hidden_reason")
 COMMENT = ("id", "article_id", "parent_id", "content", "created_at", "modified_at", "hidden_reason")
@@ -56,6 +57,7 @@ def _write(user: User, file: IO[bytes]) -> None:
         "posts": (post | {"board": _slug(post["board_id"])} for post in _fields(writings.articles(user), POST)),
         "comments": _fields(writings.comments(user), COMMENT),
         "likes": _fields(writings.likes(user), LIKE),
+        "saved": _saved(user),
         "blocks": _blocks(user),
         "reports": _reports(user),
     }
@@ -123,6 +125,11 @@ def _account(user: User) -> Json:
         "is_staff": user.is_staff,
         "created_at": format_time(user.created_at),
     }
+
+
+def _saved(user: User) -> Iterator[Json]:
+    for saved in SavedPost.objects.filter(user=user).order_by("id").iterator():
+        yield {"article_id": str(saved.article_id), "created_at": format_time(saved.created_at)}
 
 
 def _blocks(user: User) -> Iterator[Json]:

@@ -10,9 +10,9 @@ from servicekit.problems import Unavailable
 
 from board_web.accounts.models import User
 from board_web.counting.reading import readers
-from board_web.moderation import blocks, reports
+from board_web.moderation import reports
 from board_web.moderation.models import Kind
-from board_web.pages import board, people
+from board_web.pages import board, crowds, people
 from board_web.pages.forms import ArticleForm, CommentForm, EditForm, Form, ReasonForm
 from board_web.pages.own_writes import OwnWrites
 from board_web.pages.read_counts import add_views
@@ -21,6 +21,7 @@ from board_web.pages.upstream import Refused, part, part_or_none
 from board_web.pages.views.answers import DELETED, form_page, see_other
 from board_web.pages.views.signed_in import signed_in, user_of
 from board_web.pictures.attaching import attach, note_posted
+from board_web.saved.posts import saved_and_blocked
 
 COMMENTS = 100
 # The name of the button that sends a text only to look at it.
@@ -32,17 +33,15 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     user, cursor, own = user_of(request), request.GET.get("after"), OwnWrites(request.session)
     if own.has_deleted(article_id):
         raise Refused(HTTPStatus.GONE, {})
-    thread = part(lambda: board.comments(article_id, page_size=COMMENTS, cursor=cursor, user=user))
-    version, moderation = own.version_of(article_id), own.version_of(article_id, "moderation_version")
-    article = own.complete(board.article(article_id, user=user, at_least=version, moderation_at_least=moderation))
+    article, comments = _read(article_id, cursor, user, own)
     if not article.get("hidden_reason"):
         readers.reads(request, article_id)
-    comments = part_or_none(thread)
     if cursor and comments is not None and not comments["items"]:
         # They were deleted.
         return see_other(f"/a/{article_id}/comments/latest")
     add_views([article])
-    written, blocked = [article, *(comments["items"] if comments is not None else [])], blocks.ids_blocked_by(user)
+    written = [article, *(comments["items"] if comments is not None else [])]
+    is_saved, blocked = saved_and_blocked(user, article_id)
     people.add_names(written)
     for item in written:
         item["is_blocked"] = item["writer_id"] in blocked
@@ -50,6 +49,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
         "article": article,
         "board": board.boards.by_id(article["board_id"]),
         "comments": comments,
+        "is_saved": is_saved,
         "is_later_page": cursor is not None,
         "is_mine": user is not None and str(user.id) == article["writer_id"],
         "is_closed": bool(article.get("hidden_reason") or (article.get("locked") and not (user and user.is_staff))),
@@ -57,6 +57,19 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
         "form": CommentForm(),
     }
     return render(request, "pages/article.html", context)
+
+
+def _read(article_id: int, cursor: str | None, user: User | None, own: OwnWrites) -> tuple[board.Json, board.Json | None]:
+    """The article and a page of its comments, which is None while their service is down. Refused, Unavailable."""
+    visit = crowds.Visit(article_id, cursor)
+    comments = visit.comments()
+    thread = part(lambda: board.comments(article_id, page_size=COMMENTS, cursor=cursor, user=user)) if comments is None else None
+    version, moderation = own.version_of(article_id), own.version_of(article_id, "moderation_version")
+    article = None if version or moderation else visit.article(user)
+    article = article or board.article(article_id, user=user, at_least=version, moderation_at_least=moderation)
+    if thread is not None and (comments := part_or_none(thread)) is not None:
+        visit.share(article, comments)
+    return own.complete(article), comments
 
 
 @require_http_methods(["GET", "HEAD", "POST"])

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from datetime import date, timedelta
 from typing import TYPE_CHECKING, Any
+from urllib.parse import urlencode
 
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
@@ -10,6 +11,7 @@ from django.utils import timezone
 from django.utils.translation import gettext_lazy as _
 from django.views.decorators.http import require_safe
 from servicekit.aliases import moved
+from servicekit.fields import ID_MAX, parse_id
 
 from board_web.accounts.models import User
 from board_web.accounts.selectors import user_by_name
@@ -43,16 +45,24 @@ NOTICED_MS = 2000
 @require_safe
 @kept_for_guests
 def home(request: HttpRequest) -> HttpResponse:
-    blocked = ids_blocked_by(user_of(request))
-    size = HOME_NEWEST_MAX if blocked else HOME_NEWEST
-    asked = part(board.popular), part(lambda: board.articles(board_id=None, page_size=size))
-    popular, newest = part_or_none(asked[0]), part_or_none(asked[1])
+    """Later pages have only posts: those behind the cursor `before`, and of these the ones with an id `below` this."""
+    cursor, below = request.GET.get("before") or None, parse_id(request.GET.get("below", str(ID_MAX)))
+    if below is None:
+        raise Http404
+    is_first, blocked = cursor is None and below == ID_MAX, ids_blocked_by(user_of(request))
+    size = HOME_NEWEST_MAX if blocked or below != ID_MAX else HOME_NEWEST
+    asked = part(board.popular) if is_first else None, part(lambda: board.articles(board_id=None, page_size=size, cursor=cursor))
+    popular, newest = part_or_none(asked[0]) if asked[0] is not None else [], part_or_none(asked[1])
     popular = _without(blocked, popular)[:HOME_POPULAR] if popular is not None else None
-    own = OwnWrites(request.session)
-    items = _with_own(own, _without(blocked, newest["items"])[:HOME_NEWEST], None) if newest is not None else None
+    own, items, older = OwnWrites(request.session), None, None
+    if newest is not None:
+        items, older = _page_of_home(newest, cursor, below, blocked)
+        items = _with_own(own, items, None) if is_first else own.complete_items(items)
     _complete([*(popular or []), *(items or [])])
     add_views(items or [])
     context = {
+        "is_first": is_first,
+        "older": older,
         "popular": popular,
         "blocked": blocked,
         "all_blocked": newest is not None and _are_all_by(blocked, newest["items"]),
@@ -61,6 +71,22 @@ def home(request: HttpRequest) -> HttpResponse:
         "behind_seconds": _behind(newest) if newest is not None else 0,
     }
     return render(request, "pages/home.html", context)
+
+
+def _page_of_home(
+    found: dict[str, Any], cursor: str | None, below: int, blocked: frozenset[str]
+) -> tuple[list[dict[str, Any]], str | None]:
+    """The posts to show, and the address of the next page. Who has blocked somebody gets several pages out of one answer."""
+    items = [item for item in _without(blocked, found["items"]) if int(item["id"]) < below]
+    if len(items) > HOME_NEWEST:
+        place = ({"before": cursor} if cursor else {}) | {"below": items[HOME_NEWEST - 1]["id"]}
+    elif found["next_cursor"] is not None:
+        # So many posts may have come meanwhile that the whole answer was read already.
+        is_read = bool(found["items"]) and int(found["items"][-1]["id"]) > below
+        place = {"before": found["next_cursor"]} | ({"below": below} if is_read else {})
+    else:
+        return items, None
+    return items[:HOME_NEWEST], f"/?{urlencode(place)}"
 
 
 def _with_own(own: OwnWrites, items: list[dict[str, Any]], board_id: str | None) -> list[dict[str, Any]]:

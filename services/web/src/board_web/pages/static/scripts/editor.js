@@ -25,6 +25,13 @@ function markWords(mark, text, start, end) {
   return [start, end, made, made === mark + chosen + mark ? [size, size + chosen.length] : [0, made.length]];
 }
 
+// One star within a word is a star, as in 2*3*4. Only a particle may follow it (markup/emphasis.py).
+function wholeWords(text, start, end) {
+  while (/[\p{L}\p{N}]/u.test(text[start - 1] ?? "")) start -= 1;
+  while (/[\p{Script=Latin}\p{N}]/u.test(text[end] ?? "")) end += 1;
+  return [start, end];
+}
+
 function markLines(mark, text, start, end) {
   const from = text.slice(0, start).lastIndexOf("\n") + 1;
   const to = `${text}\n`.indexOf("\n", end);
@@ -56,7 +63,7 @@ function markLink(text, start, end) {
 
 const MARKS = {
   bold: markWords.bind(null, "**"),
-  italic: markWords.bind(null, "*"),
+  italic: (text, start, end) => markWords("*", text, ...wholeWords(text, start, end)),
   code: markCode,
   link: markLink,
   quote: markLines.bind(null, "> "),

@@ -147,14 +147,14 @@ composer?.addEventListener("keydown", (event) => {
   if (event.key === "Escape" && !event.isComposing && !cancel.hidden) takeBack();
 });
 
-// A like changes its button and nothing else. Whatever goes wrong, the form is sent as it would be without this.
+// Liking or saving changes its button and nothing else. Whatever goes wrong, the form is sent as it would be without this.
 document.getElementById("like")?.addEventListener("submit", async (event) => {
   event.preventDefault();
   const form = event.target;
   try {
     const answer = await fetch(form.action, { method: "POST", body: new FormData(form) });
     const page = new DOMParser().parseFromString(await answer.text(), "text/html");
-    const changed = page.querySelector("#like form");
+    const changed = page.querySelector(`#like form[action="${form.getAttribute("action")}"]`);
     if (!answer.ok || !changed) throw new Error("no article came back");
     form.replaceWith(changed);
     changed.querySelector("button").focus({ preventScroll: true });

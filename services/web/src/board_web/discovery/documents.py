@@ -1,0 +1,68 @@
+"""XML that is well-formed whatever people typed, and that a program which asks again need not fetch again."""
+
+import hashlib
+import re
+import threading
+import time
+from collections.abc import Callable
+from functools import wraps
+from typing import Any
+from xml.etree.ElementTree import Element, SubElement, tostring
+
+from cachetools import LRUCache
+from django.http import HttpRequest, HttpResponse
+from django.utils.http import http_date
+from django.utils.translation import get_language
+from django.views.decorators.http import require_safe
+
+from board_web.pages.kept_lists import View, kept_for_guests
+
+# What XML 1.0 cannot hold, not even as a reference (section 2.2).
+_NO_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
+DATED_MAX = 256
+# Path and language -> the hash of the last answer, and since when it is that one.
+_dates = LRUCache[tuple[str, str | None], tuple[bytes, int]](DATED_MAX)
+_lock = threading.Lock()
+
+
+def add(parent: Element, name: str, text: str | None = None, **attributes: str) -> Element:
+    """A new last child."""
+    child = SubElement(parent, name, attributes)
+    child.text = text
+    return child
+
+
+def answer(root: Element) -> HttpResponse:
+    text = _NO_XML.sub("", tostring(root, encoding="unicode"))
+    return HttpResponse(f'<?xml version="1.0" encoding="utf-8"?>\n{text}\n')
+
+
+def document(media_type: str) -> Callable[[View], View]:
+    """For a view that returns an `answer` which is the same for everybody. The ETag and the 304 come from Django's middleware."""
+
+    def decorate(view: View) -> View:
+        kept = kept_for_guests(view)
+
+        @require_safe
+        @wraps(view)
+        def show(request: HttpRequest, **path: Any) -> HttpResponse:
+            response = kept(request, **path)
+            response["Content-Type"] = f"{media_type}; charset=utf-8"
+            response["Last-Modified"] = http_date(_since(request.path, response.content))
+            return response
+
+        return show
+
+    return decorate
+
+
+def _since(path: str, content: bytes) -> int:
+    """When this process first gave this answer. The time of the newest post would miss that one was hidden or deleted."""
+    key, digest = (path, get_language()), hashlib.sha256(content).digest()
+    with _lock:
+        known, since = _dates.get(key, (b"", 0))
+        if digest != known:
+            # The header has whole seconds, and two changes may fall into one.
+            since = max(int(time.time()), since + 1)
+            _dates[key] = digest, since
+    return since

@@ -1,0 +1,74 @@
+"""Atom feeds (RFC 4287): the newest posts of all boards or of one, and today's popular ones.
+
+An entry has the beginning of its text: feed readers keep what they have fetched, also after it was edited or erased here.
+"""
+
+from xml.etree.ElementTree import Element
+
+from django.http import Http404, HttpRequest, HttpResponse
+from django.utils.translation import get_language
+from django.utils.translation import gettext as _
+
+from board_web.discovery.documents import add, answer, document
+from board_web.pages import board, markdown, people
+from board_web.pages.board import Json
+from board_web.pages.direction import isolated, one_line
+from board_web.pages.origin import origin_of
+from board_web.pages.templatetags.board import name
+from board_web.site.current import current
+
+ENTRIES = 30
+MEDIA_TYPE = "application/atom+xml"
+# A feed needs a time even without entries, and the present one would make it another feed each time.
+NEVER = "1970-01-01T00:00:00Z"
+
+
+@document(MEDIA_TYPE)
+def newest(request: HttpRequest) -> HttpResponse:
+    return _feed(request, "", "/", board.articles(board_id=None, page_size=ENTRIES)["items"])
+
+
+@document(MEDIA_TYPE)
+def of_board(request: HttpRequest, slug: str) -> HttpResponse:
+    shown = board.boards.by_slug(slug)
+    if shown is None:
+        raise Http404
+    return _feed(request, name(shown), f"/b/{slug}", board.articles(board_id=shown["id"], page_size=ENTRIES)["items"])
+
+
+@document(MEDIA_TYPE)
+def popular(request: HttpRequest) -> HttpResponse:
+    ids = [item["article_id"] for item in board.popular()[:ENTRIES]]
+    found = {item["id"]: item for item in board.articles_by_id(ids)} if ids else {}
+    return _feed(request, _("Popular"), "/popular", [found[one] for one in ids if one in found])
+
+
+def _feed(request: HttpRequest, title: str, page: str, items: list[Json]) -> HttpResponse:
+    """`page`: the path of the list that people read."""
+    people.add_names(items)
+    origin, site = origin_of(request), current.site
+    feed = Element("feed", {"xmlns": "http://www.w3.org/2005/Atom", "xml:lang": get_language()})
+    add(feed, "id", origin + request.path)
+    add(feed, "title", " · ".join(filter(None, (title, isolated(site.name)))))
+    if site.tagline:
+        add(feed, "subtitle", one_line(site.tagline))
+    add(feed, "updated", max((item["modified_at"] for item in items), default=NEVER))
+    add(add(feed, "author"), "name", one_line(site.name))
+    add(feed, "link", rel="self", type=MEDIA_TYPE, href=origin + request.path)
+    add(feed, "link", rel="alternate", type="text/html", href=origin + page)
+    for item in items:
+        _fill(add(feed, "entry"), item, origin)
+    return answer(feed)
+
+
+def _fill(entry: Element, item: Json, origin: str) -> None:
+    address = f"{origin}/a/{item['id']}"
+    add(entry, "id", address)
+    add(entry, "title", one_line(item["title"]))
+    add(entry, "link", rel="alternate", type="text/html", href=address)
+    add(entry, "published", item["created_at"])
+    add(entry, "updated", item["modified_at"])
+    add(add(entry, "author"), "name", item["writer"])
+    if (its_board := board.boards.by_id(item["board_id"])) is not None:
+        add(entry, "category", term=its_board["slug"], label=name(its_board))
+    add(entry, "summary", markdown.excerpt(item["excerpt"]))

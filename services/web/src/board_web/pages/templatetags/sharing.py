@@ -1,0 +1,67 @@
+"""What other programs read in the head of a page: its feed, and the preview of a link to it (Open Graph, ogp.me)."""
+
+import re
+from typing import Any
+
+from django import template
+from django.http import HttpRequest
+from django.utils.html import format_html, format_html_join
+from django.utils.safestring import SafeString, mark_safe
+
+from board_web.pages import markdown
+from board_web.pages.direction import one_line
+from board_web.pages.origin import origin_of
+from board_web.pages.remembering import remembered
+from board_web.pictures import addresses
+from board_web.site.current import current
+
+register = template.Library()
+REMEMBERED_BYTES = 1 << 20
+# In rendered text; an address in code or in a link is no picture of the post.
+_PICTURE = re.compile(r'<img [^>]*?src="([^"]+)"')
+
+
+@register.simple_tag
+def list_head(request: HttpRequest, title: str, feed: str) -> SafeString:
+    """For a list of posts; `feed` is the path of its feed."""
+    site, title = current.site, one_line(str(title))
+    said = {"og:type": "website", "og:title": title, "og:description": site.tagline or site.name}
+    link = format_html('<link rel="alternate" type="application/atom+xml" href="{}" title="{}">\n', feed, title)
+    return link + _tags(site.name, origin_of(request) + request.path, said)
+
+
+@register.simple_tag
+def post_head(request: HttpRequest, article: dict[str, Any]) -> SafeString:
+    """Nothing for a hidden post."""
+    if article.get("hidden_reason"):
+        return mark_safe("")
+    said = article["id"], article["title"], article["content"], article["created_at"]
+    return _post_head(current.site.name, origin_of(request), said)
+
+
+@remembered(REMEMBERED_BYTES)
+def _post_head(site_name: str, origin: str, post: tuple[str, str, str, str]) -> SafeString:
+    article_id, title, content, created_at = post
+    said = {"og:type": "article", "og:title": title, "og:description": description(content), "article:published_time": created_at}
+    shown = _PICTURE.search(markdown.render(content, top_heading=2))
+    if picture := shown and addresses.parse(shown[1]):
+        width, height = map(str, picture.page_size)
+        said |= {"og:image": origin + picture.page_path, "og:image:width": width, "og:image:height": height}
+    return _tags(site_name, f"{origin}/a/{article_id}", said)
+
+
+@register.filter
+@remembered(REMEMBERED_BYTES)
+def description(content: str) -> str:
+    """`excerpt`, remembered: it reads the whole text."""
+    return markdown.excerpt(content)
+
+
+def _tags(site_name: str, address: str, said: dict[str, str]) -> SafeString:
+    said = {"og:site_name": site_name, "og:url": address} | said
+    tags = format_html_join(
+        "", '<meta property="{}" content="{}">\n', ((name, one_line(text)) for name, text in said.items() if text)
+    )
+    return tags + format_html(
+        '<meta name="twitter:card" content="{}">\n', "summary_large_image" if "og:image" in said else "summary"
+    )

@@ -1,0 +1,1 @@
+"""Posts that members keep for later. Nobody else sees them, and they are no events."""

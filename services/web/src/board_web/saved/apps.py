@@ -1,0 +1,8 @@
+"""The Django app."""
+
+from django.apps import AppConfig
+
+
+class SavedConfig(AppConfig):
+    name = "board_web.saved"
+    label = "saved"

@@ -1,0 +1,44 @@
+"""Saving a post, and finding what was saved."""
+
+from django.db import transaction
+from django.utils import timezone
+from servicekit.plain_sql import rows
+
+from board_web.accounts.models import User
+from board_web.saved.models import SavedPost
+
+SAVED_MAX = 1000
+
+
+class TooManySaved(Exception):
+    """The member has saved SAVED_MAX posts."""
+
+
+@transaction.atomic
+def save(user: User, article_id: int) -> None:
+    """Doing it twice changes nothing. TooManySaved."""
+    # The lock lets requests of one member count one after the other.
+    User.objects.select_for_update(no_key=True).filter(id=user.id).first()
+    if SavedPost.objects.filter(user=user).exclude(article_id=article_id).count() >= SAVED_MAX:
+        raise TooManySaved
+    SavedPost.objects.get_or_create(user=user, article_id=article_id, defaults={"created_at": timezone.now()})
+
+
+def remove(user: User, article_id: int) -> None:
+    SavedPost.objects.filter(user=user, article_id=article_id).delete()
+
+
+def saved_by(user: User, *, before_id: int | None, limit: int) -> list[SavedPost]:
+    """The last one first; those with an id below `before_id`."""
+    found = SavedPost.objects.filter(user=user).order_by("-id")
+    return list((found if before_id is None else found.filter(id__lt=before_id))[:limit])
+
+
+def saved_and_blocked(user: User | None, article_id: int) -> tuple[bool, frozenset[str]]:
+    """Whether the reader has saved this post, and `blocks.ids_blocked_by`: in one query, since a page may make five."""
+    if user is None:
+        return False, frozenset()
+    sql = """SELECT blocked_id FROM block WHERE user_id = %s
+             UNION ALL SELECT NULL FROM saved_post WHERE user_id = %s AND article_id = %s"""
+    found = [blocked_id for (blocked_id,) in rows(sql, user.id, user.id, article_id)]
+    return None in found, frozenset(str(one) for one in found if one is not None)

@@ -1,0 +1,65 @@
+"""Pages of saved posts: the button below a post, and the list."""
+
+from http import HTTPStatus
+
+from django.http import Http404, HttpRequest, HttpResponse
+from django.shortcuts import render
+from django.views.decorators.http import require_http_methods, require_safe
+from servicekit.fields import parse_id
+
+from board_web.accounts.models import User
+from board_web.moderation.blocks import ids_blocked_by
+from board_web.pages import board, people
+from board_web.pages.own_writes import OwnWrites
+from board_web.pages.views.answers import see_other
+from board_web.pages.views.signed_in import signed_in
+from board_web.saved import posts
+
+ROWS = 40
+
+
+@require_http_methods(["GET", "HEAD", "POST"])
+@signed_in
+def save(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
+    """Saves, or with `saved=0` removes. Who had to log in first comes here by GET, and finds the button."""
+    if request.method == "POST" and request.POST.get("saved") == "0":
+        posts.remove(user, article_id)
+    elif request.method == "POST":
+        # Refused when there is no such post for this reader.
+        board.article(article_id, user=user)
+        try:
+            posts.save(user, article_id)
+        except posts.TooManySaved:
+            return _list(request, user, None, is_full=True)
+    if "before" in request.POST:
+        before_id = parse_id(request.POST["before"])
+        return see_other(f"/saved?before={before_id}" if before_id else "/saved")
+    return see_other(f"/a/{article_id}#like")
+
+
+@require_safe
+@signed_in
+def show(request: HttpRequest, user: User) -> HttpResponse:
+    before_id = parse_id(request.GET.get("before"))
+    if before_id is None and request.GET.get("before"):
+        raise Http404
+    return _list(request, user, before_id)
+
+
+def _list(request: HttpRequest, user: User, before_id: int | None, *, is_full: bool = False) -> HttpResponse:
+    """A post that is deleted, hidden or by a blocked person keeps a row without its title: it may come back, or be removed."""
+    saved = posts.saved_by(user, before_id=before_id, limit=ROWS + 1)
+    if before_id is not None and not saved:
+        return see_other("/saved")
+    ids = [str(one.article_id) for one in saved[:ROWS]]
+    found, blocked = OwnWrites(request.session).complete_items(board.articles_by_id(ids) if ids else []), ids_blocked_by(user)
+    shown = {one["id"]: one | {"board": board.boards.by_id(one["board_id"])} for one in found if one["writer_id"] not in blocked}
+    people.add_names(shown.values())
+    context = {
+        "rows": [(article_id, shown.get(article_id)) for article_id in ids],
+        "before": before_id or "",
+        "older": saved[ROWS - 1].id if len(saved) > ROWS else None,
+        "is_full": is_full,
+        "most": f"{posts.SAVED_MAX:,}",
+    }
+    return render(request, "saved/saved.html", context, status=HTTPStatus.CONFLICT if is_full else HTTPStatus.OK)

@@ -1,0 +1,93 @@
+"""What is kept of a post between its views is never out of date, and never another reader's."""
+
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import pytest
+from board_services import BoardServices
+from board_web.pages import crowds, kept_threads
+from board_web.pages.upstream import Answer
+from cachetools import LRUCache
+from page_visitor import Visitor
+from peers.valkey import ValkeyServer
+from servicekit.outbox import changes
+
+Join = Callable[..., Visitor]
+
+
+@pytest.fixture(autouse=True)
+def _time_stands_still(server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    settings.VALKEY_URL = server.url
+    for module, name in ((crowds, "KEPT_SECONDS"), (changes, "NOTED_SECONDS"), (changes, "TIMEOUT_SECONDS")):
+        monkeypatch.setattr(module, name, 600)
+    monkeypatch.setattr(crowds, "_pages", LRUCache(crowds.PAGES_MAX))
+    monkeypatch.setattr(crowds, "changes", changes.Changes())
+    yield
+    with server.client() as client:
+        client.flushall()
+
+
+def crowd(visitor: Visitor, services: BoardServices, post: dict[str, Any]) -> str:
+    for _ in range(crowds.CROWD):
+        visitor.get(f"/a/{post['id']}")
+    services.asked.clear()
+    return f"/a/{post['id']}"
+
+
+def test_a_crowd_shares_the_answers_until_a_change(guest: Visitor, services: BoardServices) -> None:
+    post = services.article()
+    comment = services.comment(post["id"], content="before")
+    path = crowd(guest, services, post)
+    assert "before" in guest.get(path).text and services.asked == []
+    comment["content"] = "after"
+    changes.Changes().note(post["id"])
+    assert "after" in guest.get(path).text
+    post["hidden_reason"] = "spam"
+    assert guest.get(path).status == 403
+
+
+def test_nothing_is_shared_without_valkey(guest: Visitor, services: BoardServices, server: ValkeyServer) -> None:
+    path = crowd(guest, services, services.article())
+    with server.client() as client:
+        client.execute_command("ACL SETUSER default -exists")
+        guest.get(path)
+        client.execute_command("ACL SETUSER default +exists")
+    assert len(services.asked) == 2
+
+
+def test_each_reader_has_their_own_likes_blocks_and_links(join: Join, guest: Visitor, services: BoardServices) -> None:
+    minji, jun, post = join("minji"), join("jun"), services.article()
+    comment = services.comment(post["id"], content="by minji", writer_id=minji.id)
+    jun.post("/u/minji/block", form_at="/u/minji")
+    services.now.likes.add((post["id"], minji.id))
+    path = crowd(minji, services, post)
+    mine, of_guest = minji.get(path).html, guest.get(path).html
+    assert services.asked == []
+    assert 'class="liked"' in mine and f"/c/{comment['id']}/edit" in mine
+    assert "by minji" in of_guest and f"/c/{comment['id']}/edit" not in of_guest
+    for html in (jun.get(path).html, jun.get(path).html):
+        assert 'class="liked"' not in html and "by minji" not in html
+    assert [service for service, _, _ in services.asked] == ["read-view"]
+
+
+def test_what_is_hidden_is_not_shared(join: Join, guest: Visitor, services: BoardServices) -> None:
+    boss, post, hidden = join("boss", is_staff=True), services.article(), services.article(hidden_reason="spam")
+    services.comment(post["id"], content="secret", hidden_reason="spam")
+    path = crowd(boss, services, post)
+    assert "secret" in boss.get(path).text and "secret" not in guest.get(path).html
+    assert guest.get(crowd(boss, services, hidden)).status == 403
+
+
+def test_a_page_of_comments_is_used_again_when_its_service_says_so(database: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    pages = [{"items": [{"content": "one"}]}, None, {"items": [{"content": "two"}]}, None]
+    answers, sent = iter(zip(pages, "aabb", strict=True)), []
+
+    def ask(*_: str, headers: dict[str, str] | None, **__: Any) -> Answer:
+        sent.append(headers and headers["If-None-Match"])
+        body, tag = next(answers)
+        return Answer(body, {"ETag": tag, "Content-Length": "30"})
+
+    monkeypatch.setattr(kept_threads, "ask", ask)
+    monkeypatch.setattr(kept_threads, "_kept", LRUCache(1))
+    found = [kept_threads.ask_for_page("comments", None, {})["items"][0].pop("content") for _ in pages]
+    assert (found, sent) == (["one", "one", "two", "two"], [None, "a", "a", "b"])

@@ -1,0 +1,107 @@
+"""What programs read: feeds, the sitemap, robots.txt, and the preview of a link."""
+
+import re
+from collections.abc import Callable
+from html import unescape
+from typing import Any
+from urllib.robotparser import RobotFileParser
+from xml.etree.ElementTree import Element, fromstring
+
+import pytest
+from board_services import BoardServices
+from board_web.accounts.models import User
+from board_web.discovery import crawlers
+from board_web.personal import leaving
+from page_visitor import Visitor
+
+Join = Callable[..., Visitor]
+ATOM, SITEMAP = "{http://www.w3.org/2005/Atom}", "{http://www.sitemaps.org/schemas/sitemap/0.9}"
+PUBLIC = "https://board.example.org"
+DOCUMENTS = ("/feed.atom", "/b/free.atom", "/popular.atom", "/sitemap.xml")
+
+
+def entries(visitor: Visitor, path: str) -> list[Element]:
+    page = visitor.get(path)
+    assert (page.status, page.response["Content-Type"]) == (200, "application/atom+xml; charset=utf-8")
+    feed = fromstring(page.response.content)
+    for one in (feed, *feed.findall(f"{ATOM}entry")):
+        assert all(len(one.findall(ATOM + name)) == 1 for name in ("id", "title", "updated", "author"))
+    return feed.findall(f"{ATOM}entry")
+
+
+def titles(visitor: Visitor, path: str) -> list[str | None]:
+    return [entry.findtext(f"{ATOM}title") for entry in entries(visitor, path)]
+
+
+def preview(visitor: Visitor, path: str) -> dict[str, str]:
+    return {name: unescape(text) for name, text in re.findall('property="og:([^"]+)" content="([^"]*)"', visitor.get(path).html)}
+
+
+def test_feeds_have_the_newest_posts_and_pages_name_them(guest: Visitor, services: BoardServices) -> None:
+    assert titles(guest, "/feed.atom") == titles(guest, "/popular.atom") == []
+    for number in range(31):
+        services.article(title=str(number), like_count={3: 9, 4: 1}.get(number, 0))
+    services.article(title="other", board_id="2")
+    assert titles(guest, "/feed.atom") == ["other", *map(str, range(30, 1, -1))]
+    assert titles(guest, "/b/free.atom") == list(map(str, range(30, 0, -1)))
+    assert titles(guest, "/popular.atom") == ["3", "4"]
+    assert guest.get("/b/nothing.atom").status == 404
+    for path, feed in {"/": "/feed.atom", "/b/free": "/b/free.atom", "/popular": "/popular.atom"}.items():
+        assert f'type="application/atom+xml" href="{feed}"' in guest.get(path).html
+
+
+def test_any_text_stays_text(guest: Visitor, services: BoardServices) -> None:
+    post = services.article(title='<b>"a" & ]]>\x01\uffff 한글 🙂', content="**굵게** <script>\x08\ufffe &")
+    (entry,) = entries(guest, "/feed.atom")
+    assert entry.findtext(f"{ATOM}title") == '<b>"a" & ]]> 한글 🙂'
+    assert entry.findtext(f"{ATOM}summary") == "굵게 <script> &"
+    assert preview(guest, f"/a/{post['id']}")["title"] == post["title"]
+
+
+@pytest.mark.parametrize("path", DOCUMENTS)
+def test_a_document_is_sent_again_only_when_it_has_changed(guest: Visitor, services: BoardServices, path: str) -> None:
+    hidden = services.article(like_count=1)
+    services.article(like_count=1)
+    first = guest.get(path).response
+    conditions = {"If-None-Match": first["ETag"]}, {"If-Modified-Since": first["Last-Modified"]}
+    assert [guest.client.get(path, headers=one).status_code for one in conditions] == [304, 304]
+    assert f"/a/{hidden['id']}" in first.text
+    hidden["hidden_reason"] = "spam"
+    for again in (guest.client.get(path, headers=one) for one in conditions):
+        assert again.status_code == 200 and f"/a/{hidden['id']}" not in again.text
+
+
+def test_they_have_nothing_that_guests_may_not_read(join: Join, services: BoardServices) -> None:
+    boss, minji = join("boss", is_staff=True), join("minji")
+    hidden = services.article(title="secret", content="secret", hidden_reason="spam", writer_id=boss.id, like_count=1)
+    left = services.article(title="secret", content="secret", writer_id=minji.id, like_count=1)
+    leaving.account_delete(User.objects.get(id=minji.id), by=None)
+    for path in DOCUMENTS:
+        page = boss.get(path)
+        assert page.status == 200 and not re.search(f"secret|minji|/a/{hidden['id']}", page.html)
+    assert "secret" in boss.get(f"/a/{hidden['id']}").text and preview(boss, f"/a/{hidden['id']}") == {}
+    assert "secret" not in boss.get(f"/a/{left['id']}").html
+
+
+def test_addresses_begin_with_the_public_one(guest: Visitor, services: BoardServices, settings: Any) -> None:
+    picture = f"/pictures/{'a' * 24}-400x300.jpg"
+    post = services.article(content=f"`/pictures/{'b' * 24}-40x30.jpg`\n\n![산]({picture})", like_count=1)
+    assert f"<loc>http://testserver/a/{post['id']}</loc>" in guest.get("/sitemap.xml").html
+    settings.PUBLIC_URL = PUBLIC
+    for path in (*DOCUMENTS, "/robots.txt", "/", f"/a/{post['id']}"):
+        assert "testserver" not in guest.get(path).html and PUBLIC in guest.get(path).html
+    found = preview(guest, f"/a/{post['id']}")
+    assert (found["url"], found["image"], found["type"]) == (f"{PUBLIC}/a/{post['id']}", PUBLIC + picture, "article")
+
+
+def test_the_sitemap_is_bounded_and_crawlers_may_read_all_of_it(
+    guest: Visitor, services: BoardServices, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(crawlers, "SITEMAP_PAGES", 2)
+    posts = [f"http://testserver/a/{services.article()['id']}" for _ in range(201)]
+    listed = [one.text or "" for one in fromstring(guest.get("/sitemap.xml").response.content).iter(f"{SITEMAP}loc")]
+    assert [one for one in listed if "/a/" in one] == posts[:0:-1] and "http://testserver/b/free" in listed
+    robots = RobotFileParser()
+    robots.parse(guest.get("/robots.txt").html.splitlines())
+    assert robots.site_maps() == ["http://testserver/sitemap.xml"]
+    assert all(robots.can_fetch("any", one) for one in listed) and not robots.can_fetch("any", "/search?q=a")

@@ -1,0 +1,31 @@
+"""The front page leads on to older posts, and shows each once."""
+
+import re
+from collections.abc import Callable
+
+import pytest
+from board_services import BoardServices
+from page_visitor import Visitor
+
+
+@pytest.mark.parametrize(("blocks", "arriving"), [(False, 3), (True, 3), (True, 110)])
+def test_each_post_is_on_one_page(join: Callable[..., Visitor], services: BoardServices, blocks: bool, arriving: int) -> None:
+    minji, pest = join("minji"), join("pest")
+    posts = [services.article(writer_id=7 if number % 3 else pest.id) for number in range(130)]
+    if blocks:
+        minji.post("/u/pest/block", form_at="/u/pest")
+    pages, following = [], ["/"]
+    while following:
+        html = minji.get(following[0].replace("&amp;", "&")).html
+        pages.append(re.findall(r'<li data-article="(\d+)"', html))
+        following = re.findall('href="([^"]+)" rel="next"', html)
+        assert ('class="news"' in html) == (len(pages) == 1)
+        for _ in range(arriving if len(pages) == 1 else 0):
+            services.article()
+    wanted = [post["id"] for post in reversed(posts) if not blocks or post["writer_id"] != pest.id]
+    assert [one for page in pages for one in page] == wanted and max(map(len, pages)) == 25
+
+
+@pytest.mark.parametrize("query", ["before=x", "below=x", "below=0"])
+def test_an_address_that_no_page_has(guest: Visitor, query: str) -> None:
+    assert guest.get(f"/?{query}").status == 404

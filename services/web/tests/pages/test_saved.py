@@ -1,0 +1,65 @@
+"""Saved posts: a private list that follows its posts, and goes with its account."""
+
+import re
+from collections.abc import Callable
+
+import pytest
+from board_services import BoardServices
+from board_web.saved import posts, views
+from board_web.saved.models import SavedPost
+from page_visitor import PASSWORD, Page, Visitor
+
+Join = Callable[..., Visitor]
+
+
+def save(visitor: Visitor, article_id: str, **fields: str) -> Page:
+    return visitor.post(f"/a/{article_id}/save", form_at="/saved", **fields)
+
+
+def test_a_post_is_saved_once_for_one_member(join: Join, guest: Visitor, services: BoardServices) -> None:
+    minji, jun, post = join("minji", language="en"), join("jun", language="en"), services.article(title="Keep me")["id"]
+    assert [save(minji, post).location for _ in range(2)] == [f"/a/{post}#like"] * 2
+    assert minji.get("/saved").text.count("Keep me") == 1 and "Unsave" in minji.get(f"/a/{post}").text
+    assert jun.get(f"/a/{post}/save").status == 303
+    assert "Keep me" not in jun.get("/saved").text and "Unsave" not in jun.get(f"/a/{post}").text
+    assert guest.get("/saved").location == "/login?next=%2Fsaved"
+    assert save(minji, post, saved="0", before="").location == "/saved"
+    assert "not saved any posts" in minji.get("/saved").text
+    assert save(minji, "99").status == 404 and not SavedPost.objects.exists()
+
+
+def test_what_cannot_be_read_loses_its_title_and_can_be_removed(join: Join, services: BoardServices) -> None:
+    minji, pest = join("minji", language="en"), join("pest")
+    hidden, deleted, _ = saved = [services.article(title="secret", writer_id=one) for one in (7, 7, pest.id)]
+    for post in saved:
+        save(minji, post["id"])
+    hidden["hidden_reason"] = "spam"
+    services.now.deleted.add(services.now.articles.pop(deleted["id"])["id"])
+    minji.post("/u/pest/block", form_at="/u/pest")
+    page = minji.get("/saved")
+    assert "secret" not in page.html and page.text.count("deleted or hidden") == 3
+    save(minji, deleted["id"], saved="0")
+    hidden["hidden_reason"] = ""
+    page = minji.get("/saved")
+    assert (page.text.count("secret"), page.text.count("deleted or hidden")) == (1, 1)
+
+
+def test_the_list_has_pages_and_a_bound(join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(views, "ROWS", 2)
+    monkeypatch.setattr(posts, "SAVED_MAX", 3)
+    minji, ids = join("minji", language="en"), [services.article(title=f"post{number}")["id"] for number in range(4)]
+    answers = [save(minji, one) for one in (*ids, ids[0])]
+    assert [one.status for one in answers] == [303, 303, 303, 409, 303] and "at most 3 posts" in answers[3].text
+    first = minji.get("/saved")
+    (older,) = re.findall('href="([^"]+)" rel="next"', first.html)
+    assert re.findall(r"post\d", first.text + minji.get(older).text) == ["post2", "post1", "post0"]
+    save(minji, ids[0], saved="0")
+    assert minji.get(older).location == "/saved" and minji.get("/saved?before=x").status == 404
+
+
+def test_they_go_with_the_account(join: Join, services: BoardServices) -> None:
+    minji, jun, post = join("minji"), join("jun"), services.article()["id"]
+    save(minji, post)
+    save(jun, post)
+    assert minji.post("/settings/delete", password=PASSWORD).location == "/deleted"
+    assert list(SavedPost.objects.values_list("user_id", flat=True)) == [int(jun.id)]

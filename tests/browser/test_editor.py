@@ -1,0 +1,51 @@
+"""The buttons and the preview of the box in which people write."""
+
+import pytest
+from browser.conftest import NewVisitor
+from playwright.sync_api import expect
+
+pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
+# The button, the text with its selection in «», and what it becomes.
+MARKED = (
+    ("굵게", "a «word »b", "a **word** b"),
+    ("굵게", "a **«word»** b", "a word b"),
+    ("굵게", "«- one\n\ntwo»", "- **one**\n\n**two**"),
+    ("기울임", "**«word»**", "***word***"),
+    ("기울임", "w«or»d", "*word*"),
+    ("코드", "a\n  «b\nc»", "a\n```\n  b\nc\n```"),
+    ("링크", "«문서»", "[문서](https://)"),
+    ("인용", "«a\nb»\nc", "> a\n> b\nc"),
+    ("목록", "a\n- b«»", "a\nb"),
+)
+
+
+def test_marks_can_be_undone_and_keep_a_syllable_that_is_being_composed(visitor: NewVisitor) -> None:
+    one = visitor()
+    one.sign_up()
+    one.write("글", "본문")
+    page, box = one.page, one.page.locator("#composer textarea")
+    for button, before, after in MARKED:
+        typed = before.replace("«", "").replace("»", "")
+        box.fill(typed)
+        box.evaluate("(box, at) => box.setSelectionRange(...at)", [before.index("«"), before.index("»") - 1])
+        one.press(button)
+        expect(box).to_have_value(after)
+        page.keyboard.press("Control+z")
+        expect(box).to_have_value(typed)
+
+    box.fill("")
+    page.context.new_cdp_session(page).send("Input.imeSetComposition", {"text": "한", "selectionStart": 1, "selectionEnd": 1})
+    one.press("굵게")
+    page.keyboard.insert_text("글자")
+    expect(box).to_have_value("한**글자**")
+    for key in ("Shift+Tab", "ArrowLeft", "Enter"):
+        page.keyboard.press(key)
+    expect(box).to_have_value("- 한**글자**")
+
+    box.fill("**굵게**")
+    address = page.url
+    one.press("미리보기")
+    expect(page.locator("#composer #preview strong")).to_have_text("굵게")
+    one.press("저장")
+    expect(page.get_by_role("button", name="저장 취소")).to_be_focused()
+    assert (page.url, box.input_value()) == (address, "**굵게**")
