@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
+from demo.services import GROUPS
 from events.catalog import CATALOG
 from events.topics import PARTITIONS, TOPICS
 from origins import Origins
@@ -84,8 +85,7 @@ class Feed:
 def bootstrap_servers() -> Iterator[str]:
     """A broker with the board's topics, empty."""
     with BrokerThread({"auto.create.topics.enable": "false"}) as broker:
-        groups = ("popular", "read-view")
-        names = [*TOPICS, *(dead_letter_topic(topic, group) for topic in TOPICS for group in groups)]
+        names = [*TOPICS, *(dead_letter_topic(topic, group) for topic in TOPICS for group in GROUPS)]
         admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
         for future in admin.create_topics([NewTopic(name, num_partitions=PARTITIONS) for name in names]).values():
             future.result(30)

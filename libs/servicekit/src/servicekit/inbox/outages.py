@@ -6,8 +6,12 @@ that is too large for an index. Its code does.
 
 import re
 import sqlite3
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 
-from django.db import Error, InterfaceError, OperationalError
+from django.db import Error, InterfaceError, OperationalError, connection
+
+from servicekit.consuming.positions import DependencyDown
 
 # https://www.sqlite.org/rescode.html
 _SQLITE = frozenset(
@@ -34,3 +38,15 @@ def is_outage(error: Error, *, of_handler: bool) -> bool:
     if isinstance(error, InterfaceError):
         return "connection" in str(error)
     return isinstance(error, OperationalError) and not MISTAKE.search(str(error))
+
+
+@contextmanager
+def guarded(is_in_handler: Callable[[], bool] = lambda: False) -> Iterator[None]:
+    """Turn an unavailable or locked database into DependencyDown. Use it around a transaction, never inside one."""
+    try:
+        yield
+    except Error as error:
+        if not is_outage(error, of_handler=is_in_handler()):
+            raise
+        connection.close()
+        raise DependencyDown(f"the database: {error}") from error

@@ -1,31 +1,17 @@
 """Positions in tables of the service's database, so that they change in one transaction with the rows that events make."""
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Iterable, Sequence
 from datetime import timedelta
 
-from django.db import Error, connection
-
-from servicekit.consuming.positions import DependencyDown, Partition, PositionMoved, Step
+from servicekit.consuming.positions import Partition, PositionMoved, Step
 from servicekit.inbox import outages
 from servicekit.inbox.models import ConsumedEvent, ConsumedPosition
+from servicekit.inbox.outages import guarded as guarded  # noqa: PLC0414 - a public alias
 from servicekit.pruning import Pruning
 
 # An event that arrives again later takes effect again, which can happen if no relay ran for this long.
 KEEP = timedelta(days=30)
 MISTAKE = outages.MISTAKE
-
-
-@contextmanager
-def guarded(is_in_handler: Callable[[], bool] = lambda: False) -> Iterator[None]:
-    """Turn an unavailable or locked database into DependencyDown. Use it around a transaction, never inside one."""
-    try:
-        yield
-    except Error as error:
-        if not outages.is_outage(error, of_handler=is_in_handler()):
-            raise
-        connection.close()
-        raise DependencyDown(f"the database: {error}") from error
 
 
 class TablePositions:

@@ -1,0 +1,1 @@
+"""The search service: finds articles and comments by their words."""

@@ -1,0 +1,150 @@
+"""The REST API: shapes in, shapes out. No business rules."""
+
+import hashlib
+import re
+from datetime import datetime
+from typing import Any
+
+from drf_spectacular.types import OpenApiTypes
+from drf_spectacular.utils import extend_schema, extend_schema_field
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.response import Response
+from rest_framework.views import APIView
+from servicekit.fields import ID, IdField, StringField, TimeField
+from servicekit.normalizing import COMPOSED_MAX
+from servicekit.pagination import CursorField, PageQuery, listed, page
+from servicekit.parsing import query_of
+
+from search import queries, selectors
+from search.entries import ARTICLE, PLACE_MAX, Entries, Entry
+from search.ranking import Cursor
+from search.tables import LIVE
+
+KINDS = ("article", "comment")
+FILTERS = {"kind": "kind", "board_id": "board", "writer_id": "writer"}
+_RFC_3339 = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:[0-5]\d)", re.ASCII)
+
+
+@extend_schema_field(OpenApiTypes.DATETIME)
+class MomentField(serializers.Field[datetime, Any, str, Any]):
+    """A time with its zone."""
+
+    default_error_messages = {"invalid": "a time such as 2026-03-01T00:00:00Z is needed; write a + as %2B"}  # noqa: RUF012
+
+    def to_internal_value(self, data: Any) -> datetime:
+        try:
+            return datetime.fromisoformat(data.upper() if _RFC_3339.fullmatch(data.upper()) else "")
+        except ValueError:
+            self.fail("invalid")
+
+
+class SearchQuery(PageQuery):
+    q = StringField(
+        allow_blank=True,
+        max_length=COMPOSED_MAX * queries.LENGTH_MAX,
+        help_text=f"Words that must all occur; quotes make a phrase. The first {queries.LENGTH_MAX} characters count.",
+    )
+    kind = serializers.ChoiceField(KINDS, required=False, help_text="Omit it for both.")
+    board_id = IdField(required=False)
+    writer_id = IdField(required=False)
+    since = MomentField(default=None, help_text="Written at this time or later.")
+    until = MomentField(default=None, help_text="Written before this time.")
+    sort = serializers.ChoiceField(selectors.SORTS, default=selectors.RELEVANCE)
+    cursor = CursorField(f"[01]-(0|{ID})-[0-9]{{1,2}}", lambda position: Cursor(*map(int, position.split("-"))))
+
+
+class MarkedOutput(serializers.Serializer[Any]):
+    text = serializers.CharField(allow_blank=True, help_text="Plain text, not HTML.")
+    marks = serializers.ListField(
+        child=serializers.ListField(child=serializers.IntegerField(), min_length=2, max_length=2),
+        help_text="Where the words are: from the first code point to the one behind the last, counted from 0.",
+    )
+
+
+class EntryFields(serializers.Serializer[Any]):
+    article_id = IdField()
+    comment_id = IdField(allow_null=True, help_text="Null for an article.")
+    board_id = IdField()
+    writer_id = IdField()
+    created_at = TimeField()
+
+
+class HitOutput(EntryFields):
+    article_writer_id = IdField()
+    title = MarkedOutput(help_text="That of the article; for a comment without marks.")
+    excerpt = MarkedOutput()
+
+
+class IndexOutput(serializers.Serializer[Any]):
+    state = serializers.ChoiceField(selectors.STATES, help_text="Unless it is `current`, results may be missing.")
+    percent = serializers.IntegerField(help_text="How much of the log it has read, as far as its consumer knows.")
+    age_ms = serializers.IntegerField(allow_null=True, help_text="Since it last had all events; null while it is `building`.")
+
+
+class SearchOutput(serializers.Serializer[Any]):
+    items = HitOutput(many=True)
+    next_cursor = serializers.CharField(allow_null=True, help_text="Also a page with few or no items may have one.")
+    count = serializers.IntegerField(help_text=f"Of all pages, up to {selectors.COUNT_MAX}.")
+    has_more = serializers.BooleanField(help_text="Whether there are more than `count`.")
+    index = IndexOutput()
+
+
+class EntriesQuery(PageQuery):
+    cursor = CursorField(ID, int)
+
+
+class EntryOutput(EntryFields):
+    digest = serializers.CharField(help_text="SHA-256 of the title, a line feed and the content. A comment's title is empty.")
+
+
+class EntriesOutput(serializers.Serializer[Any]):
+    items = EntryOutput(many=True)
+    next_cursor = serializers.CharField(allow_null=True)
+
+
+def _fields(entry: Entry) -> dict[str, Any]:
+    """As `EntryFields`, which would take longer than the search."""
+    return {
+        "article_id": str(entry.article_id),
+        "comment_id": None if entry.comment_id == ARTICLE else str(entry.comment_id),
+        "board_id": str(entry.board_id),
+        "writer_id": str(entry.writer_id),
+        "created_at": entry.created_at,
+    }
+
+
+def _hit(hit: selectors.Hit) -> dict[str, Any]:
+    texts = {"title": hit.title._asdict(), "excerpt": hit.excerpt._asdict()}
+    return {**_fields(hit.entry), "article_writer_id": str(hit.article_writer_id), **texts}
+
+
+def _digest(entry: Entry) -> str:
+    return hashlib.sha256(f"{entry.title or ''}\n{entry.content}".encode()).hexdigest()
+
+
+class SearchView(APIView):
+    """Articles and comments that everybody may read."""
+
+    @extend_schema(operation_id="search", parameters=[SearchQuery], responses=SearchOutput)
+    def get(self, request: Request) -> Response:
+        """Find words in titles, texts and comments. 503 when the index is behind and the results cannot be checked."""
+        query = query_of(request, SearchQuery)
+        filters = {name: query[parameter] for parameter, name in FILTERS.items() if parameter in query}
+        options = {name: query[name] for name in ("since", "until", "sort", "cursor")}
+        found = selectors.search(query["q"], filters, size=query["page_size"], **options)
+        body = listed(list(map(_hit, found.hits)), "-".join(map(str, found.next_cursor)) if found.next_cursor else None)
+        counts = {"count": min(found.count, selectors.COUNT_MAX), "has_more": found.count > selectors.COUNT_MAX}
+        return Response({**body, **counts, "index": {"state": selectors.state_of(found.standing), **vars(found.standing)}})
+
+
+class EntriesView(APIView):
+    """All that can be found, without its texts: for `board verify`."""
+
+    @extend_schema(operation_id="entries_list", parameters=[EntriesQuery], responses=EntriesOutput)
+    def get(self, request: Request) -> Response:
+        """The newest first."""
+        query = query_of(request, EntriesQuery)
+        found = Entries(LIVE).below(query["cursor"] or PLACE_MAX, query["page_size"] + 1)
+        items, next_cursor = page(found, query["page_size"], lambda entry: str(entry.place))
+        return Response(listed([{**_fields(entry), "digest": _digest(entry)} for entry in items], next_cursor))

@@ -1,0 +1,208 @@
+"""The full-text indexes of SQLite and PostgreSQL behind one interface: terms under a number, found by phrases, highest first.
+
+Neither engine reads words itself (`text` does), and neither ranks: both would look at every match for that (ADR 0057).
+"""
+
+import fcntl
+from abc import ABC, abstractmethod
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+from zlib import crc32
+
+from django.db import connection, transaction
+from servicekit.sqlite_turns import turn
+
+from search.text import SYMBOLS
+
+# Characters that no text has in its terms. They keep the terms of filters and titles apart from words.
+RESERVED = ":^|"
+# How much one transaction of a long task does, so that the consumer gets its turn between two.
+STEP_PAGES = 500
+Terms = Sequence[str]
+
+
+@dataclass(frozen=True)
+class Match:
+    """What has all `phrases`, unless it also has all of `without`, and a number from `lowest` to `highest`."""
+
+    phrases: Sequence[Terms]
+    without: Sequence[Terms]
+    lowest: int
+    highest: int
+
+
+def run(statement: str, values: Sequence[Any] | None = None) -> list[Any]:
+    """The rows of one statement."""
+    with connection.cursor() as cursor:
+        cursor.execute(statement, values)
+        return cursor.fetchall() if cursor.description else []
+
+
+class Engine(ABC):
+    """One index, in the table `name`."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+
+    @abstractmethod
+    def create(self) -> None: ...
+
+    @abstractmethod
+    def add(self, number: int, terms: Terms) -> None: ...
+
+    @abstractmethod
+    def remove(self, number: int, terms: Terms) -> None:
+        """`terms`: those that it was added with."""
+
+    @abstractmethod
+    def _select(self, match: Match) -> tuple[str, list[Any]]:
+        """A statement for the numbers, and its values."""
+
+    def find(self, match: Match, limit: int) -> list[int]:
+        """The highest first."""
+        statement, values = self._select(match)
+        return [number for (number,) in run(f"{statement} ORDER BY 1 DESC LIMIT {limit:d}", values)]
+
+    def count(self, match: Match, limit: int) -> int:
+        statement, values = self._select(match)
+        return int(run(f"SELECT count(*) FROM ({statement} LIMIT {limit:d}) AS found", values)[0][0])
+
+    @abstractmethod
+    @contextmanager
+    def writing(self) -> Iterator[None]:
+        """A transaction beside which nobody else writes this index."""
+
+    @abstractmethod
+    @contextmanager
+    def claimed(self) -> Iterator[bool]:
+        """Whether this process alone has the name, until the block or the process ends."""
+
+    @abstractmethod
+    def forget_removed(self) -> None:
+        """Until then the terms of what was removed may stay in the index. `manage.py purge` clears the files afterwards."""
+
+    @abstractmethod
+    def shrink(self) -> None:
+        """Before the table is dropped: do in steps what would keep writers waiting then."""
+
+
+class Fts5(Engine):
+    """https://www.sqlite.org/fts5.html. The table has no content: the entries have the texts."""
+
+    def create(self) -> None:
+        tokenize = f"ascii tokenchars '{SYMBOLS}{RESERVED}'"
+        run(f"""CREATE VIRTUAL TABLE {self._name} USING fts5(terms, content='', columnsize=0, tokenize="{tokenize}")""")
+
+    def add(self, number: int, terms: Terms) -> None:
+        run(f"INSERT INTO {self._name} (rowid, terms) VALUES (%s, %s)", [number, " ".join(terms)])
+
+    def remove(self, number: int, terms: Terms) -> None:
+        run(f"INSERT INTO {self._name} ({self._name}, rowid, terms) VALUES ('delete', %s, %s)", [number, " ".join(terms)])
+
+    def _select(self, match: Match) -> tuple[str, list[Any]]:
+        query = f"({self._all(match.phrases)}) NOT ({self._all(match.without)})" if match.without else self._all(match.phrases)
+        statement = f"SELECT rowid FROM {self._name} WHERE {self._name} MATCH %s AND rowid BETWEEN %s AND %s"
+        return statement, [query, match.lowest, match.highest]
+
+    @staticmethod
+    def _all(phrases: Sequence[Terms]) -> str:
+        """No term has a quote, and within quotes nothing is an operator."""
+        return " AND ".join(f'"{" ".join(terms)}"' for terms in phrases)
+
+    @contextmanager
+    def writing(self) -> Iterator[None]:
+        with turn(), transaction.atomic():
+            yield
+
+    @contextmanager
+    def claimed(self) -> Iterator[bool]:
+        with Path(f"{connection.settings_dict['NAME']}-{self._name}").open("w") as file:
+            is_ours = False
+            with suppress(BlockingIOError):
+                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                is_ours = True
+            yield is_ours
+
+    def forget_removed(self) -> None:
+        """A removal is only a note, until all segments are merged into one. A negative number begins that merge."""
+        pages = -STEP_PAGES
+        while self._merge(pages):
+            pages = STEP_PAGES
+
+    def _merge(self, pages: int) -> bool:
+        """Whether there was anything to do."""
+        with self.writing():
+            ((before,),) = run("SELECT total_changes()")
+            run(f"INSERT INTO {self._name} ({self._name}, rank) VALUES ('merge', %s)", [pages])
+            return bool(run("SELECT total_changes()")[0][0] - before >= 2)
+
+    def shrink(self) -> None:
+        """Every freed page is overwritten. Rows up to 10 describe the index, and dropping it needs them."""
+        some = f"SELECT id FROM {self._name}_data WHERE id > 10 LIMIT {STEP_PAGES}"
+        while run(some):
+            with self.writing():
+                run(f"DELETE FROM {self._name}_data WHERE id IN ({some})")
+
+
+class Gin(Engine):
+    """https://www.postgresql.org/docs/current/textsearch.html.
+
+    A tsvector keeps at most 256 places of a term, and none behind the 16,383rd. So the index finds what has the terms, and
+    their order is checked in a copy of them.
+    """
+
+    def create(self) -> None:
+        run(f"CREATE TABLE {self._name} (number bigint PRIMARY KEY, lexemes tsvector NOT NULL, terms text NOT NULL)")
+        run(f"CREATE INDEX ON {self._name} USING gin (lexemes)")
+
+    def add(self, number: int, terms: Terms) -> None:
+        lexemes, line = "array_to_tsvector(string_to_array(%s, ' '))", " ".join(terms)
+        run(f"INSERT INTO {self._name} VALUES (%s, {lexemes}, %s)", [number, line, f" {line} "])
+
+    def remove(self, number: int, terms: Terms) -> None:
+        run(f"DELETE FROM {self._name} WHERE number = %s", [number])
+
+    def _select(self, match: Match) -> tuple[str, list[Any]]:
+        condition, values = self._all(match.phrases)
+        if match.without:
+            unwanted, more = self._all(match.without)
+            condition, values = f"{condition} AND NOT ({unwanted})", values + more
+        statement = f"SELECT number FROM {self._name} WHERE number BETWEEN %s AND %s AND {condition}"
+        return statement, [match.lowest, match.highest, *values]
+
+    @staticmethod
+    def _all(phrases: Sequence[Terms]) -> tuple[str, list[str]]:
+        """No term has an apostrophe or a backslash."""
+        query = " & ".join(f"'{term}'" for term in dict.fromkeys(term for terms in phrases for term in terms))
+        ordered = [f" {' '.join(terms)} " for terms in phrases if len(terms) > 1]
+        return "lexemes @@ %s::tsquery" + " AND strpos(terms, %s) > 0" * len(ordered), [query, *ordered]
+
+    @contextmanager
+    def writing(self) -> Iterator[None]:
+        with transaction.atomic():
+            run("SELECT pg_advisory_xact_lock(%s)", [crc32(f"write {self._name}".encode())])
+            yield
+
+    @contextmanager
+    def claimed(self) -> Iterator[bool]:
+        key = [crc32(f"claim {self._name}".encode())]
+        ((is_ours,),) = run("SELECT pg_try_advisory_lock(%s)", key)
+        try:
+            yield is_ours
+        finally:
+            # A connection that was closed has taken the lock along.
+            if is_ours and connection.connection is not None:
+                run("SELECT pg_advisory_unlock(%s)", key)
+
+    def forget_removed(self) -> None:
+        """The VACUUM FULL of the purge makes the index anew."""
+
+    def shrink(self) -> None:
+        """Dropping a table holds up nobody."""
+
+
+def engine(name: str) -> Engine:
+    return Gin(name) if connection.vendor == "postgresql" else Fts5(name)

@@ -1,0 +1,133 @@
+"""Entries: what the index knows of each article and comment.
+
+Invariant: an entry has its terms in the engine if, and only if, it has a board. What nobody may read has none.
+"""
+
+from collections.abc import Sequence
+from datetime import UTC, datetime, timedelta
+from typing import NamedTuple
+
+from search import text
+from search.engines import run
+from search.tables import Generation
+
+# The `comment_id` of an article.
+ARTICLE = 0
+# A place is the millisecond of the writing, and these bits, which tell entries of one millisecond apart. Ids would not do: an
+# article and a comment may have the same.
+SEQUENCE_BITS = 12
+PLACE_MAX = 2**63 - 1
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+
+
+class Entry(NamedTuple):
+    """Of what is deleted only the version stays, so that an older event does not bring it back.
+
+    `place`: its number in the engine, which orders by time. `board_id`: for a comment, that of its article.
+    """
+
+    article_id: int
+    comment_id: int
+    version: int = 0
+    is_deleted: bool = False
+    place: int | None = None
+    board_id: int | None = None
+    writer_id: int | None = None
+    created_at: str | None = None
+    title: str | None = None
+    content: str | None = None
+
+
+_COLUMNS = ", ".join(Entry._fields)
+_REPLACED = ", ".join(f"{name} = excluded.{name}" for name in Entry._fields[2:])
+
+
+def first_place(time: datetime) -> int:
+    """The lowest place of what is written at this time."""
+    return max(0, (time - _EPOCH) // timedelta(milliseconds=1)) << SEQUENCE_BITS
+
+
+def filter_term(name: str, value: object) -> str:
+    """Filters are terms too, so the engine skips what they leave out."""
+    return f":{name}:{value}"
+
+
+def in_title(terms: Sequence[str]) -> list[str]:
+    """A title has its terms twice. These are found without a look at the texts that have the same words."""
+    return [f"^{term}" for term in terms]
+
+
+def _terms(entry: Entry) -> list[str]:
+    title = text.terms(text.fold(text.composed(entry.title or "")))
+    kind = "article" if entry.comment_id == ARTICLE else "comment"
+    filters = [filter_term("kind", kind), filter_term("board", entry.board_id), filter_term("writer", entry.writer_id)]
+    # No phrase goes on from the title into the text.
+    return [*filters, *in_title(title), *title, "|", *text.terms(text.fold(text.plain(entry.content or "")))]
+
+
+class Entries:
+    """Those of one generation. Change them only in `Engine.writing`."""
+
+    def __init__(self, generation: Generation) -> None:
+        self._table, self._engine = generation.entries, generation.engine
+
+    def _where(self, condition: str, values: Sequence[int]) -> list[Entry]:
+        return [Entry(*row) for row in run(f"SELECT {_COLUMNS} FROM {self._table} WHERE {condition}", values)]
+
+    def get(self, article_id: int, comment_id: int) -> Entry:
+        """One of version 0 when nothing is known."""
+        found = self._where("article_id = %s AND comment_id = %s", [article_id, comment_id])
+        return found[0] if found else Entry(article_id, comment_id)
+
+    def comments(self, article_id: int) -> list[Entry]:
+        return self._where("article_id = %s AND comment_id > %s ORDER BY place", [article_id, ARTICLE])
+
+    def board_of(self, article_id: int) -> tuple[int | None, bool]:
+        """The `board_id` and `is_deleted` of an article, without reading its text."""
+        found = run(f"SELECT board_id, is_deleted FROM {self._table} WHERE article_id = %s AND comment_id = 0", [article_id])
+        return found[0] if found else (None, False)
+
+    def at(self, places: Sequence[int]) -> list[Entry]:
+        """Those that everybody may read, in this order."""
+        found = {one.place: one for one in self._where(f"board_id IS NOT NULL AND place IN ({_marks(places)})", places)}
+        return [found[place] for place in places if place in found]
+
+    def below(self, place: int, limit: int) -> list[Entry]:
+        """Those that everybody may read, the newest first."""
+        return self._where("board_id IS NOT NULL AND place < %s ORDER BY place DESC LIMIT %s", [place, limit])
+
+    def beginnings(self, places: Sequence[int], length: int) -> list[tuple[int, str, str]]:
+        """The place, the title and the beginning of the text of each, in any order."""
+        columns = f"place, coalesce(title, ''), coalesce(substr(content, 1, {length:d}), '')"
+        return run(f"SELECT {columns} FROM {self._table} WHERE place IN ({_marks(places)})", places)
+
+    def headings(self, article_ids: Sequence[int]) -> dict[int, tuple[str, int]]:
+        """The title and the writer of those that everybody may read."""
+        condition = f"comment_id = 0 AND board_id IS NOT NULL AND article_id IN ({_marks(article_ids)})"
+        found = run(f"SELECT article_id, title, writer_id FROM {self._table} WHERE {condition}", article_ids)
+        return {article_id: (title, writer_id) for article_id, title, writer_id in found}
+
+    def new_place(self, created_at: str) -> int:
+        place, size = first_place(datetime.fromisoformat(created_at)), 1 << SEQUENCE_BITS
+        while True:
+            ((taken,),) = run(f"SELECT max(place) FROM {self._table} WHERE place BETWEEN %s AND %s", [place, place + size - 1])
+            if taken != place + size - 1:
+                return place if taken is None else int(taken) + 1
+            place += size
+
+    def replace(self, before: Entry, after: Entry) -> None:
+        """A republish states everything again, and leaves the terms as they are."""
+        if before == after:
+            return
+        insert = f"INSERT INTO {self._table} ({_COLUMNS}) VALUES ({_marks(after)})"
+        run(f"{insert} ON CONFLICT (article_id, comment_id) DO UPDATE SET {_REPLACED}", after)
+        if before._replace(version=after.version) == after:
+            return
+        if before.board_id is not None and before.place is not None:
+            self._engine.remove(before.place, _terms(before))
+        if after.board_id is not None and after.place is not None:
+            self._engine.add(after.place, _terms(after))
+
+
+def _marks(values: Sequence[object]) -> str:
+    return ", ".join(["%s"] * len(values)) or "NULL"

@@ -1,0 +1,22 @@
+"""After a purge has cut the log: removes the terms of deleted texts, and what a killed rebuild has left."""
+
+from datetime import datetime
+
+from servicekit.consuming.erasing import REBUILD_SECONDS
+from servicekit.consuming.positions import DependencyDown
+from servicekit.consuming.rebuild import RebuildFailed
+from servicekit.erasing.waiting import NotErased
+
+from search.rebuilding import alone
+from search.tables import LIVE
+
+
+def forget_words(began: datetime) -> None:
+    """NotErased."""
+    try:
+        with alone(REBUILD_SECONDS):
+            LIVE.engine.forget_removed()
+    except RebuildFailed as error:
+        raise NotErased("the index is being rebuilt; purge when that has ended") from error
+    except DependencyDown as error:
+        raise NotErased(str(error)) from error

@@ -1,0 +1,75 @@
+"""Where a text has the phrases of a query, and the part of it that shows them best. Pure functions."""
+
+import re
+from bisect import bisect_left, bisect_right
+from collections.abc import Sequence
+from itertools import accumulate, islice
+from typing import NamedTuple
+
+from servicekit.excerpts import LENGTH_MAX, excerpt
+
+from search.queries import Phrase
+from search.text import FOLDING, fold
+
+# An excerpt has up to so many characters before its first mark.
+LEAD = 40
+# Of each phrase in one text.
+MATCHES_MAX = 50
+ELLIPSIS = "…"
+Span = tuple[int, int]
+
+
+class Marked(NamedTuple):
+    """`marks`: in order and apart, each from its first character to the one behind its last."""
+
+    text: str
+    marks: list[Span]
+
+
+class Marker:
+    """For one query. The texts are `composed`."""
+
+    def __init__(self, phrases: Sequence[Phrase]) -> None:
+        self._patterns = [re.compile(phrase.pattern) for phrase in phrases]
+
+    def whole(self, text: str) -> Marked:
+        return Marked(text, _merged(self._find(text)))
+
+    def excerpt(self, text: str) -> Marked:
+        """Of a text in one line: around the first place that has most of the phrases; its beginning when it has none."""
+        found = self._find(text)
+        starts = sorted(start for spans in found for start, _ in spans)
+        first = max(starts, key=lambda start: sum(_has_one_near(spans, start) for spans in found), default=0)
+        begin = 0 if first <= LEAD or len(text) <= LENGTH_MAX else text.find(" ", first - LEAD, first) + 1 or first - LEAD
+        part = excerpt(text[begin:])
+        end, before = begin + len(part), ELLIPSIS if begin else ""
+        shift = len(before) - begin
+        marks = [
+            (max(start, begin) + shift, min(stop, end) + shift) for start, stop in _merged(found) if begin < stop and start < end
+        ]
+        return Marked(before + part + (ELLIPSIS if end < len(text) else ""), marks)
+
+    def _find(self, text: str) -> list[list[Span]]:
+        """The places of each phrase."""
+        folded = fold(text)
+        found = [[match.span() for match in islice(pattern.finditer(folded), MATCHES_MAX)] for pattern in self._patterns]
+        if text.isascii() or not any(found):
+            return found
+        # Where each character ends in the folded text: `ß` has become two, and what shows nothing none.
+        ends = list(accumulate(map(len, map(FOLDING.__getitem__, map(ord, text)))))
+        return [[(bisect_right(ends, start), bisect_left(ends, stop) + 1) for start, stop in spans] for spans in found]
+
+
+def _has_one_near(spans: Sequence[Span], start: int) -> bool:
+    following = bisect_left(spans, (start, 0))
+    return following < len(spans) and spans[following][1] <= start + LENGTH_MAX - LEAD
+
+
+def _merged(found: Sequence[Sequence[Span]]) -> list[Span]:
+    merged: list[Span] = []
+    for start, stop in sorted(span for spans in found for span in spans):
+        if merged and start <= merged[-1][1]:
+            merged[-1] = (merged[-1][0], max(stop, merged[-1][1]))
+        else:
+            merged.append((start, stop))
+    return merged

@@ -1,0 +1,42 @@
+"""While the index is behind, the services that own the texts are asked which of those found may still be shown."""
+
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+from django.conf import settings
+from servicekit.neighbours import Neighbours
+from servicekit.problems import Unavailable
+from servicekit.processes import WEB_THREADS
+
+from search.entries import ARTICLE, Entry
+
+# Both questions together end before a page gives up on this service.
+TIMEOUT_SECONDS = 1.2
+_neighbours = Neighbours(WEB_THREADS, TIMEOUT_SECONDS)
+
+
+def confirm(found: Sequence[Entry]) -> tuple[list[Entry], dict[int, tuple[str, int]]]:
+    """Those that a guest can read just so, and the present title and writer of their articles. Unavailable."""
+    articles = _states(f"{settings.ARTICLE_URL}/v1/articles/states", (one.article_id for one in found))
+    comment_ids = (one.comment_id for one in found if one.comment_id != ARTICLE and one.article_id in articles)
+    comments = _states(f"{settings.COMMENT_URL}/v1/comments/states", comment_ids)
+
+    def is_so(entry: Entry) -> bool:
+        article = articles.get(entry.article_id)
+        if article is None or int(article["board_id"]) != entry.board_id:
+            return False
+        if entry.comment_id == ARTICLE:
+            return (article["title"], article["content"]) == (entry.title, entry.content)
+        return entry.comment_id in comments and comments[entry.comment_id]["content"] == entry.content
+
+    return list(filter(is_so, found)), {key: (one["title"], int(one["writer_id"])) for key, one in articles.items()}
+
+
+def _states(url: str, ids: Iterable[int]) -> dict[int, dict[str, Any]]:
+    wanted = ",".join(map(str, sorted(set(ids))))
+    if not wanted:
+        return {}
+    answer = _neighbours.get(url, ids=wanted)
+    if answer is None:
+        raise Unavailable(f"404 at {url}")
+    return {int(item["id"]): item for item in answer["items"]}

@@ -1,0 +1,103 @@
+"""How far a generation has read the log, in its own database, so that positions and entries change in one transaction.
+
+For the consumer they are `Positions`, `PositionsWithIds`, `StartsOver` and `KeepsProgress` of `servicekit.consuming`.
+"""
+
+import time
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+
+from servicekit.consuming.positions import Partition, PositionMoved, Progress, Step
+from servicekit.inbox.outages import guarded
+
+from search.engines import run
+from search.tables import Generation
+
+
+def now_ms() -> int:
+    return time.time_ns() // 1_000_000
+
+
+@dataclass(frozen=True)
+class Standing:
+    """`age_ms`: how long ago the index last had all that the log had; None until it has had that once. `percent`: of the log."""
+
+    age_ms: int | None
+    percent: int
+
+
+class IndexPositions:
+    """All methods but `standing` raise DependencyDown."""
+
+    def __init__(self, generation: Generation) -> None:
+        self._generation, self._table = generation, generation.positions
+
+    @contextmanager
+    def writing(self) -> Iterator[None]:
+        """The transaction in which steps are taken."""
+        with guarded(), self._generation.engine.writing():
+            yield
+
+    def adopt(self) -> None:
+        """There is one shape, that of the migrations."""
+
+    def with_ids(self, partitions: Sequence[Partition]) -> dict[Partition, tuple[int, str]]:
+        with guarded():
+            rows = run(f"SELECT topic, number, next_offset, topic_id FROM {self._table}")
+        return {(topic, number): (offset, topic_id) for topic, number, offset, topic_id in rows if (topic, number) in partitions}
+
+    def positions(self, partitions: Sequence[Partition]) -> dict[Partition, int | None]:
+        found = self.with_ids(partitions)
+        return {partition: found[partition][0] if partition in found else None for partition in partitions}
+
+    def begin(self, partitions: Iterable[Partition]) -> dict[Partition, int]:
+        wanted = list(partitions)
+        with self.writing():
+            for partition in wanted:
+                run(f"INSERT INTO {self._table} (topic, number) VALUES (%s, %s) ON CONFLICT DO NOTHING", partition)
+            return {partition: offset for partition, (offset, _) in self.with_ids(wanted).items()}
+
+    def take(self, step: Step) -> None:
+        """In `writing`. PositionMoved."""
+        if not self._set((step.topic, step.partition), step.expected, "next_offset = %s", step.next):
+            raise PositionMoved(f"{step.topic}-{step.partition}: {step.expected} was expected, but another is stored")
+
+    def _set(self, partition: Partition, expected: int, changes: str, *values: object) -> bool:
+        """Whether the position was the expected one; nothing changes otherwise."""
+        statement = f"UPDATE {self._table} SET {changes} WHERE topic = %s AND number = %s AND next_offset = %s RETURNING 1"
+        return bool(run(statement, [*values, *partition, expected]))
+
+    def skip(self, step: Step) -> None:
+        with self.writing():
+            self.take(step)
+
+    def bind(self, step: Step, topic_id: str) -> None:
+        with self.writing():
+            self.take(step)
+            self._set((step.topic, step.partition), step.next, "topic_id = %s, first_offset = next_offset", topic_id)
+
+    def start_over(self) -> None:
+        with self.writing():
+            self._generation.drop()
+            self._generation.create()
+
+    def mark_ends(self, partitions: Iterable[Partition]) -> None:
+        """`note_progress` does that, and at most once a second."""
+
+    def note_progress(self, progress: Mapping[Partition, Progress], at_ms: int | None = None) -> None:
+        """`at_ms`: when it was so, unless that is now."""
+        with self.writing():
+            for partition, (position, end, is_at_end) in progress.items():
+                current_ms = (at_ms or now_ms()) if is_at_end else None
+                self._set(partition, position, "end_offset = %s, current_ms = coalesce(%s, current_ms)", end, current_ms)
+
+    def standing(self) -> Standing:
+        rows = run(f"SELECT first_offset, next_offset, end_offset, current_ms FROM {self._table}")
+        done = sum(min(position, end) - first for first, position, end, _ in rows if end > first)
+        total = sum(end - first for first, _, end, _ in rows if end > first)
+        times = [current_ms for *_, current_ms in rows]
+        if None in times:
+            return Standing(None, min(99, 100 * done // (total or 1)))
+        # A clock that was set back must not make it look current.
+        return Standing(max(abs(now_ms() - at) for at in times), 100 * done // total if total else 100)

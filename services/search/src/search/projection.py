@@ -1,0 +1,107 @@
+"""What events make of the entries.
+
+Only a higher version counts, so an event may come twice, or late. The two topics have no mutual order: a comment waits in its
+entry until its article is known, and is found only while its article is.
+"""
+
+from collections.abc import Callable, Container, Sequence
+from typing import Any
+
+from events import article as article_types
+from events import comment as comment_types
+from servicekit.consuming.positions import Step
+from servicekit.envelope import Envelope
+
+from search.entries import ARTICLE, Entries, Entry
+from search.positions import IndexPositions
+from search.tables import LIVE, TOPICS, Generation
+
+Data = dict[str, Any]
+
+
+def article_written(entries: Entries, data: Data) -> None:
+    """Also edited, moved, or shown again."""
+    before = entries.get(int(data["article_id"]), ARTICLE)
+    place = entries.new_place(data["created_at"]) if before.place is None else before.place
+    texts = {name: data[name] for name in ("created_at", "title", "content")}
+    after = Entry(
+        before.article_id, ARTICLE, data["version"], False, place, int(data["board_id"]), int(data["writer_id"]), **texts
+    )
+    _replace_article(entries, before, after)
+
+
+def article_hidden(entries: Entries, data: Data) -> None:
+    """Its comments keep their texts: no event repeats them when it is shown again."""
+    before = entries.get(int(data["article_id"]), ARTICLE)
+    _replace_article(entries, before, Entry(before.article_id, ARTICLE, data["version"]))
+
+
+def article_deleted(entries: Entries, data: Data) -> None:
+    before = entries.get(int(data["article_id"]), ARTICLE)
+    _replace_article(entries, before, Entry(before.article_id, ARTICLE, data["version"], is_deleted=True))
+
+
+def _replace_article(entries: Entries, before: Entry, after: Entry) -> None:
+    if after.version <= before.version:
+        return
+    entries.replace(before, after)
+    if after.board_id != before.board_id or after.is_deleted:
+        for comment in entries.comments(after.article_id):
+            entries.replace(comment, _below(comment, after.board_id, after.is_deleted))
+
+
+def comment_written(entries: Entries, data: Data) -> None:
+    """Also edited, or shown again. An edit names neither writer nor time, and may come before the event that does."""
+    before = after = entries.get(int(data["article_id"]), int(data["comment_id"]))
+    if data["comment_version"] > before.version:
+        after = before._replace(version=data["comment_version"], is_deleted=False, content=data["content"])
+    if "created_at" in data and after.place is None and not after.is_deleted:
+        place = entries.new_place(data["created_at"])
+        after = after._replace(place=place, writer_id=int(data["writer_id"]), created_at=data["created_at"])
+    entries.replace(before, _below(after, *entries.board_of(after.article_id)))
+
+
+def comment_deleted(entries: Entries, data: Data) -> None:
+    """Or hidden."""
+    before = entries.get(int(data["article_id"]), int(data["comment_id"]))
+    if data["comment_version"] > before.version:
+        entries.replace(before, Entry(before.article_id, before.comment_id, data["comment_version"], is_deleted=True))
+
+
+def _below(comment: Entry, board_id: int | None, is_article_deleted: bool) -> Entry:
+    """The comment as it is below an article on this board; a hidden or unknown article has none."""
+    if is_article_deleted:
+        return Entry(comment.article_id, comment.comment_id, comment.version, is_deleted=True)
+    return comment._replace(board_id=board_id if comment.place is not None else None)
+
+
+HANDLERS: dict[str, Callable[[Entries, Data], None]] = {
+    article_types.CREATED: article_written,
+    article_types.UPDATED: article_written,
+    article_types.HIDDEN: article_hidden,
+    article_types.DELETED: article_deleted,
+    comment_types.CREATED: comment_written,
+    comment_types.UPDATED: comment_written,
+    comment_types.DELETED: comment_deleted,
+}
+
+
+class Indexing:
+    """A generation that is being written: a `Projection` that `TakesBatches`, see `servicekit.consuming`."""
+
+    topics = TOPICS
+    types: Container[str] = HANDLERS.keys()
+
+    def __init__(self, generation: Generation = LIVE) -> None:
+        self.store = IndexPositions(generation)
+        self._entries = Entries(generation)
+
+    def apply(self, step: Step, envelope: Envelope) -> None:
+        self.apply_all([] if step.is_repeated else [step], [envelope])
+
+    def apply_all(self, steps: Sequence[Step], envelopes: Sequence[Envelope]) -> None:
+        with self.store.writing():
+            for step in steps:
+                self.store.take(step)
+            for envelope in envelopes:
+                HANDLERS[envelope.type](self._entries, envelope.data)

@@ -1,0 +1,82 @@
+"""`manage.py rebuild`: makes the index from the whole log next to the live one, and swaps it in, unless the log is not complete.
+
+The live one is read and updated meanwhile. After the swap its consumer finds other positions, and continues from those.
+"""
+
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+from django.conf import settings
+from servicekit.consuming.log_ends import TopicMissing
+from servicekit.consuming.positions import Progress, Step
+from servicekit.consuming.rebuild import WAIT_SECONDS, Filling, RebuildFailed, Rebuilt, require_complete
+from servicekit.consuming.runner import BATCH
+from servicekit.consuming.topics import Topics
+from servicekit.envelope import NewerVersion
+from servicekit.inbox.outages import guarded
+
+from search.positions import IndexPositions, now_ms
+from search.projection import Indexing
+from search.tables import FORMER, LIVE, NEXT, TOPICS
+
+POLL_SECONDS = 0.5
+# Each pass reads what was written during the one before. The consumer does the rest, however much that is.
+PASSES_MAX = 5
+
+
+@contextmanager
+def alone(wait_seconds: float) -> Iterator[None]:
+    """No other rebuild runs inside, and before and after it only the live generation exists. RebuildFailed, DependencyDown."""
+    deadline = time.monotonic() + wait_seconds
+    while True:
+        with guarded(), NEXT.engine.claimed() as is_ours:
+            if is_ours:
+                _clear()
+                try:
+                    yield
+                finally:
+                    _clear()
+                return
+        if time.monotonic() >= deadline:
+            raise RebuildFailed("another rebuild is running")
+        time.sleep(POLL_SECONDS)
+
+
+def _clear() -> None:
+    NEXT.remove()
+    FORMER.remove()
+
+
+def rebuild(*, is_republished: bool, progress: Callable[[int, int], None]) -> Rebuilt:
+    """See `servicekit.consuming.rebuild.Rebuild`."""
+    with alone(WAIT_SECONDS if is_republished else 0):
+        with NEXT.engine.writing():
+            NEXT.create()
+        try:
+            found = _fill(progress, None if is_republished else IndexPositions(LIVE))
+        except (TopicMissing, NewerVersion) as error:
+            raise RebuildFailed(str(error)) from error
+        with LIVE.engine.writing():
+            LIVE.rename(FORMER)
+            NEXT.rename(LIVE)
+    return found
+
+
+def _fill(progress: Callable[[int, int], None], live: IndexPositions | None) -> Rebuilt:
+    servers, indexing = settings.KAFKA_BOOTSTRAP_SERVERS, Indexing(NEXT)
+    # Asked first: if a topic is replaced meanwhile, the consumer notices that.
+    topics = Topics(servers, "rebuild").describe(TOPICS)
+    filling = Filling(indexing, progress)
+    found = filling.run(servers, TOPICS)
+    require_complete(servers, filling.coverages, live)
+    for _ in range(PASSES_MAX):
+        began_ms, before = now_ms(), found.records
+        found = filling.run(servers, TOPICS)
+        if found.records - before < BATCH:
+            break
+    positions = indexing.store.begin(filling.coverages)
+    for partition, offset in positions.items():
+        indexing.store.bind(Step(*partition, offset, offset), topics[partition[0]].id)
+    indexing.store.note_progress({key: Progress(offset, offset, True) for key, offset in positions.items()}, began_ms)
+    return found

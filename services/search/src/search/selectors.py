@@ -1,0 +1,105 @@
+"""Searching: a page of results, the same for everybody.
+
+Invariant: nothing is returned that was hidden, deleted or edited away more than a moment ago. Either the index has just had all
+that the log has, or the origins have confirmed the page.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from itertools import islice
+
+from servicekit.problems import Unavailable
+
+from search import queries, ranking, text
+from search.engines import Match
+from search.entries import PLACE_MAX, Entries, Entry, filter_term, first_place
+from search.marking import Marked, Marker
+from search.positions import IndexPositions, Standing
+from search.ranking import Cursor
+from search.tables import LIVE
+
+COUNT_MAX = 1000
+# The consumer says about once a second that it is at the end. Without that for so long, results are checked.
+TRUSTED_MS = 1500
+# From here on people are told, and results that cannot be checked are refused.
+BEHIND_MS = 5000
+RELEVANCE, NEWEST = SORTS = ("relevance", "newest")
+BUILDING, BEHIND, CURRENT = STATES = ("building", "behind", "current")
+
+
+@dataclass(frozen=True)
+class Hit:
+    """`title` and `article_writer_id` are of the article, also for a comment."""
+
+    entry: Entry
+    article_writer_id: int
+    title: Marked
+    excerpt: Marked
+
+
+@dataclass(frozen=True)
+class Page:
+    """`count`: of all pages, up to COUNT_MAX + 1."""
+
+    hits: list[Hit]
+    next_cursor: Cursor | None
+    count: int
+    standing: Standing
+
+
+def state_of(standing: Standing) -> str:
+    if standing.age_ms is None:
+        return BUILDING
+    return BEHIND if standing.age_ms > BEHIND_MS else CURRENT
+
+
+def search(
+    typed: str,
+    filters: Mapping[str, object],
+    *,
+    since: datetime | None,
+    until: datetime | None,
+    sort: str,
+    cursor: Cursor | None,
+    size: int,
+) -> Page:
+    """`filters`: values by `kind`, `board` and `writer`. Unavailable."""
+    standing, phrases = IndexPositions(LIVE).standing(), queries.parse(typed)
+    if not phrases:
+        return Page([], None, 0, standing)
+    wanted = [*(phrase.terms for phrase in phrases), *([filter_term(*one)] for one in filters.items())]
+    match = Match(wanted, (), first_place(since) if since else 0, first_place(until) - 1 if until else PLACE_MAX)
+    start = cursor or Cursor()
+    ordered = ranking.by_date(match, start, size + 1) if sort == NEWEST else ranking.by_relevance(match, phrases, start)
+    ranked = list(islice(ordered, size + 1))
+    places, next_cursor = [place for place, _ in ranked[:size]], ranked[size][1] if len(ranked) > size else None
+    count = len(places) if cursor is None and next_cursor is None else LIVE.engine.count(match, COUNT_MAX + 1)
+    hits = _hits(places, phrases, standing) if places else []
+    return Page(hits, next_cursor, count if count > COUNT_MAX else max(0, count - len(places)) + len(hits), standing)
+
+
+def _hits(places: Sequence[int], phrases: Sequence[queries.Phrase], standing: Standing) -> list[Hit]:
+    found, headings = _readable(places, standing)
+    marker, hits = Marker(phrases), []
+    for entry in found:
+        if entry.article_id in headings:
+            title, writer_id = headings[entry.article_id]
+            shown = Marked(title, []) if entry.title is None else marker.whole(text.composed(title))
+            hits.append(Hit(entry, writer_id, shown, marker.excerpt(text.plain(entry.content or ""))))
+    return hits
+
+
+def _readable(places: Sequence[int], standing: Standing) -> tuple[list[Entry], dict[int, tuple[str, int]]]:
+    """The entries, and the title and writer of their articles. Unavailable."""
+    entries = Entries(LIVE)
+    found = entries.at(places)
+    if standing.age_ms is None or standing.age_ms > TRUSTED_MS:
+        from search.origins import confirm  # noqa: PLC0415 - a process that is never behind needs no HTTP client
+
+        try:
+            return confirm(found)
+        except Unavailable:
+            if state_of(standing) != CURRENT:
+                raise
+    return found, entries.headings(sorted({entry.article_id for entry in found}))

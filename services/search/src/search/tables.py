@@ -1,0 +1,83 @@
+"""One generation of the index: its entries, their terms, and the positions in the log up to which it has them.
+
+Readers and the consumer always use the tables of LIVE. A rebuild fills those of NEXT, and renames them.
+"""
+
+from dataclasses import dataclass
+
+from django.db import connection
+from events.topics import ARTICLE_TOPIC, COMMENT_TOPIC, PARTITIONS
+
+from search.engines import STEP_PAGES, Engine, engine, run
+
+TOPICS = [ARTICLE_TOPIC, COMMENT_TOPIC]
+# Constraints have no names, which would stay when their table is renamed. Texts come last: a row is read up to what is needed.
+_ENTRY = """
+    article_id bigint NOT NULL, comment_id bigint NOT NULL, version bigint NOT NULL, is_deleted boolean NOT NULL,
+    place bigint UNIQUE, board_id bigint, writer_id bigint, created_at text, title text, content text,
+    PRIMARY KEY (article_id, comment_id)
+"""
+_POSITION = """
+    topic text NOT NULL, number integer NOT NULL, topic_id text NOT NULL DEFAULT '',
+    first_offset bigint NOT NULL DEFAULT 0, next_offset bigint NOT NULL DEFAULT 0, end_offset bigint NOT NULL DEFAULT 0,
+    current_ms bigint, PRIMARY KEY (topic, number)
+"""
+
+
+@dataclass(frozen=True)
+class Generation:
+    """The names of the tables, and what is done to all of them."""
+
+    name: str
+
+    @property
+    def entries(self) -> str:
+        return f"{self.name}_entry"
+
+    @property
+    def positions(self) -> str:
+        return f"{self.name}_position"
+
+    @property
+    def _terms(self) -> str:
+        return f"{self.name}_terms"
+
+    @property
+    def engine(self) -> Engine:
+        return engine(self._terms)
+
+    @property
+    def _tables(self) -> tuple[str, str, str]:
+        return self.positions, self.entries, self._terms
+
+    def create(self) -> None:
+        """Empty, and at offset 0. In a transaction, as are `drop` and `rename`."""
+        run(f"CREATE TABLE {self.entries} ({_ENTRY})")
+        run(f"CREATE TABLE {self.positions} ({_POSITION})")
+        self.engine.create()
+        for topic in TOPICS:
+            for number in range(PARTITIONS):
+                run(f"INSERT INTO {self.positions} (topic, number) VALUES (%s, %s)", [topic, number])
+
+    def drop(self) -> None:
+        for table in self._tables:
+            run(f"DROP TABLE IF EXISTS {table}")
+
+    def rename(self, to: "Generation") -> None:
+        for table, new_name in zip(self._tables, to._tables, strict=True):
+            run(f"ALTER TABLE {table} RENAME TO {new_name}")
+
+    def remove(self) -> None:
+        """Drop one that nobody reads, if it exists, in transactions that are short."""
+        if self.entries not in connection.introspection.table_names():
+            return
+        some = f"SELECT article_id, comment_id FROM {self.entries} LIMIT {STEP_PAGES}"
+        while connection.vendor == "sqlite" and run(some):
+            with self.engine.writing():
+                run(f"DELETE FROM {self.entries} WHERE (article_id, comment_id) IN ({some})")
+        self.engine.shrink()
+        with self.engine.writing():
+            self.drop()
+
+
+LIVE, NEXT, FORMER = Generation("live"), Generation("next"), Generation("former")

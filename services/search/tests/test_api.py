@@ -1,0 +1,124 @@
+"""GET /v1/search: filters, orders, pages, and what it shows while it is behind."""
+
+from datetime import timedelta
+from typing import Any
+
+import pytest
+from django.db import connection
+from django.test import Client
+from django.test.utils import CaptureQueriesContext
+from search import selectors
+from searching import NOW_MS, PARTITIONS, Index, post, saying
+from servicekit.consuming.positions import Progress, Step
+from servicekit.problems import Unavailable
+
+
+def test_filters(index: Index) -> None:
+    old, other, new = index.write("댓글"), index.write("댓글", board_id="2"), index.write("댓글", writer_id="6")
+    index.take(old.comment(new.created_at + timedelta(days=1)))
+    ids = [one.article_id for one in (new, other, old)]
+    moment = other.created_at.astimezone().isoformat()
+    assert index.found("댓글", sort="newest") == ["1001", *ids]
+    assert index.found("댓글", board_id="2") == [other.article_id]
+    assert (index.found("댓글", writer_id="6"), index.found("댓글", writer_id="9")) == ([new.article_id], ["1001"])
+    assert (index.found("댓글", kind="article"), index.found("댓글", kind="comment")) == (ids, ["1001"])
+    assert (index.found("댓글", since=moment, kind="article"), index.found("댓글", until=moment)) == (ids[:2], ids[2:])
+    assert index.found("댓글", since="0001-01-01T00:00:00+09:00", until="9999-12-31T23:59:59-09:00", board_id="7") == []
+
+
+def test_titles_come_first_then_what_has_the_word_most(index: Index) -> None:
+    titled, often = index.write("서울 이야기"), index.write(content="서울, 서울, 서울")
+    short, long = index.write(content="서울"), index.write(content="서울 " + "그리고 " * 200)
+    assert index.found("서울") == [one.article_id for one in (titled, often, short, long)]
+
+
+@pytest.mark.parametrize("sort", selectors.SORTS)
+def test_pages_have_every_match_once_while_more_are_written(index: Index, monkeypatch: pytest.MonkeyPatch, sort: str) -> None:
+    monkeypatch.setattr("search.ranking.BLOCK", 5)
+    monkeypatch.setattr("search.selectors.COUNT_MAX", 25)
+    written = [post("서울" if number % 3 else "제목", "서울 " * (1 + number % 4)) for number in range(23)]
+    index.take(*(event for _, event in written))
+    seen, counts, cursor = [], [], ""
+    while cursor is not None:
+        page = index.ask("서울", sort=sort, page_size=4, cursor=cursor)
+        seen += [one["article_id"] for one in page["items"]]
+        counts.append((page["count"], page["has_more"]))
+        cursor = page["next_cursor"]
+        index.write("서울")
+    assert sorted(seen) == sorted(history.article_id for history, _ in written)
+    assert counts == [(23, False), (24, False), (25, False), (25, True), (25, True), (25, True)]
+
+
+def test_a_page_takes_as_many_statements_with_ten_times_the_matches(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("search.ranking.BLOCK", 10)
+    counts = []
+    for more in (10, 90):
+        index.take(*(post(content="서울")[1] for _ in range(more)))
+        with CaptureQueriesContext(connection) as statements:
+            assert len(index.found("서울", page_size=5)) == 5
+        counts.append(len(statements))
+    assert counts[0] == counts[1]
+
+
+@pytest.mark.parametrize(
+    ("query", "field"),
+    [
+        ({}, "q"),
+        ({"q": "a" * 801}, "q"),
+        ({"q": "a", "since": "2026-02-30T00:00:00Z"}, "since"),
+        ({"q": "a", "until": "2026-03-01T00:00:00"}, "until"),
+        ({"q": "a", "cursor": "2-1-1"}, "cursor"),
+        ({"q": "a", "sort": "best"}, "sort"),
+        ({"q": "a", "board_id": "free"}, "board_id"),
+    ],
+)
+def test_a_bad_parameter_is_named(query: dict[str, str], field: str) -> None:
+    answer = Client().get("/v1/search", query)
+    assert (answer.status_code, [error["field"] for error in answer.json()["errors"]]) == (400, [field])
+
+
+def test_it_says_how_far_it_is(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
+    store = index.indexing.store
+    assert index.ask("a")["index"] == {"state": "building", "percent": 0, "age_ms": None}
+    store.bind(Step(*PARTITIONS[0], 0, 1000), "a topic's id")
+    store.skip(Step(*PARTITIONS[0], 1000, 1030))
+    store.note_progress({PARTITIONS[0]: Progress(1030, 1100, False), PARTITIONS[1]: Progress(0, 20, False)})
+    assert index.ask("a")["index"] == {"state": "building", "percent": 25, "age_ms": None}
+    index.take()
+    assert index.ask("a")["index"] == {"state": "current", "percent": 100, "age_ms": 0}
+    monkeypatch.setattr("search.positions.now_ms", lambda: NOW_MS + 9000)
+    # A consumer that has not noticed a rebuild yet does not speak for the new index.
+    store.note_progress({key: Progress(77, 77, True) for key in PARTITIONS})
+    assert index.ask("a")["index"] == {"state": "behind", "percent": 100, "age_ms": 9000}
+
+
+def test_while_it_is_behind_only_what_the_origins_confirm_is_shown(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
+    kept, edited, moved, gone = (index.write("댓글") for _ in range(4))
+    index.take(kept.comment(), kept.comment(), kept.comment())
+    index.take(saying(edited.comment(), comment_id="2001"), saying(gone.comment(), comment_id="3001"))
+    state = {"board_id": "1", "writer_id": "5", "title": "댓글", "content": ""}
+    articles = {kept.article_id: state, edited.article_id: state | {"title": "고침"}, moved.article_id: state | {"board_id": "2"}}
+    comments = {"1001": {"content": "댓글"}, "1002": {"content": "고침"}, "2001": {"content": "댓글"}}
+
+    def get(url: str, ids: str) -> dict[str, Any]:
+        known = articles if url.endswith("/v1/articles/states") else comments
+        return {"items": [known[one] | {"id": one} for one in ids.split(",") if one in known]}
+
+    monkeypatch.setattr("search.origins._neighbours.get", get)
+    assert index.ask("댓글")["count"] == 9
+    monkeypatch.setattr("search.positions.now_ms", lambda: NOW_MS + selectors.TRUSTED_MS + 1)
+    page = index.ask("댓글")
+    titles = {one["comment_id"] or one["article_id"]: one["title"]["text"] for one in page["items"]}
+    assert (titles, page["count"]) == ({kept.article_id: "댓글", "1001": "댓글", "2001": "고침"}, 3)
+
+
+def test_far_behind_and_without_origins_it_refuses(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
+    def get(url: str, ids: str) -> None:
+        raise Unavailable(url)
+
+    article = index.write("서울")
+    monkeypatch.setattr("search.origins._neighbours.get", get)
+    monkeypatch.setattr("search.positions.now_ms", lambda: NOW_MS + selectors.BEHIND_MS)
+    assert index.found("서울") == [article.article_id]
+    monkeypatch.setattr("search.positions.now_ms", lambda: NOW_MS + selectors.BEHIND_MS + 1)
+    assert Client().get("/v1/search", {"q": "서울"}).status_code == 503

@@ -1,0 +1,130 @@
+"""The group on a real broker: its first start, rebuilds, and logs that are not the one that it has read."""
+
+import io
+import json
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+import pytest
+from confluent_kafka import Producer, TopicPartition
+from confluent_kafka.admin import AdminClient
+from django.core.management import CommandError, call_command
+from django.db import connection
+from django.test import Client
+from reading_suite import consuming
+from search import projection, rebuilding
+from search.consumer import make_consumer
+from search.tables import NEXT
+from searching import PARTITIONS, Index, post
+from service_suite import bearer
+from servicekit.consuming.positions import Step
+from waiting import wait_until
+
+pytestmark = pytest.mark.full
+Publish = Callable[..., None]
+
+
+@pytest.fixture(autouse=True)
+def _broker(bootstrap_servers: str, settings) -> None:
+    settings.KAFKA_BOOTSTRAP_SERVERS = bootstrap_servers
+
+
+@contextmanager
+def worker() -> Iterator[None]:
+    consumer = make_consumer()
+    run = consumer.run
+
+    def run_and_close(stop) -> None:
+        try:
+            run(stop)
+        finally:
+            connection.close()
+
+    consumer.run = run_and_close
+    with consuming(consumer):
+        yield
+        wait_until(lambda: consumer.problem() is None, "a consumer without a problem")
+
+
+def has(index: Index, *ids: str) -> None:
+    wait_until(lambda: sorted(one["comment_id"] or one["article_id"] for one in index.entries()) == sorted(ids), f"only {ids}")
+
+
+def rebuild(*options: str) -> dict[str, object]:
+    call_command("rebuild", "--json", *options, stdout=(output := io.StringIO()))
+    return json.loads(output.getvalue().splitlines()[-1])
+
+
+def test_it_reads_from_the_beginning_and_follows_a_rebuild(index: Index, publish: Publish) -> None:
+    (kept, created), (gone, other) = post("서울"), post("서울")
+    publish(created, other, kept.like(), kept.comment(), gone.delete())
+    with worker():
+        has(index, kept.article_id, "1001")
+        wait_until(lambda: index.ask("없음")["index"]["state"] == "current", "the end of the log")
+        index.write("only the index has this")
+        assert rebuild() == {"records": 5, "left_out": []}
+        assert (index.found("서울"), index.found("index")) == ([kept.article_id], [])
+        later, event = post("부산")
+        publish(event, kept.hide())
+        has(index, later.article_id)
+    assert not [name for name in connection.introspection.table_names() if name.startswith(("next_", "former_"))]
+
+
+def test_one_failing_event_of_a_batch_is_a_dead_letter_and_can_be_replayed(index: Index, publish: Publish, monkeypatch) -> None:
+    article, created = post("서울")
+    publish(created, article.update(title="부산"), article.like(), article.comment())
+    with monkeypatch.context() as patch:
+        patch.setitem(projection.HANDLERS, "article.updated", lambda entries, data: 1 / 0)
+        with worker():
+            wait_until(lambda: sum(index.indexing.store.begin(PARTITIONS).values()) == 4, "all records")
+    index.take()
+    assert (index.found("서울"), index.found("댓글")) == ([article.article_id], ["1001"])
+    ((topic, number),) = (key for key, offset in index.indexing.store.begin(PARTITIONS).items() if offset == 3)
+    address = {"topic": topic, "partition": number, "offset": 1}
+    assert Client().post("/v1/replays", address, "application/json", headers=bearer(1, staff=True)).status_code == 200
+    assert index.found("부산") == [article.article_id]
+
+
+@pytest.mark.parametrize("how", ["of another log", "newer than the log", "older than a cut"])
+def test_an_index_that_does_not_fit_the_log_starts_over(index: Index, publish: Publish, bootstrap_servers: str, how: str) -> None:
+    index.write("its deletion is not in this log")
+    store, first = index.indexing.store, PARTITIONS[0]
+    if how == "of another log":
+        store.bind(Step(*first, 0, 0), "another id")
+    else:
+        store.skip(Step(*first, 0, 1 if how == "older than a cut" else 50))
+    if how == "older than a cut":
+        producer, admin = (client({"bootstrap.servers": bootstrap_servers}) for client in (Producer, AdminClient))
+        for _ in range(3):
+            producer.produce(first[0], b"{}", partition=first[1])
+        assert producer.flush(30) == 0
+        for future in admin.delete_records([TopicPartition(*first, 3)]).values():
+            future.result(30)
+    article, event = post("서울")
+    publish(event)
+    with worker():
+        has(index, article.article_id)
+
+
+def test_a_rebuild_that_cannot_be_complete_changes_nothing(index: Index) -> None:
+    article = index.write("서울")
+    index.indexing.store.skip(Step(*PARTITIONS[0], 0, 50))
+    with pytest.raises(CommandError, match="ends at offset 0, and the projection has read it up to 50"):
+        rebuild()
+    assert index.found("서울") == [article.article_id]
+    # What a killed rebuild has left is in nobody's way.
+    with NEXT.engine.writing():
+        NEXT.create()
+    assert (rebuild("--republished")["records"], index.found("서울")) == (0, [])
+
+
+def test_only_one_rebuild_runs(index: Index) -> None:
+    def other() -> None:
+        try:
+            rebuild()
+        finally:
+            connection.close()
+
+    with rebuilding.alone(0), ThreadPoolExecutor() as pool, pytest.raises(CommandError, match="another rebuild is running"):
+        pool.submit(other).result()

@@ -1,0 +1,51 @@
+"""After `manage.py purge after`, no file of the database has a word of what was deleted or edited away."""
+
+import io
+import random
+from pathlib import Path
+
+import pytest
+from django.core.management import call_command
+from django.db import connection
+from search.engines import run
+from search.projection import Indexing
+from search.tables import NEXT
+from searching import Index, post, saying
+
+pytestmark = pytest.mark.full
+
+
+def stored() -> bytes:
+    if connection.vendor == "sqlite":
+        path = Path(connection.settings_dict["NAME"])
+        return b"".join(file.read_bytes() for file in path.parent.glob(f"{path.name}*"))
+    run("CHECKPOINT")
+    ((data, number),) = run("SELECT current_setting('data_directory'), oid FROM pg_database WHERE datname = current_database()")
+    return b"".join(file.read_bytes() for file in Path(data, "base", str(number)).iterdir())
+
+
+def test_deleted_words_are_in_no_file(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("search.engines.STEP_PAGES", 2)
+    draw = random.Random(1)
+    words = [f"{draw.getrandbits(80):020x}" for _ in range(400)]
+    kept, edited, deleted, comments = (words[start::4] for start in range(4))
+    articles = []
+    for texts in zip(kept, edited, deleted, comments, strict=True):
+        made = [post(word, f"{word} 본문") for word in texts[:3]]
+        index.take(*(event for _, event in made), saying(made[2][0].comment(), content=texts[3]))
+        articles.append([history for history, _ in made])
+    with NEXT.engine.writing():
+        NEXT.create()
+    Indexing(NEXT).apply_all([], [post(" ".join(deleted[:5]))[1]])
+    for _, second, third in articles:
+        index.take(second.update(title="고침"), third.delete())
+
+    def left() -> list[str]:
+        """FTS5 leaves out the beginning that a term shares with the one before it."""
+        content = stored()
+        return [word for word in words if word[5:].encode() in content]
+
+    assert len(left()) > len(kept)
+    call_command("purge", "after", "--began", "2026-03-01T00:00:00Z", stdout=io.StringIO())
+    assert left() == kept
+    assert [len(index.found(word)) for word in (kept[0], kept[-1], edited[0])] == [1, 1, 0]

@@ -1,0 +1,92 @@
+"""What can be found after each kind of event, in whatever order they come."""
+
+from dataclasses import replace
+
+import pytest
+from board_events import BEGIN
+from hypothesis import HealthCheck, given, settings
+from hypothesis import strategies as st
+from search.engines import run
+from searching import Index, post, saying
+from servicekit.consuming.positions import PositionMoved, Step
+
+
+def test_an_edit_replaces_the_words(index: Index) -> None:
+    article = index.write("사과")
+    index.take(saying(article.comment(), content="포도"))
+    assert (index.found("사과"), index.found("포도")) == ([article.article_id], ["1001"])
+    index.take(article.update(title="수박"), saying(article.edit_comment(), comment_id="1001", content="참외"))
+    assert [index.found(word) for word in ("사과", "포도", "수박", "참외")] == [[], [], [article.article_id], ["1001"]]
+    assert index.ask("참외")["items"][0]["title"] == {"text": "수박", "marks": []}
+
+
+def test_comments_follow_their_article(index: Index) -> None:
+    article = index.write("댓글 모음")
+    index.take(article.comment())
+    both = [article.article_id, "1001"]
+    index.take(article.move("2"))
+    assert (index.found("댓글", board_id="1"), index.found("댓글", board_id="2")) == ([], both)
+    index.take(article.hide())
+    assert (index.found("댓글"), index.ask("댓글")["count"], index.entries()) == ([], 0, [])
+    index.take(article.move("3"), article.update(title="댓글 모음"))
+    assert index.found("댓글", board_id="3") == both
+    index.take(article.delete(), article.comment())
+    assert index.found("댓글") == []
+    assert set(run("SELECT title, content, writer_id FROM live_entry")) == {(None, None, None)}
+
+
+def test_a_hidden_comment_comes_back(index: Index) -> None:
+    article = index.write()
+    written = article.comment()
+    index.take(written, saying(article.uncomment(), comment_id="1001"), written)
+    assert index.found("댓글") == []
+    index.take(saying(article.comment(), comment_id="1001"))
+    assert index.found("댓글") == ["1001"]
+
+
+def test_a_republished_event_changes_only_what_differs(index: Index) -> None:
+    article = index.write()
+    written = article.comment()
+    index.take(written)
+    before = index.entries()
+    index.take(replace(saying(written, comment_version=7), republished=BEGIN))
+    assert (index.entries(), index.found("댓글")) == (before, ["1001"])
+    index.take(replace(saying(written, comment_version=8, content="바로잡음"), republished=BEGIN))
+    assert (index.found("댓글"), index.found("바로잡음")) == ([], ["1001"])
+
+
+@settings(max_examples=25, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@given(st.data(), st.sampled_from(["update", "hide", "delete"]))
+def test_any_order_and_any_repetition_end_alike(index: Index, data: st.DataObject, last: str) -> None:
+    article, created = post("처음")
+    events = [created, article.hide(), article.move("2"), article.update(title="중간"), article.comment(), article.comment()]
+    events += [saying(article.edit_comment(), comment_id="1001"), saying(article.uncomment(), comment_id="1002")]
+    events.append(article.update(title="마지막") if last == "update" else getattr(article, last)())
+    index.take(*data.draw(st.permutations(events + data.draw(st.lists(st.sampled_from(events), max_size=4)))))
+
+    def found(word: str) -> list[tuple[str | None, str, str]]:
+        hits = index.ask(word, sort="newest", page_size=100)["items"]
+        return [(one["comment_id"], one["board_id"], one["writer_id"]) for one in hits if one["article_id"] == article.article_id]
+
+    shown = [[(None, "2", "5")], [("1001", "2", "9")], [("1001", "2", "9")]] if last == "update" else [[], [], []]
+    assert [found(word) for word in ("처음", "중간", "마지막", "고친", "댓글")] == [[], [], *shown]
+
+
+def test_an_article_and_comments_of_one_millisecond_and_one_id_are_all_found(index: Index, monkeypatch) -> None:
+    monkeypatch.setattr("search.entries.SEQUENCE_BITS", 1)
+    article = index.write("댓글")
+    index.take(
+        *(saying(article.comment(article.created_at), comment_id=str(int(article.article_id) + more)) for more in range(4))
+    )
+    assert index.ask("댓글")["count"] == 5
+
+
+def test_an_event_and_its_position_change_together(index: Index) -> None:
+    _, event = post("사과")
+    with pytest.raises(PositionMoved):
+        index.indexing.apply(Step("article-topic", 0, 5, 6), event)
+    with pytest.raises(KeyError):
+        index.indexing.apply_all([Step("article-topic", 0, 0, 2)], [event, replace(event, data={})])
+    assert (index.entries(), index.indexing.store.positions([("article-topic", 0)])) == ([], {("article-topic", 0): 0})
+    index.indexing.apply(Step("article-topic", 0, 5, 6, is_repeated=True), event)
+    assert (len(index.entries()), index.indexing.store.positions([("article-topic", 0)])) == (1, {("article-topic", 0): 0})

@@ -1,0 +1,96 @@
+"""What finds what, and what is marked."""
+
+import unicodedata
+
+import pytest
+from hypothesis import HealthCheck, given, settings
+from hypothesis import strategies as st
+from search import queries, text
+from search.marking import Marker
+from searching import Index, marked
+
+# The text, the query, and what is marked.
+FINDS = [
+    ("어제 서울에서 만났다", "서울", ["서울"]),
+    ("강원도산불조심", "산불", ["산불"]),
+    ("새 집을 구했다", "집", ["집"]),
+    ("서울에서", unicodedata.normalize("NFD", "서울"), ["서울"]),
+    (unicodedata.normalize("NFD", "부산에서"), "부산", ["부산"]),
+    ("Kafka는 빠르다", "KAFKA", ["Kafka"]),
+    ("Kafka는 빠르다", "ｋａｆｋａ는", ["Kafka는"]),
+    ("Straße ＲＡＦＴ１ here", "raft1 strasse", ["Straße", "ＲＡＦＴ１"]),
+    ("two offsets", "offset", ["offsets"]),
+    ("one offset", "Offsets?", ["offset"]),
+    ("3월에 2호선", "3월 2호선", ["3월", "2호선"]),
+    ("C++을 배우다", "c++", ["C++"]),
+    ("할인 50%!", "50%", ["50%"]),
+    ("this OR that", "OR", ["OR"]),
+    ("NEAR and NOT", "not AND near", ["NEAR", "and", "NOT"]),
+    ("Hello, world", '"hello world"', ["Hello, world"]),
+    ("산불 조심하세요", "\u201c산불 조심\u201d", ["산불 조심"]),
+    ("world, hello", '"hello world', ["world", "hello"]),
+    ("**서울**에서 *부산*까지", "서울에서 부산까지", ["서울에서", "부산까지"]),
+    ("![고양이 사진](/pictures/1-2x3.jpg)", "고양이", ["고양이"]),
+    ("[문서](https://example.org/a_b)", "example.org", ["example.org"]),
+    ("좋아요👍\ufe0f ㅋㅋㅠㅠ", "👍 ㅋㅋ", ["👍", "ㅋㅋ"]),
+    ("서\u200b울", "서울", ["서\u200b울"]),
+    ("東京都のｶﾞｲﾄﾞ", "京都 ガイド", ["京都", "ガｲド"]),
+    ("<b>it's</b> a\\b", "it's a\\b", ["it's", "a\\b"]),
+    ("가 " * 20_000 + "맨 끝에", '"맨 끝"', ["맨 끝"]),
+]
+MISSES = [
+    ("생산 불가", "산불"),
+    ("가나 나다", "가나다"),
+    ("서울에서", "서울 부산"),
+    ("concatenate", "cat"),
+    ("plain C", "C++"),
+    ("50 people", "50%"),
+    ("world hello", '"hello world"'),
+    ("only this", "this OR that"),
+    ("kafka", "kaf*"),
+    ("anything", "*"),
+    ("anything", '"'),
+    ("anything", ""),
+    ("![고양이](/pictures/1-2x3.jpg)", "pictures"),
+    ("the filters are no words", ":board:1"),
+    ("text", '"title text"'),
+]
+
+
+def test_these_are_found_and_marked(index: Index) -> None:
+    for content, query, marks in FINDS:
+        article_id = index.write(content=content).article_id
+        found = {one["article_id"]: marked(one["excerpt"]) for one in index.ask(query)["items"]}
+        assert found.get(article_id) == marks, (content[:40], query)
+
+
+def test_these_are_not(index: Index) -> None:
+    for content, query in MISSES:
+        assert index.write(content=content).article_id not in index.found(query), (content, query)
+
+
+def test_words_may_be_in_the_title_or_in_the_text(index: Index) -> None:
+    index.write("서울의 봄", "벚꽃이 피었다")
+    (hit,) = index.ask("벚꽃 서울")["items"]
+    assert (marked(hit["title"]), marked(hit["excerpt"])) == (["서울"], ["벚꽃"])
+
+
+@settings(max_examples=40, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@given(st.text(st.characters(codec="utf-8", exclude_characters="\0"), max_size=30))
+def test_any_text_is_a_query_and_finds_its_own_title(index: Index, typed: str) -> None:
+    article_id = index.write(typed or "empty").article_id
+    assert (article_id in index.found(typed, sort="newest")) == bool(queries.parse(typed))
+
+
+@pytest.mark.parametrize(
+    ("content", "begins", "ends"),
+    [
+        ("가 " * 300 + "서울 부산 " + "나 " * 300, "…가", "…"),
+        ("서울 " + "가 " * 300 + "부산 서울", "…가", "서울"),
+        ("서울 부산", "서울", "부산"),
+    ],
+)
+def test_an_excerpt_is_where_most_words_are(content: str, begins: str, ends: str) -> None:
+    shown = Marker(queries.parse("서울 부산")).excerpt(text.plain(content))
+    assert sorted(marked(shown._asdict())) == ["부산", "서울"]
+    assert shown.text.startswith(begins) and shown.text.endswith(ends) and len(shown.text) <= 202
