@@ -242,7 +242,7 @@ services:
         for topic in user-topic article-topic comment-topic; do
           create --topic $$topic --partitions 3 --config retention.ms=-1
           attempt keeps_events $$topic
-          for group in popular read-view notification; do
+          for group in popular read-view search notification; do
             create --topic $$topic.$$group.dlt --partitions 3 --config retention.ms=-1
           done
         done
@@ -262,13 +262,13 @@ services:
     image: postgres:17
     logging: *logging
     environment: { PGHOST: /run/postgresql, PGUSER: board, PGDATABASE: postgres }
-    volumes: [postgres-socket:/run/postgresql, web-password:/passwords/web, article-password:/passwords/article, comment-password:/passwords/comment, notification-password:/passwords/notification]
+    volumes: [postgres-socket:/run/postgresql, web-password:/passwords/web, article-password:/passwords/article, comment-password:/passwords/comment, search-password:/passwords/search, notification-password:/passwords/notification]
     depends_on: { postgres: *healthy }
     entrypoint: [sh, -ec]
     command:
       - |
         umask 077
-        for name in web article comment notification; do
+        for name in web article comment search notification; do
           file=/passwords/$$name/pgpass
           [ -s $$file ] || echo "*:*:*:$$name:$$(od -An -N24 -tx1 -w24 /dev/urandom | tr -d ' ')" >$$file
           chown 1000 $$file
@@ -420,6 +420,32 @@ services:
     volumes: [public-keys:/keys/public:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, read-view: *started, republish: *completed }
 
+  search-migrate:
+    <<: *migrate
+    build: { context: ., target: service, args: { MEMBER: search } }
+    image: board/search
+    environment: &search-environment
+      <<: *service-environment
+      DATABASE_URL: postgresql://search@postgres:5432/search
+      PGPASSFILE: /passwords/search/pgpass
+    volumes: [public-keys:/keys/public:ro, search-password:/passwords/search:ro]
+    depends_on: { databases: *completed }
+
+  search:
+    <<: *web
+    image: board/search
+    environment: *search-environment
+    volumes: [public-keys:/keys/public:ro, search-password:/passwords/search:ro]
+    depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, search-migrate: *completed }
+    ports: ["127.0.0.1:${SEARCH_PORT:-8005}:8000"]
+
+  search-worker:
+    <<: *worker
+    image: board/search
+    environment: *search-environment
+    volumes: [public-keys:/keys/public:ro, search-password:/passwords/search:ro]
+    depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, search-migrate: *completed }
+
   notification-migrate:
     <<: *migrate
     build: { context: ., target: service, args: { MEMBER: notification } }
@@ -459,7 +485,7 @@ services:
       BOARD_COMMAND: docker compose run --rm board
       BOARD_DATA: /data
     volumes: &commands-volumes
-      [data:/data, ledger:/data/ledger, public-keys:/keys/public:ro, private-keys:/keys/private:ro, broker-1:/brokers/broker-1:ro, broker-2:/brokers/broker-2:ro, broker-3:/brokers/broker-3:ro, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro, notification-password:/passwords/notification:ro]
+      [data:/data, ledger:/data/ledger, public-keys:/keys/public:ro, private-keys:/keys/private:ro, broker-1:/brokers/broker-1:ro, broker-2:/brokers/broker-2:ro, broker-3:/brokers/broker-3:ro, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro, search-password:/passwords/search:ro, notification-password:/passwords/notification:ro]
 
   restore:
     <<: *ours
@@ -469,7 +495,7 @@ services:
     command: ["-"]
     init: true
     environment: *commands-environment
-    volumes: [data:/data, public-keys:/keys/public, private-keys:/keys/private, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro, notification-password:/passwords/notification:ro]
+    volumes: [data:/data, public-keys:/keys/public, private-keys:/keys/private, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro, search-password:/passwords/search:ro, notification-password:/passwords/notification:ro]
     depends_on: { databases: *completed }
 
   republish:
@@ -483,8 +509,8 @@ services:
         rm -f /data/republish-pending
     init: true
     environment: *commands-environment
-    volumes: [data:/data, public-keys:/keys/public:ro, private-keys:/keys/private:ro, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro, notification-password:/passwords/notification:ro]
-    depends_on: { web: *started, web-worker: *started, article: *started, article-worker: *started, comment: *started, comment-worker: *started, popular: *started, popular-worker: *started, read-view: *started, read-view-worker: *started, notification: *started, notification-worker: *started }
+    volumes: [data:/data, public-keys:/keys/public:ro, private-keys:/keys/private:ro, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro, search-password:/passwords/search:ro, notification-password:/passwords/notification:ro]
+    depends_on: { web: *started, web-worker: *started, article: *started, article-worker: *started, comment: *started, comment-worker: *started, popular: *started, popular-worker: *started, read-view: *started, read-view-worker: *started, search: *started, search-worker: *started, notification: *started, notification-worker: *started }
 
   purge:
     <<: *ours
@@ -506,6 +532,7 @@ volumes:
   web-password:
   article-password:
   comment-password:
+  search-password:
   notification-password:
   # Above: written by `./board compose`.
   broker-1:

@@ -84,7 +84,7 @@ class Feed:
 @pytest.fixture
 def bootstrap_servers() -> Iterator[str]:
     """A broker with the board's topics, empty."""
-    with BrokerThread({"auto.create.topics.enable": "false"}) as broker:
+    with BrokerThread({"auto.create.topics.enable": "false", "group.initial.rebalance.delay.ms": "0"}) as broker:
         names = [*TOPICS, *(dead_letter_topic(topic, group) for topic in TOPICS for group in GROUPS)]
         admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
         for future in admin.create_topics([NewTopic(name, num_partitions=PARTITIONS) for name in names]).values():

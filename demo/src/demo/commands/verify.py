@@ -1,10 +1,11 @@
 """`./board verify`: compare the projections with the origins, the event log and the load's ledger; exit 1 on any difference.
 
-Four checks, all without the projections' own code:
+Five checks, all without the projections' own code:
 1. the origins have every acknowledged write of the ledger
 2. read-view shows the origins' data from the projection, article by article and list by list
 3. the log is complete, and the counts in its newest events equal those of the origins
 4. the popular lists equal those computed from the log, read again from its beginning
+5. the search index has the origins' articles and comments, and finds them
 """
 
 import argparse
@@ -20,7 +21,16 @@ from demo.people import tokens_of, who_has_left
 from demo.services import GROUPS
 from demo.state import require_running
 from demo.terminal import Terminal
-from demo.verification import Differences, LogView, Origins, compare_ledger, compare_popular, compare_views, read_log
+from demo.verification import (
+    Differences,
+    LogView,
+    Origins,
+    compare_ledger,
+    compare_popular,
+    compare_search,
+    compare_views,
+    read_log,
+)
 
 # Events that a relay has not sent yet look like differences. Differences count once the log has not grown for this long: longer
 # than a relay waits for the lease of a killed one (8 s).
@@ -94,6 +104,7 @@ def _compare(layout: Layout, terminal: Terminal, deadline: float) -> Findings:
         compare_ledger(board, promised, origins, differences, progress)
         compare_views(board, origins, log, differences, progress)
         compare_popular(board, log, differences)
+        compare_search(board, origins, differences, progress)
     board.close()
     return Findings(differences, origins, log, len(ledger), listed.headers.get("X-Source") == "projection")
 
