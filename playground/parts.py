@@ -26,11 +26,12 @@ REAL_WORLD = (
     *("cli/", "testing/", "clock/real.py", "network/real.py", "node/runtime.py"),
     *("storage/real.py", "storage/worker.py", "storage/page_cache.py"),
     *("node/monitor.py", "node/figures.py", "node/process.py", "server/metrics_listener.py"),
+    *("network/tls.py", "server/tls_listener.py", "server/certificates.py", "server/principal_rules.py"),
 )
 # Directories with sources, and what a browser has no use for.
 SOURCES = (
     (ROOT / "broker/src", ("pytest_tinykraft", *(f"tinykraft/{name}" for name in REAL_WORLD))),
-    (ROOT / "libs/wire/src", ()),
+    (ROOT / "libs/wire/src", ("tinykraft_wire/tls/",)),
     (ROOT / "simulation/src", ("simulation/workers.py",)),
     (HERE / "src", ("playground/stand_ins/",)),
     # They are found under the names of the libraries that they stand for.

@@ -341,9 +341,8 @@ class Broker:
             self.acceptor.reconfigure(changed)
             self.services.verifier.reconfigure(changed)
 
-    def _check_stores(self, changed: BrokerConfig) -> None:
-        for listener in self._tls.values():
-            listener.check(changed)
+    def _check_stores(self, listener: str, changed: BrokerConfig) -> None:
+        self._tls[listener].check(changed)
 
     # Nodes that are gone.
 

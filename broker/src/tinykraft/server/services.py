@@ -74,8 +74,8 @@ class BrokerServices:
     on_peer_lost: Callable[[int], None]
     # Whether another node's connections have just ended, so that clients should not be directed to it.
     in_doubt: Callable[[int], bool]
-    # ConfigError when a listener could not use the key store or trust store of these settings.
-    check_stores: Callable[[BrokerConfig], None] = lambda config: None
+    # ConfigError when the listener of this name could not use the key store or trust store of these settings.
+    check_stores: Callable[[str, BrokerConfig], None] = lambda listener, config: None
     # Topics that are being created automatically.
     creating: dict[str, None] = field(default_factory=dict)
     # Topics whose automatic creation failed, and for which that is already logged.

@@ -14,7 +14,7 @@ from tinykraft_wire.protocol.messages.incremental_alter_configs import (
 )
 
 from tinykraft.config import ConfigError
-from tinykraft.config.listeners import find_override
+from tinykraft.config.listeners import find_override, is_override_of
 from tinykraft.config.security import STORE_SETTINGS
 from tinykraft.controller.configs import Operation
 from tinykraft.metadata.image import BROKER_RESOURCE
@@ -34,14 +34,15 @@ def refuse_bad_stores(
     before = _of_stores(dict(broker.metadata.image.config(BROKER_RESOURCE, str(broker.node_id))))
     named = _of_stores({item.name: None if _deletes(item) else item.value for item in own[0].configs})
     after = before | named if isinstance(request, IncrementalAlterConfigsRequest) else named
-    if not named and after == before:
-        return
+    touched = [*named, *(before.keys() - after.keys())]
     try:
         given = {name: text for name, text in after.items() if text is not None}
         for name, text in given.items():
             if setting := find_override(name):
                 setting.parse(text)
-        broker.check_stores(broker.config.changed_by(given))
+        for listener in broker.config.tls_listener_names:
+            if any(is_override_of(name.lower(), listener) for name in touched):
+                broker.check_stores(listener, broker.config.changed_by(given))
     except ConfigError as error:
         request.resources = [one for one in request.resources if one is not own[0]]  # type: ignore[assignment]
         context.respond = _with_refusal(context.respond, str(broker.node_id), str(error))
