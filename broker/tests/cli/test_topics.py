@@ -87,7 +87,7 @@ def test_replicas_of_ones_own_choice(run: Run, fresh: Fresh) -> None:
         (("--create", "--topic", "t", "--replica-assignment", "1:2,1"), "a different number of replicas"),
         (("--create", "--topic", "t", "--replica-assignment", "1", "--partitions", "1"), "cannot be used with --partitions"),
         (("--list", "--partitions", "3"), "--partitions cannot be used with --list"),
-        (("--alter", "--topic", "t", "--partitions", "3", "--config", "a=b"), "kafka-configs.sh alters settings"),
+        (("--alter", "--topic", "t", "--partitions", "3", "--config", "a=b"), "tinykraft configs alters settings"),
         (("--delete", "--topic", "t", "--if-not-exists"), "--if-not-exists cannot be used with --delete"),
         (("--describe", "--topics-with-overrides", "--unavailable-partitions"), "--topics-with-overrides cannot be used"),
         (("--describe", "--topic", "("), "is not a valid regular expression"),

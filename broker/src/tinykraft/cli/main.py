@@ -10,6 +10,7 @@ COMMANDS = {
     "format": "write the identity of a log directory",
     "random-uuid": "print an id for a new cluster",
     "topics": "create, list, describe, alter and delete topics",
+    "configs": "describe and alter settings of topics and brokers, SCRAM users and quotas",
     "console-producer": "send lines as records",
     "console-consumer": "print records",
     "consumer-groups": "list, describe, reset and delete groups and their offsets",

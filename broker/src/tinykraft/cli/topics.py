@@ -79,7 +79,7 @@ def _parser() -> Parser:
     made.add_argument("--under-min-isr-partitions", action="store_true", help="only partitions below min.insync.replicas")
     made.add_argument("--at-min-isr-partitions", action="store_true", help="only partitions exactly at min.insync.replicas")
     made.refuse("--partition-size-limit-per-response", why="all partitions are described")
-    made.refuse("--delete-config", why="Kafka itself removed it in 4.0; kafka-configs.sh deletes settings")
+    made.refuse("--delete-config", why="Kafka itself removed it in 4.0; tinykraft configs deletes settings")
     return made
 
 
@@ -98,7 +98,7 @@ def _check_combination(options: argparse.Namespace, action: str) -> None:
     """UsageError for an option that the action has no use for, or that it lacks."""
     for name, actions in FOR_ACTIONS.items():
         if getattr(options, name) not in (None, False, []) and action not in actions:
-            hint = "; kafka-configs.sh alters settings" if name == "config" else ""
+            hint = "; tinykraft configs alters settings" if name == "config" else ""
             raise UsageError(f"--{name.replace('_', '-')} cannot be used with --{action}{hint}")
     if action in ("create", "alter", "delete") and not options.topic:
         raise UsageError(f"--{action} needs --topic")

@@ -56,7 +56,7 @@ def offers_of(
 
     return {
         name: Offer(beginning(name), config.listener_value(listener, "connections.max.reauth.ms", name))
-        for name in _enabled(config, listener)
+        for name in enabled_mechanisms(config, listener)
     }
 
 
@@ -64,7 +64,7 @@ def login_of(config: BrokerConfig, listener: str, randomness: Randomness) -> Sas
     """For the same listener of other nodes. A node that is alone needs none."""
     in_quorum = listener in config.controller_listener_names
     setting = CONTROLLER_MECHANISM if in_quorum else INTER_BROKER_MECHANISM
-    mechanism, enabled = config.value(setting).upper(), _enabled(config, listener)
+    mechanism, enabled = config.value(setting).upper(), enabled_mechanisms(config, listener)
     try:
         if mechanism not in enabled:
             raise ConfigError(f"{setting}={mechanism} is not allowed: it takes {' or '.join(enabled)}, as {listener} has these")
@@ -80,7 +80,7 @@ def login_of(config: BrokerConfig, listener: str, randomness: Randomness) -> Sas
         return None
 
 
-def _enabled(config: BrokerConfig, listener: str) -> list[str]:
+def enabled_mechanisms(config: BrokerConfig, listener: str) -> list[str]:
     names = list(dict.fromkeys(name.upper() for name in config.listener_value(listener, ENABLED)))
     if not names or not set(names) <= set(MECHANISMS):
         raise ConfigError(

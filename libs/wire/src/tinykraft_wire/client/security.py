@@ -88,6 +88,17 @@ def read_properties(path: str | os.PathLike[str]) -> dict[str, str]:
     return parse_properties(_read_text(path))
 
 
+def jaas_file_sections() -> dict[str, list[jaas.LoginModule]]:
+    """Of the JAAS file that KAFKA_OPTS names, as for Kafka's scripts; empty when it names none. SecurityError."""
+    system_properties = jaas.java_system_properties(os.environ.get("KAFKA_OPTS", ""))
+    if not (path := system_properties.get(jaas.FILE_PROPERTY)):
+        return {}
+    try:
+        return jaas.parse_file(_read_text(path.removeprefix("file:")), system_properties)
+    except ValueError as error:
+        raise SecurityError(f"the JAAS file of KAFKA_OPTS, {path}: {error}") from None
+
+
 def for_librdkafka(properties: Mapping[str, str]) -> dict[str, str]:
     """The security settings among `properties`, as confluent-kafka takes them. SecurityError."""
     protocol = _protocol(properties)
@@ -133,23 +144,11 @@ def _sasl_settings(properties: Mapping[str, str]) -> dict[str, str]:
         except jaas.JaasError as error:
             raise SecurityError(f"sasl.jaas.config: {error}") from None
     elif "sasl.username" not in properties:
-        module = _module_of_kafka_opts()
+        module = next(iter(jaas_file_sections().get("KafkaClient", ())), None)
     found = spelling.sasl_for_librdkafka(properties, module)
     if "sasl.mechanism" not in found:
         raise SecurityError(f"sasl.mechanism is missing; set it to one of {', '.join(MECHANISMS)}")
     return found
-
-
-def _module_of_kafka_opts() -> jaas.LoginModule | None:
-    """Kafka's scripts take the section KafkaClient of the JAAS file that KAFKA_OPTS names."""
-    system_properties = jaas.java_system_properties(os.environ.get("KAFKA_OPTS", ""))
-    if not (path := system_properties.get(jaas.FILE_PROPERTY)):
-        return None
-    try:
-        modules = jaas.parse_file(_read_text(path.removeprefix("file:")), system_properties).get("KafkaClient")
-    except jaas.JaasError as error:
-        raise SecurityError(f"{path}: {error}") from None
-    return modules[0] if modules else None
 
 
 def _login(settings: Mapping[str, str]) -> "tuple[SaslLogin, AccessTokens | None]":

@@ -1,0 +1,130 @@
+"""The part of `tinykraft configs` that is about users, client ids and addresses: their quotas, and the passwords of SCRAM."""
+
+import math
+from decimal import Decimal
+
+from tinykraft_wire.client.scram import SCRAMS, SCRAMS_BY_CODE
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages import alter_client_quotas as altering
+from tinykraft_wire.protocol.messages import describe_client_quotas as describing
+from tinykraft_wire.protocol.messages.alter_user_scram_credentials import (
+    AlterUserScramCredentialsRequest,
+    AlterUserScramCredentialsResponse,
+    ScramCredentialDeletion,
+)
+from tinykraft_wire.protocol.messages.describe_user_scram_credentials import (
+    DescribeUserScramCredentialsRequest,
+    DescribeUserScramCredentialsResponse,
+    UserName,
+)
+
+from tinykraft.cli.failures import UsageError, check
+from tinykraft.cli.scram_options import upsertion
+from tinykraft.cli.wire import Connection
+
+USERS, CLIENTS, IPS = "users", "clients", "ips"
+DEFAULT = ""
+# For each type a name, DEFAULT, or None for all.
+Entity = dict[str, str | None]
+# The types in requests, and in the output.
+QUOTA_TYPES = {USERS: "user", CLIENTS: "client-id", IPS: "ip"}
+SHOWN_TYPES = {"user": "user-principal", "client-id": "client-id", "ip": "ip"}
+# Match types of DescribeClientQuotas.
+MATCH_NAME, MATCH_DEFAULT, MATCH_ANY = 0, 1, 2
+
+
+def alter(broker: Connection, entity: Entity, added: dict[str, str], deleted: list[str]) -> None:
+    is_scram = [key.upper().startswith("SCRAM") for key in (*added, *deleted)]
+    if not any(is_scram):
+        _alter_quotas(broker, entity, added, deleted)
+    elif not all(is_scram):
+        raise UsageError("quotas and SCRAM passwords cannot be altered together; use one command for each")
+    elif entity.keys() != {USERS} or not (user := entity[USERS]):
+        raise UsageError("a SCRAM password belongs to one user: use --entity-type users --entity-name NAME")
+    else:
+        _alter_passwords(broker, user, added, deleted)
+
+
+def describe(broker: Connection, entity: Entity) -> None:
+    for entry in _quotas(broker, entity):
+        names = {one.entity_type: one.entity_name for one in entry.entity}
+        whose = [
+            f"the default {shown}" if names[kind] is None else f"{shown} '{names[kind]}'"
+            for kind, shown in SHOWN_TYPES.items()
+            if kind in names
+        ]
+        values = ", ".join(f"{one.key}={_as_in_java(one.value)}" for one in entry.values)
+        print(f"Quota configs for {', '.join(whose)} are {values}")
+    if entity.keys() == {USERS} and entity[USERS] != DEFAULT:
+        _describe_passwords(broker, entity[USERS])
+
+
+def _alter_passwords(broker: Connection, user: str, added: dict[str, str], deleted: list[str]) -> None:
+    """One request for each mechanism, as a request may have only one change of a user."""
+    if not all(key.upper() in SCRAMS for key in (*added, *deleted)):
+        raise UsageError(f"the mechanism is not one of {', '.join(SCRAMS)}")
+    deletions = [ScramCredentialDeletion(name=user, mechanism=SCRAMS[key.upper()].code) for key in deleted]
+    requests = [AlterUserScramCredentialsRequest(deletions=[one]) for one in deletions]
+    requests += [AlterUserScramCredentialsRequest(upsertions=[upsertion(key, text, user)]) for key, text in added.items()]
+    for request in requests:
+        for result in broker.ask(request, AlterUserScramCredentialsResponse).results:
+            check(result.error_code, f"user '{user}'", result.error_message)
+
+
+def _describe_passwords(broker: Connection, user: str | None) -> None:
+    request = DescribeUserScramCredentialsRequest(users=None if user is None else [UserName(name=user)])
+    response = broker.ask(request, DescribeUserScramCredentialsResponse)
+    check(response.error_code, "SCRAM users", response.error_message)
+    for result in sorted(response.results, key=lambda result: result.user):
+        if result.error_code != ErrorCode.RESOURCE_NOT_FOUND:
+            check(result.error_code, f"user '{result.user}'", result.error_message)
+            infos = ", ".join(
+                f"{SCRAMS_BY_CODE[one.mechanism].name}=iterations={one.iterations}" for one in result.credential_infos
+            )
+            print(f"SCRAM credential configs for user-principal '{result.user}' are {infos}")
+
+
+def _alter_quotas(broker: Connection, entity: Entity, added: dict[str, str], deleted: list[str]) -> None:
+    if deleted:
+        existing = {one.key for entry in _quotas(broker, entity) for one in entry.values}
+        if missing := [key for key in deleted if key not in existing]:
+            raise UsageError(f"Invalid config(s): {','.join(missing)}")
+    operations = [altering.OpData(key=key, value=_quota(key, text)) for key, text in added.items()]
+    operations += [altering.OpData(key=key, remove=True) for key in deleted]
+    whose = [altering.EntityData(entity_type=QUOTA_TYPES[kind], entity_name=name or None) for kind, name in entity.items()]
+    request = altering.AlterClientQuotasRequest(entries=[altering.EntryData(entity=whose, ops=operations)])
+    for result in broker.ask(request, altering.AlterClientQuotasResponse).entries:
+        check(result.error_code, "quotas", result.error_message)
+
+
+def _quota(key: str, text: str) -> float:
+    try:
+        value = float(text)
+    except ValueError:
+        value = math.nan
+    if not math.isfinite(value):
+        raise UsageError(f"{key} is no SCRAM mechanism, so it is a quota, and its value must be a number")
+    return value
+
+
+def _quotas(broker: Connection, entity: Entity) -> list[describing.EntryData]:
+    components = [
+        describing.ComponentData(
+            entity_type=QUOTA_TYPES[kind],
+            match_type={None: MATCH_ANY, DEFAULT: MATCH_DEFAULT}.get(name, MATCH_NAME),
+            match=name or None,
+        )
+        for kind, name in entity.items()
+    ]
+    request = describing.DescribeClientQuotasRequest(components=components, strict=True)
+    response = broker.ask(request, describing.DescribeClientQuotasResponse)
+    check(response.error_code, "quotas", response.error_message)
+    return response.entries or []
+
+
+def _as_in_java(value: float) -> str:
+    """``Double.toString``: 1048576.0, and 1.048576E7."""
+    if value == 0 or 1e-3 <= abs(value) < 1e7 or not math.isfinite(value):
+        return repr(value)
+    digits, _, exponent = f"{Decimal(repr(value)).normalize():E}".partition("E")
+    return f"{digits if '.' in digits else f'{digits}.0'}E{int(exponent)}"
