@@ -7,6 +7,7 @@ import subprocess
 from collections.abc import Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -14,6 +15,7 @@ import requests
 from browser.conftest import NewVisitor
 from browser.visitor import PASSWORD, Visitor
 from peers.caddy import Caddy
+from photos import photo
 from playwright.sync_api import Browser, expect
 from running_board import EmbeddedBoard, embedded_board
 from waiting import wait_until
@@ -91,6 +93,21 @@ def test_people_sign_up_write_and_see_each_other_live(public: Public, visitor: N
     expect(writer.page.locator(".board-list li").last).to_contain_text("공지")
     expect(reader.open("/").locator(".top nav a")).to_contain_text(["자유", "산행", "공지", "인기"])
     writer.write("첫 산행", board="hikes")
+
+
+def test_pictures_pass_the_proxy_and_a_text_survives_one_that_is_too_large(visitor: NewVisitor, tmp_path: Path) -> None:
+    writer, file = visitor(script=False), tmp_path / "photo.jpg"
+    writer.sign_up()
+    page = writer.open("/b/free/new")
+    page.get_by_label("제목").fill("사진")
+    page.get_by_label("내용").fill("남는 글")
+    for size, shown in ((110 * 10**6, ".wrong.strip"), (3 * 10**6, ".prose img")):
+        file.write_bytes(photo())
+        os.truncate(file, size)
+        page.get_by_label("사진 넣기").set_input_files(file)
+        writer.press("등록")
+        expect(page.locator(shown)).to_be_visible()
+    expect(page.locator("article .prose")).to_have_text("남는 글")
 
 
 def test_the_rest_api_has_the_same_name(public: Public) -> None:

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 import requests
+from photos import photo
 from running_board import EmbeddedBoard
 from wheels import ROOT, TIMEOUT_S, build, copy_sources, install, must, pip, run
 
@@ -59,9 +60,12 @@ def use(board: InstalledBoard) -> None:
         korean = requests.get(board.urls["web"], headers={"Accept-Language": "ko"}, timeout=TIMEOUT_S).text
         assert "로그인" in korean
         assert "{" in board.page(re.findall(r'href="(/static/[^"]+\.css)"', korean)[0])
+        token = {"Authorization": f"Bearer {board.person(1)[1]}"}
+        assert requests.post(f"{board.urls['web']}/v1/pictures", photo(), headers=token, timeout=TIMEOUT_S).status_code == 201
     finally:
         board.down()
     assert (board.layout.data / "article/db.sqlite3").is_file()
+    assert list(board.layout.data.glob("uploads/pictures/*/*.jpg"))
 
 
 def test_the_wheel_of_the_root_is_a_whole_board(python: Path, tmp_path: Path) -> None:

@@ -8,7 +8,7 @@ Size = tuple[int, int]
 MEGABYTES_MAX = 100
 BYTES_MAX = MEGABYTES_MAX * 10**6
 # JPEG and HEIC, which cameras write; and the others, whose decoders need more memory for each pixel.
-PHOTO_MEGAPIXELS_MAX, MEGAPIXELS_MAX = 250, 100
+PHOTO_MEGAPIXELS_MAX, MEGAPIXELS_MAX = 250, 80
 # An animation, with the pixels of all its frames.
 FRAMES_MAX, ANIMATION_MEGAPIXELS_MAX = 1000, 400
 ALT_MAX = 300
