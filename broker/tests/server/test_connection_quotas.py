@@ -132,3 +132,12 @@ def test_a_broker_closes_the_oldest_client_and_serves_the_newest() -> None:
         clients[0].feed(b"\0")
         node.pass_time(NEWCOMER_MS + 2 * SWEEP_MS)
         assert [client.transport.aborted for client in clients] == [False, True, False, False]
+
+
+def test_a_listener_may_have_a_lower_limit() -> None:
+    there: dict[One, None] = {}
+    oldest, newest = (One(there, last_active_ms=used_ms) for used_ms in (1, 2))
+    others = [One(there, listener_name="CONTROLLER") for _ in range(3)]
+    quotas(listener_name_plaintext_max_connections="1").enforce(there, LATER_MS)
+    assert list(there) == [newest, *others]
+    assert "listener.name.plaintext.max.connections=1" in oldest.reason

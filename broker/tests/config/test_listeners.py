@@ -1,0 +1,89 @@
+"""The protocols of listeners, settings for single ones, and passwords."""
+
+import pytest
+from tinykraft.config import BrokerConfig, ConfigError
+from tinykraft.config.entries import DynamicSettings, broker_entries
+from tinykraft.config.sources import SHIPPED, combine, foreign, with_secrets
+
+LISTENERS = {
+    "listeners": "OUTER://:1,IN_SIDE://:2,CONTROLLER://:3",
+    "listener.security.protocol.map": "outer:ssl,IN_SIDE:PLAINTEXT,CONTROLLER:SSL",
+}
+
+
+def config(settings: dict[str, str]) -> BrokerConfig:
+    return BrokerConfig(SHIPPED | LISTENERS | settings)
+
+
+def test_a_listener_has_its_own_value_or_that_of_all() -> None:
+    made = config({"ssl.client.auth": "Requested", "listener.name.OUTER.ssl.client.auth": "REQUIRED"})
+    assert [made.listener_value(name, "ssl.client.auth") for name in ("OUTER", "CONTROLLER")] == ["required", "requested"]
+    assert (made.tls_listener_names, made.without_effect()) == (["OUTER", "CONTROLLER"], [])
+
+
+def test_a_setting_for_a_listener_that_there_is_not_is_told() -> None:
+    assert config({"listener.name.outr.ssl.client.auth": "required"}).without_effect() == [
+        "listener.name.outr.ssl.client.auth has no effect: the listeners are outer, in_side, controller"
+    ]
+
+
+@pytest.mark.parametrize(
+    ("settings", "name"),
+    [
+        ({}, "OUTER"),
+        ({"inter.broker.listener.name": "in_side"}, "IN_SIDE"),
+        ({"security.inter.broker.protocol": "PLAINTEXT"}, "IN_SIDE"),
+        ({"security.inter.broker.protocol": "SSL", "inter.broker.listener.name": "OUTER"}, "OUTER"),
+    ],
+)
+def test_the_listener_between_brokers(settings: dict[str, str], name: str) -> None:
+    assert config(settings).inter_broker_listener_name == name
+
+
+@pytest.mark.parametrize(
+    ("settings", "said"),
+    [
+        ({"security.inter.broker.protocol": "SSL", "inter.broker.listener.name": "IN_SIDE"}, "IN_SIDE, has PLAINTEXT"),
+        ({"security.inter.broker.protocol": "SASL_SSL"}, "add a listener with SASL_SSL"),
+        ({"inter.broker.listener.name": "CONTROLLER"}, "it takes one of OUTER, IN_SIDE"),
+        ({"listener.name.outer.ssl.client.auth": "yes"}, "^listener.name.outer.ssl.client.auth=yes is not allowed"),
+        ({"listener.name.outer.num.partitions": "1"}, "is not a setting"),
+    ],
+)
+def test_what_is_refused(settings: dict[str, str], said: str) -> None:
+    with pytest.raises(ConfigError, match=said):
+        config(settings)
+
+
+def test_variables_of_the_images() -> None:
+    environment = {
+        "KAFKA_SSL_KEYSTORE_FILENAME": "broker.p12",
+        "KAFKA_SSL_KEYSTORE_CREDENTIALS": "credentials",
+        "KAFKA_SSL_CLIENT_AUTH": "",
+        "KAFKA_LISTENER_NAME_IN__SIDE_SSL_ENDPOINT_IDENTIFICATION_ALGORITHM": "",
+    }
+    made = config(combine("", with_secrets(environment, {"/etc/kafka/secrets/credentials": "s3cret\n"}.get), []))
+    assert made.value("ssl.keystore.location") == "/etc/kafka/secrets/broker.p12"
+    assert made.value("ssl.keystore.password").value == "s3cret"
+    assert [made.listener_value(name, "ssl.endpoint.identification.algorithm") for name in ("IN_SIDE", "OUTER")] == ["", "https"]
+    assert foreign(environment) == []
+    with pytest.raises(ConfigError, match=r"^KAFKA_SSL_KEY_CREDENTIALS must name a file") as raised:
+        with_secrets({"KAFKA_SSL_KEY_CREDENTIALS": "s3cret"}, lambda path: None)
+    assert "s3cret" not in str(raised.value)
+
+
+def test_a_password_is_shown_nowhere() -> None:
+    names = ["listener.name.nobody.ssl.keystore.key", "listener.name.outer.ssl.key.password", "ssl.keystore.password"]
+    made = config(dict.fromkeys(names, "s3cret"))
+    entries = broker_entries(made, DynamicSettings(own={"listener.name.outer.ssl.key.password": "s3cret too"}))
+    assert [(one.value, one.sensitive) for one in entries if one.name in names] == [(None, True)] * 3
+    assert "s3cret" not in f"{entries} {vars(made)} {made.without_effect()} {made.value('ssl.keystore.password')}"
+
+
+@pytest.mark.parametrize(
+    "text", ["ssl.keystore.key=-----BEGIN PRIVATE KEY-----\ns3cret\n-----END PRIVATE KEY-----", '  user_alice="s3cret";']
+)
+def test_a_secret_whose_lines_are_not_continued_is_not_shown(text: str) -> None:
+    with pytest.raises(ConfigError) as raised:
+        config(combine(text, {}, []))
+    assert "s3cret" not in str(raised.value)

@@ -1,0 +1,169 @@
+"""The TLS layer on the simulated network: order, flow control, files, and the bounds of a handshake."""
+
+import asyncio
+import random
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from tinykraft.clock.simulated import SimulatedClock
+from tinykraft.network.port import FILE_SENDER
+from tinykraft.network.simulated import SimulatedNetwork, Wires
+from tinykraft.network.tls import HANDSHAKE_BYTES_MAX, HANDSHAKE_MS, NO_TLS, Side, TlsLayer
+from tinykraft.testing.certificates import CertificateAuthority
+from tinykraft_wire.tls.contexts import client_context, server_context
+from tinykraft_wire.tls.session import PIECE_BYTES, RECORD_BYTES
+from tinykraft_wire.tls.stores import pem_of
+
+DATA = random.Random(1).randbytes(1_000_000)
+
+
+class End(asyncio.BufferedProtocol):
+    """Keeps what arrives; one that `pauses` does so after every read."""
+
+    def __init__(self) -> None:
+        self.transport: Any = None
+        self.received = bytearray()
+        self.pauses = self.lost = False
+        self._buffer = bytearray(5000)
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self.transport = transport
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self.lost = True
+
+    def get_buffer(self, sizehint: int) -> bytearray:
+        return self._buffer
+
+    def buffer_updated(self, nbytes: int) -> None:
+        assert self.transport.is_reading()
+        self.received += self._buffer[:nbytes]
+        if self.pauses:
+            self.transport.pause_reading()
+
+
+class Stage:
+    """A listener with TLS, and one client."""
+
+    def __init__(self, directory: Path) -> None:
+        self.clock = SimulatedClock()
+        self._wires = Wires(self.clock, random.Random(1))
+        self._settings = settings = CertificateAuthority(directory).issue("server", ["server"]).settings
+        self.server, self.client = End(), End()
+        self.failures: list[str] = []
+        # Steps of the server's handshake wait here while it is a list.
+        self.held: list[Iterator[None]] | None = None
+        side = Side(self.clock, memoryview(bytearray(1 << 20)), lambda: server_context(settings, pem_of(settings)), self._work)
+        network = SimulatedNetwork(self._wires, "server")
+        network.listen("server", 1, lambda: TlsLayer(self.server, side, self.failures.append)).accept()
+
+    def _work(self, step: Iterator[None]) -> None:
+        if self.held is None:
+            list(step)
+        else:
+            self.held.append(step)
+
+    def connect(self, *, tls: bool = True) -> None:
+        side = Side(
+            self.clock, memoryview(bytearray(1 << 20)), lambda: client_context(self._settings), lambda step: next(step, None)
+        )
+        protocol = TlsLayer(self.client, side, self.failures.append, host="server") if tls else self.client
+        SimulatedNetwork(self._wires, "client").connect("server", 1, lambda: protocol, pytest.fail)  # type: ignore[arg-type]
+        self.until(lambda: self.client.transport is not None and self.server.transport is not None)
+
+    def until(self, holds: Callable[[], bool]) -> None:
+        while not holds():
+            assert self.clock.step(), "nothing will ever happen"
+
+    def run(self, milliseconds: int = 500) -> None:
+        self.clock.run_until(self.clock.now_ms + milliseconds)
+
+
+@pytest.fixture
+def stage(tmp_path: Path) -> Stage:
+    return Stage(tmp_path)
+
+
+@pytest.mark.parametrize("ending", ["close", "abort"])
+def test_a_reader_that_pauses_gets_every_byte_before_the_end(stage: Stage, ending: str) -> None:
+    stage.server.pauses = True
+    stage.connect()
+    stage.client.transport.write(DATA[:10])
+    stage.until(lambda: len(stage.server.received) == 10)
+    stage.client.transport.write(DATA[10:40_000])
+    getattr(stage.client.transport, ending)()
+    for _ in range(30):
+        stage.run(100)
+        stage.server.transport.resume_reading()
+    assert (stage.server.received, stage.server.lost, stage.failures) == (DATA[:40_000], True, [])
+
+
+def test_a_file_is_read_no_faster_than_the_client_reads(stage: Stage) -> None:
+    stage.connect()
+    stage.client.transport.write(b"!")
+    stage.until(lambda: stage.server.received == b"!")
+    stage.client.transport.pause_reading()
+    transport, file = stage.server.transport, SimpleNamespace(pread=lambda length, start: DATA[start : start + length])
+    sender, sent = transport.get_extra_info(FILE_SENDER), [0]
+
+    def advance() -> None:
+        sent[0] += sender.send(file, len(DATA) - sent[0], sent[0])
+        if sent[0] < len(DATA):
+            sender.when_ready(advance)
+
+    advance()
+    stage.run(2 * HANDSHAKE_MS)
+    assert 0 < transport.get_write_buffer_size() < PIECE_BYTES + 1000
+    assert sent[0] < len(DATA) / 3
+    assert transport.get_extra_info("socket") is None
+    stage.client.transport.resume_reading()
+    stage.until(lambda: len(stage.client.received) == len(DATA))
+    assert stage.client.received == DATA
+
+
+def test_a_handshake_waits_for_its_turn(stage: Stage) -> None:
+    held = stage.held = []
+    stage.connect()
+    stage.client.transport.write(b"early")
+    stage.run()
+    assert (len(held), stage.server.received) == (1, b"")
+    stage.held = None
+    list(held[0])
+    stage.until(lambda: stage.server.received == b"early")
+
+
+def test_a_silent_newcomer_has_its_time_and_no_more(stage: Stage) -> None:
+    stage.connect(tls=False)
+    stage.run(HANDSHAKE_MS - 500)
+    assert not stage.client.lost
+    stage.run(1000)
+    assert (stage.client.lost, stage.failures) == (True, [f"the TLS handshake was not complete after {HANDSHAKE_MS} ms"])
+
+
+def test_a_probe_that_leaves_is_no_failure(stage: Stage) -> None:
+    stage.connect(tls=False)
+    stage.client.transport.close()
+    stage.run(2 * HANDSHAKE_MS)
+    assert (stage.server.lost, stage.failures) == (True, [])
+
+
+# Records with the start of a greeting that claims 120 kB.
+HEAD = b"\x16\x03\x01" + RECORD_BYTES.to_bytes(2)
+LONG_GREETING = HEAD + b"\x01" + (120_000).to_bytes(3) + bytes(RECORD_BYTES - 4) + (HEAD + bytes(RECORD_BYTES)) * 5
+
+
+@pytest.mark.parametrize(
+    ("sent", "said"),
+    [(b"\0\0\0\x0a\0\x12", NO_TLS), (b"\x16" + bytes(20), "TLS"), (LONG_GREETING, f"more than {HANDSHAKE_BYTES_MAX} bytes")],
+    ids=["plain", "nonsense", "long"],
+)
+def test_what_is_no_handshake_ends_the_connection(stage: Stage, sent: bytes, said: str) -> None:
+    stage.connect(tls=False)
+    stage.client.transport.write(sent)
+    stage.until(lambda: stage.client.lost)
+    (failure,) = stage.failures
+    assert said in failure
+    assert stage.server.received == b""

@@ -1,0 +1,246 @@
+"""Three brokers with TLS everywhere, on the simulated network: what it carries, who gets in, failover, and renewals."""
+
+import asyncio
+import logging
+from pathlib import Path
+from typing import Any
+
+import pytest
+from tinykraft.client import ClientConnection, LinkSecurity
+from tinykraft.config import ConfigError
+from tinykraft.network.tls import NO_TLS, Side, TlsLayer
+from tinykraft.server.certificates import LOOK_MS
+from tinykraft.server.connection_quotas import SECURED_NEWCOMER_MS
+from tinykraft.testing.certificates import Certificate, CertificateAuthority
+from tinykraft_wire.client.exchange import RequestFailed
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.incremental_alter_configs import (
+    AlterableConfig,
+    AlterConfigsResource,
+    IncrementalAlterConfigsRequest,
+)
+from tinykraft_wire.protocol.messages.metadata import MetadataRequest
+from tinykraft_wire.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from tinykraft_wire.record.builder import build_batch
+from tinykraft_wire.tls.contexts import client_context
+from tinykraft_wire.tls.stores import KEY_STORE, TRUST_STORE
+
+from .machines import IDS, Machines
+
+STORE = "/broker.pem"
+PREFIX = "listener.name.plaintext."
+
+
+class Secured(Machines):
+    """Its client has a certificate. The listener for clients keeps its name, PLAINTEXT."""
+
+    def __init__(self, directory: Path, settings: dict[str, str] | None = None) -> None:
+        super().__init__()
+        self.directory = directory
+        self.authority = CertificateAuthority(directory)
+        self.alice = self.authority.issue("alice", subject="CN=Alice,OU=shop").settings
+        self.settings = {
+            "listener.security.protocol.map": "PLAINTEXT:SSL,CONTROLLER:SSL",
+            "ssl.client.auth": "required",
+            "ssl.truststore.certificates": self.authority.path.read_text(),
+            KEY_STORE: STORE,
+            **(settings or {}),
+        }
+        for one in IDS:
+            self.install(one, self.authority.issue(f"b{one}", [f"b{one}"]))
+            self._connections[one] = self.connect(one, self.alice)
+        # The certificates that listeners have shown, and why clients have failed.
+        self.shown: list[bytes | None] = []
+        self.failures: list[str] = []
+
+    def install(self, node_id: int, certificate: Certificate, path: str = STORE) -> None:
+        self[node_id].storage.write_atomically(path, certificate.path.read_bytes())
+
+    def connect(self, node_id: int, settings: dict[str, str] | None) -> ClientConnection:
+        """Without settings, without TLS."""
+        side = Side(
+            self.time, memoryview(bytearray(1 << 17)), lambda: client_context(settings or {}), lambda step: next(step, None)
+        )
+
+        def tls(protocol: Any, host: str, port: int) -> TlsLayer:
+            return TlsLayer(protocol, side, self.failures.append, on_secured=self.shown.append, host=host)
+
+        security = LinkSecurity(None if settings is None else tls)
+        return ClientConnection(self.client, self.time, f"b{node_id}", 9092, "client", security=security)
+
+    def gets_in(self, settings: dict[str, str] | None) -> bool:
+        answers: list[object] = []
+        self.connect(1, settings).submit(MetadataRequest(topics=[]), 30_000, answers.append)
+        self.until(lambda: bool(answers))
+        return not isinstance(answers[0], RequestFailed)
+
+    def certificate(self) -> bytes | None:
+        """That which broker 1 shows a moment from now."""
+        self.run(LOOK_MS)
+        assert self.gets_in(self.alice)
+        return self.shown[-1]
+
+    def principals(self) -> set[str]:
+        return {str(one.principal) for one in self[1].broker.acceptor.connections}
+
+    def alter(self, settings: dict[str, str | None], broker: str = "1") -> Any:
+        items = [AlterableConfig(name=name, value=text, config_operation=int(text is None)) for name, text in settings.items()]
+        resource = AlterConfigsResource(resource_type=4, resource_name=broker, configs=items)
+        (answer,) = self.ask(1, IncrementalAlterConfigsRequest(resources=[resource])).responses
+        return answer
+
+
+@pytest.fixture
+def cluster(tmp_path: Path) -> Secured:
+    made = Secured(tmp_path)
+    made.start()
+    return made
+
+
+def test_nothing_is_carried_in_clear_text(tmp_path: Path) -> None:
+    cluster, carried = Secured(tmp_path), bytearray()
+    cluster.wires.tap = lambda transport, parts: carried.extend(b"".join(parts))
+    cluster.start()
+    cluster.create("secret-topic")
+    assert cluster.produce("secret-topic") is ErrorCode.NONE
+    cluster.wait_until_in_sync("secret-topic")
+    # Large enough to be sent from its file.
+    data = PartitionProduceData(index=0, records=build_batch([(b"k", b"secret record" * 20_000)], 1_700_000_000_000))
+    topic = TopicProduceData(topic_id=cluster[1].broker.metadata.image.topics["secret-topic"].topic_id, partition_data=[data])
+    cluster.ask(cluster.partition("secret-topic").leader, ProduceRequest(acks=-1, timeout_ms=30_000, topic_data=[topic]))
+    cluster.until(lambda: all(any(b"secret record" in file for file in one.storage.files().values()) for one in cluster.up))
+    assert len(carried) > 3 * len(data.records or b""), "a file has gone past the transport"
+    assert not any(word in carried for word in (b"secret", b"raft-client", b"broker-"))
+    image = cluster[1].broker.metadata.image
+    cluster.until(lambda: len(cluster[1].broker.metadata.image.controllers) == 3)
+    nodes = [*image.brokers.values(), *cluster[1].broker.metadata.image.controllers.values()]
+    assert {endpoint.security_protocol for node in nodes for endpoint in node.endpoints} == {1}
+
+
+def test_a_killed_leader_is_replaced_long_before_its_session_ends(cluster: Secured) -> None:
+    cluster.create()
+    assert cluster.produce() is ErrorCode.NONE
+    leader = cluster.partition().leader
+    cluster[leader].kill()
+    took_ms = cluster.until(lambda: cluster.partition().leader not in (-1, leader))
+    assert took_ms < cluster[leader].broker.config.broker_session_timeout_ms / 2
+    cluster.start(leader)
+    cluster.wait_until_in_sync()
+
+
+def test_a_node_with_a_certificate_for_another_host_is_not_taken_for_dead(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    cluster = Secured(tmp_path)
+    cluster.install(3, cluster.authority.issue("b3", ["elsewhere"]))
+    cluster.start(1, 2)
+    cluster[3].start()
+    link = cluster[1].broker._to_controllers
+    answers: list[object] = []
+    connection = ClientConnection(cluster[1].network, cluster[1].clock, "b3", 9093, "peer", security=link)
+    for count in range(1, 4):
+        connection.submit(MetadataRequest(topics=[]), 5000, answers.append)
+        cluster.until(lambda: len(answers) == count)  # noqa: B023
+    assert all("not valid for 'b3'" in str(answer) for answer in answers)
+    assert 1 <= caplog.text.count("TLS with b3:9093 on CONTROLLER has failed") <= 2, "once for each of the others"
+    cluster[1].broker.doors.suspect(3)
+    cluster.run(3000)
+    assert not cluster[1].broker.doors.in_doubt(3)
+
+
+def test_clients_that_do_not_get_in_are_logged_once(cluster: Secured, caplog: pytest.LogCaptureFixture) -> None:
+    trusting = {TRUST_STORE: str(cluster.authority.path)}
+    refused = {
+        NO_TLS: None,
+        "the client showed no certificate": trusting,
+        "lacks its issuer": CertificateAuthority(cluster.directory / "other", "other").issue("alice").settings | trusting,
+        "certificate has expired": cluster.authority.issue("old", days=-1).settings,
+    }
+    for said, settings in refused.items():
+        assert [cluster.gets_in(settings), cluster.gets_in(settings)] == [False, False]
+        assert caplog.text.count(said) == 1
+
+
+def test_principals(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    rules = {f"{PREFIX}ssl.principal.mapping.rules": "RULE:CN=(.*),OU=shop/$1/L", f"{PREFIX}ssl.client.auth": "requested"}
+    cluster = Secured(tmp_path, rules)
+    cluster.start()
+    assert cluster.gets_in(cluster.alice)
+    assert "User:alice" in cluster.principals()
+    assert not cluster.gets_in(cluster.authority.issue("bob").settings)
+    assert "no rule of ssl.principal.mapping.rules applies to the subject 'CN=bob'" in caplog.text
+    assert cluster.gets_in({TRUST_STORE: str(cluster.authority.path)})
+    assert "User:ANONYMOUS" in cluster.principals()
+    assert {one.principal.name for machine in cluster.up for one in machine.broker.acceptor.connections} & {"CN=b1", "CN=b2"}
+
+
+def test_handshakes_count_in_the_limit_of_connections(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    cluster = Secured(tmp_path, {"max.connections": "2"})
+    cluster.start()
+    for _ in range(5):
+        cluster.client.connect("b1", 9092, asyncio.BufferedProtocol, pytest.fail)  # type: ignore[arg-type]
+    cluster.run(SECURED_NEWCOMER_MS - 500)
+    assert "max.connections=2" not in caplog.text
+    cluster.run(2500)
+    assert caplog.text.count("max.connections=2") == 3
+
+
+def test_a_node_that_brokers_would_not_trust_does_not_start(tmp_path: Path) -> None:
+    cluster = Secured(tmp_path)
+    cluster.install(1, CertificateAuthority(tmp_path / "other", "other").issue("b1", ["b1"]))
+    with pytest.raises(ConfigError, match=r"^the listener PLAINTEXT cannot use TLS: brokers use it, .* local issuer"):
+        cluster[1].start()
+
+
+def test_files_that_change_are_taken_and_open_connections_go_on(cluster: Secured) -> None:
+    before = cluster.certificate()
+    open_before = [one for one in cluster[1].broker.acceptor.connections if one.client_host == "client"]
+    assert cluster.certificate() == before
+    cluster.install(1, cluster.authority.issue("b1", ["b1", "more"]))
+    assert cluster.certificate() != before
+    assert open_before[0] in cluster[1].broker.acceptor.connections
+
+
+def test_a_bad_renewal_keeps_the_certificate_from_before(cluster: Secured, caplog: pytest.LogCaptureFixture) -> None:
+    issue, before = cluster.authority.issue, cluster.certificate()
+    bad = {
+        "is not complete": issue("b1", ["b1"]).path.read_bytes()[:-100],
+        "does not belong": issue("b1", ["b1"]).key_path.read_bytes() + issue("b1", ["b1"]).certificate_path.read_bytes(),
+        "certificate has expired": issue("b1", ["b1"], days=-1).path.read_bytes(),
+        "ssl.allow.dn.changes": issue("other", ["b1"]).path.read_bytes(),
+        "ssl.allow.san.changes": issue("b1", ["other"]).path.read_bytes(),
+        "nodes with this trust store": CertificateAuthority(cluster.directory / "x", "x").issue("b1", ["b1"]).path.read_bytes(),
+    }
+    for said, content in bad.items():
+        cluster[1].storage.write_atomically(STORE, content)
+        assert cluster.certificate() == cluster.certificate() == before
+        assert sum(said in line and "PLAINTEXT keeps its certificates" in line for line in caplog.messages) == 1
+    cluster[1].storage.remove(STORE)
+    assert cluster.certificate() == before
+    cluster.install(1, issue("b1", ["b1"]))
+    assert cluster.certificate() != before
+
+
+def test_stores_are_changed_as_kafka_configs_does_it(cluster: Secured, caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level(logging.DEBUG)
+    before = cluster.certificate()
+    cluster.install(1, cluster.authority.issue("b1", ["b1"], password="s3cret"), "/new.pem")
+    change: dict[str, str | None] = {f"{PREFIX}{KEY_STORE}": "/new.pem", f"{PREFIX}ssl.key.password": "s3cret"}
+    refusals = {
+        "ssl.key.password is wrong": cluster.alter(change | {f"{PREFIX}ssl.key.password": "s3cret?"}),
+        "broker id must be specified": cluster.alter(change, broker=""),
+        "using the listener prefix": cluster.alter({KEY_STORE: "/new.pem"}),
+        "Cannot update these configs dynamically": cluster.alter({f"{PREFIX}ssl.client.auth": "none"}),
+        "trust store cannot be removed": cluster.alter({f"{PREFIX}ssl.truststore.certificates": ""}),
+    }
+    for said, answer in refusals.items():
+        assert (answer.error_code, said in answer.error_message) == (ErrorCode.INVALID_REQUEST, True), answer
+    assert cluster.certificate() == before
+    assert cluster.alter(change).error_code == ErrorCode.NONE
+    cluster.until(lambda: bool(cluster[1].broker.metadata.image.config(4, "1")))
+    renewed = cluster.certificate()
+    assert renewed != before
+    cluster[1].stop()
+    cluster.start(1)
+    assert cluster.certificate() == renewed
+    assert "s3cret" not in f"{caplog.text}{refusals}"

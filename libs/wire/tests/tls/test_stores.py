@@ -1,0 +1,116 @@
+"""Key stores and trust stores as people have them, and what is said of those that cannot be used."""
+
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives.serialization import pkcs12
+from tinykraft.testing.certificates import Certificate, CertificateAuthority
+from tinykraft_wire.tls.contexts import client_context, server_context
+from tinykraft_wire.tls.failures import TlsConfigError
+from tinykraft_wire.tls.session import try_handshake
+from tinykraft_wire.tls.stores import CHAIN, KEY, KEY_STORE, TRUST_STORE, TRUSTED, pem_of
+
+SECRET = "s3cret 비밀"
+
+
+def use(settings: dict[str, str]) -> None:
+    """Both sides have these stores, and each verifies the other."""
+    try_handshake(client_context(settings), server_context(settings | {"ssl.client.auth": "required"}, pem_of(settings)))
+
+
+def refusal(settings: dict[str, str]) -> str:
+    with pytest.raises(TlsConfigError) as raised:
+        use(settings)
+    assert "s3cret" not in str(raised.value)
+    return str(raised.value)
+
+
+def as_pkcs12(own: Certificate) -> dict[str, str]:
+    key = serialization.load_pem_private_key(own.key_path.read_bytes(), None)
+    certificate, issuer = (x509.load_pem_x509_certificate(one.read_bytes()) for one in (own.certificate_path, own.authority_path))
+    encryption = serialization.BestAvailableEncryption(SECRET.encode())
+    own.path.write_bytes(pkcs12.serialize_key_and_certificates(b"own", key, certificate, [issuer, issuer], encryption))  # type: ignore[arg-type]
+    own.authority_path.write_bytes(pkcs12.serialize_key_and_certificates(None, None, None, [issuer], encryption))
+    return own.settings | {"ssl.keystore.password": SECRET, "ssl.truststore.password": SECRET}
+
+
+@pytest.mark.parametrize(
+    "saved",
+    [
+        lambda text: text.replace("\n", "\r\n").encode("utf-8-sig"),
+        lambda text: text.encode("utf-16"),
+        lambda text: ("Bag Attributes\n    friendlyName: 한-글\n" + text.replace("\n", "  \n")).encode(),
+        lambda text: text.replace("\n-----BEGIN", "-----BEGIN").strip().encode(),
+    ],
+    ids=["windows", "utf-16", "from openssl", "joined without a line's end"],
+)
+def test_files_as_they_are_saved(own: Certificate, saved: Callable[[str], bytes]) -> None:
+    plain = pem_of(own.settings)
+    for path in (own.path, own.authority_path):
+        path.write_bytes(saved(path.read_text()))
+    assert pem_of(own.settings) == plain
+    use(own.settings)
+
+
+@pytest.mark.parametrize("line_end", ["\n", " ", "", "\\n", "\\r\\n"])
+def test_pem_in_the_settings_with_whatever_became_of_its_lines(own: Certificate, line_end: str) -> None:
+    files = {KEY: own.key_path, CHAIN: own.certificate_path, TRUSTED: own.authority_path}
+    assert pem_of({name: path.read_text().replace("\n", line_end) for name, path in files.items()}) == pem_of(own.settings)
+
+
+@pytest.mark.parametrize("form", [serialization.PrivateFormat.PKCS8, serialization.PrivateFormat.TraditionalOpenSSL])
+def test_an_encrypted_key_needs_its_password(own: Certificate, form: serialization.PrivateFormat) -> None:
+    key = serialization.load_pem_private_key(own.key_path.read_bytes(), None)
+    encrypted = key.private_bytes(serialization.Encoding.PEM, form, serialization.BestAvailableEncryption(SECRET.encode()))
+    own.path.write_bytes(own.certificate_path.read_bytes() + encrypted)
+    use(own.settings | {"ssl.key.password": SECRET})
+    assert refusal(own.settings).endswith("ssl.key.password is not set")
+    assert refusal(own.settings | {"ssl.key.password": "s3cret"}).endswith("ssl.key.password is wrong")
+    shown = repr(pem_of(own.settings | {"ssl.key.password": SECRET}))
+    assert "s3cret" not in shown
+    assert "PRIVATE" not in shown
+
+
+def test_pkcs12_whatever_its_type_is_said_to_be(own: Certificate, monkeypatch: pytest.MonkeyPatch) -> None:
+    settings = as_pkcs12(own)
+    use(settings)
+    assert pem_of(settings).chain.count("BEGIN") == 2
+    assert "ssl.keystore.password is wrong" in refusal(settings | {"ssl.keystore.password": "s3cret"})
+    assert "ssl.truststore.password is not set" in refusal(settings | {"ssl.truststore.password": ""})
+    monkeypatch.setitem(sys.modules, "cryptography.hazmat.primitives", None)
+    assert "pip install 'tinykraft[tls]'" in refusal(settings)
+
+
+@pytest.mark.parametrize("name", [KEY_STORE, TRUST_STORE])
+@pytest.mark.parametrize(
+    ("content", "said"),
+    [
+        (b"\xfe\xed\xfe\xed\0\0\0\2", "keytool -importkeystore -srckeystore '{path}' -srcstoretype JKS -destkeystore"),
+        (b"", "is empty"),
+        (b"hello", "is neither PEM nor PKCS12"),
+        (b"-----BEGIN CERTIFICATE-----\nMIIB", "is not complete"),
+        (b"-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----", "has no "),
+        (None, "cannot be read: No such file or directory"),
+    ],
+)
+def test_a_file_that_is_no_store(own: Certificate, tmp_path: Path, name: str, content: bytes | None, said: str) -> None:
+    path = tmp_path / "my store.jks"
+    if content is not None:
+        path.write_bytes(content)
+    problem = refusal(own.settings | {name: str(path)})
+    assert problem.startswith(f"{name}={path} ")
+    assert said.format(path=path) in problem
+
+
+def test_parts_that_do_not_fit(own: Certificate, authority: CertificateAuthority) -> None:
+    key, other = own.key_path.read_text(), authority.issue("other").certificate_path.read_text()
+    assert "does not belong to the first certificate" in refusal({KEY: key, CHAIN: other})
+    assert refusal({KEY: key}).startswith(f"{CHAIN} has no certificate")
+    assert refusal(own.settings | {KEY: key}) == f"{KEY_STORE} and {KEY} are both set; leave one out"
+    assert refusal({TRUST_STORE: str(authority.path)}).startswith("there is no key store")
+    assert "is damaged" in refusal({TRUSTED: other.replace("MII", "AAA", 1)})
+    assert key.splitlines()[1] not in refusal({KEY_STORE: key})
