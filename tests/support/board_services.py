@@ -27,7 +27,13 @@ NAMES = (
     ("show", "자랑", "Showcase"),
     ("notice", "공지", "Notices"),
 )
-VARIABLES = {"article": "ARTICLE_URL", "comment": "COMMENT_URL", "popular": "POPULAR_URL", "read-view": "READ_VIEW_URL"}
+VARIABLES = {
+    "article": "ARTICLE_URL",
+    "comment": "COMMENT_URL",
+    "popular": "POPULAR_URL",
+    "read-view": "READ_VIEW_URL",
+    "search": "SEARCH_URL",
+}
 TITLE_MAX = 200
 PINNED_MAX = 5
 
@@ -75,7 +81,7 @@ def writer_of(asked: Question) -> str:
 
 
 class BoardServices:
-    """Four services on one port, told apart by the first part of the path."""
+    """The services on one port, told apart by the first part of the path."""
 
     def __init__(self) -> None:
         self.now = State()
@@ -97,6 +103,10 @@ class BoardServices:
         self.replay_status = 200
         # Service -> the decisions of staff, the newest last.
         self.decisions: dict[str, list[Json]] = {"article": [], "comment": []}
+        # What search answers to every query, and the queries.
+        self.found: Json = {"items": [], "next_cursor": None, "count": 0, "has_more": False}
+        self.found["index"] = {"state": "current", "percent": 100, "age_ms": 0}
+        self.searched: list[dict[str, str]] = []
         # How much of a writer's one request removes.
         self.batch = 100
         self.asked: list[tuple[str, str, str]] = []
@@ -190,6 +200,9 @@ class BoardServices:
                 "oldest_at": "2026-12-24T03:00:00.000Z" if self.unsent else None,
                 "events": self.events,
             }
+        if asked.service == "search":
+            self.searched.append(asked.query)
+            return self.found
         if asked.service == "popular":
             return self._popular()
         if asked.service == "read-view":

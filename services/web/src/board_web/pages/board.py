@@ -38,6 +38,12 @@ def popular(day: date | None = None) -> list[Json]:
     return items
 
 
+def search(query: Json) -> Json:
+    """`{items, next_cursor, count, has_more, index}`, the same for everybody."""
+    found: Json = ask("GET", f"{settings.SEARCH_URL}/v1/search", query=query).body
+    return found
+
+
 def _from_read_view(question: Callable[[], Json], instead: Callable[[], Json]) -> Json:
     """What read-view answers, or the article service while it does not: that has articles, but no numbers of comments.
 

@@ -2,12 +2,13 @@
 
 from django.urls import path
 
-from board_web.pages.views import accounts, admission, articles, comments, lists, preferences
+from board_web.pages.views import accounts, admission, articles, comments, lists, preferences, search
 
 urlpatterns = [
     path("", lists.home),
     path("popular", lists.popular),
     path("popular/<str:day>", lists.popular),
+    path("search", search.show),
     path("b/<slug:slug>", lists.show_board),
     path("b/<slug:slug>/new", articles.write),
     path("u/<str:name>", lists.show_person),

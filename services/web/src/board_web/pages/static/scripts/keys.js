@@ -6,12 +6,18 @@ const open = (selector) => document.querySelector(selector)?.click();
 
 // The rows of a list, or the comments of an article.
 function move(step) {
-  const stops = [...document.querySelectorAll(".posts .t a:first-child, .thread .by > a[href^='/c/']:first-of-type:not(.reply)")];
+  const stops = [...document.querySelectorAll(":is(.posts, .found) .t a:first-child, .thread .by > a[href^='/c/']:first-of-type:not(.reply)")];
   const visible = stops.filter((stop) => stop.checkVisibility());
   const at = visible.indexOf(document.activeElement);
   const next = visible[at < 0 ? (step > 0 ? 0 : visible.length - 1) : at + step];
   next?.focus();
   next?.scrollIntoView({ block: "nearest" });
+}
+
+function search() {
+  const field = document.querySelector("[data-key=search]");
+  field?.focus();
+  field?.select();
 }
 
 // The comment that has the focus.
@@ -33,6 +39,7 @@ const KEYS = {
   KeyL: () => open("[data-key=like]"),
   KeyF: () => comment()?.querySelector("details")?.toggleAttribute("open"),
   KeyU: () => open("[data-key=up]"),
+  Slash: search,
   BracketLeft: () => open("[rel=prev]"),
   BracketRight: () => open("[rel=next]"),
   KeyP: () => open("[data-key=pause]"),
@@ -51,7 +58,11 @@ addEventListener("keydown", (event) => {
     if (event.code === "Escape") event.target.blur();
     return;
   }
-  if (event.shiftKey && event.code === "Slash") location.assign("/settings#keys");
+  // Many keyboards have the slash in another place.
+  if (event.key === "/") {
+    event.preventDefault();
+    search();
+  } else if (event.shiftKey && event.code === "Slash") location.assign("/settings#keys");
   else if (!event.shiftKey && KEYS[event.code]) {
     event.preventDefault();
     KEYS[event.code]();

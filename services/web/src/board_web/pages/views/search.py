@@ -1,0 +1,127 @@
+"""The search page. The service knows what everybody may read; what this visitor is not to see is left out here."""
+
+import unicodedata
+from datetime import date, datetime, time, timedelta
+from itertools import pairwise
+from typing import Any
+
+from django.conf import settings
+from django.http import Http404, HttpRequest, HttpResponse
+from django.shortcuts import render
+from django.utils import timezone
+from django.utils.translation import gettext as _
+from django.utils.translation import gettext_lazy
+from django.views.decorators.http import require_safe
+from servicekit.problems import Unavailable
+
+from board_web.accounts import selectors
+from board_web.moderation.blocks import ids_blocked_by
+from board_web.pages import board, direction, people
+from board_web.pages.board import Json
+from board_web.pages.upstream import Refused
+from board_web.pages.views.signed_in import user_of
+
+ROWS = 20
+# The service reads so many characters. A Hangul syllable that is not composed has up to three.
+LENGTH_MAX, UNCOMPOSED_MAX = 200, 600
+SORTS = {"relevance": gettext_lazy("Best match"), "newest": gettext_lazy("Newest")}
+PERIODS = {
+    "day": (gettext_lazy("Past day"), timedelta(days=1)),
+    "week": (gettext_lazy("Past week"), timedelta(days=7)),
+    "month": (gettext_lazy("Past month"), timedelta(days=31)),
+    "year": (gettext_lazy("Past year"), timedelta(days=366)),
+}
+FIELDS = ("q", "in", "by", "since", "sort")
+
+
+class BadFilter(Exception):
+    """A filter names nothing that there is; the message is for the visitor."""
+
+
+@require_safe
+def show(request: HttpRequest) -> HttpResponse:
+    typed = {name: request.GET.get(name, "").replace("\0", " ").strip()[:UNCOMPOSED_MAX] for name in FIELDS}
+    typed["q"] = unicodedata.normalize("NFC", typed["q"])[:LENGTH_MAX]
+    context: dict[str, Any] = {
+        "typed": typed,
+        "sorts": SORTS,
+        "periods": _periods(typed["since"]),
+        "choices": _boards(typed["in"]),
+    }
+    query = {"q": typed["q"], "sort": typed["sort"] if typed["sort"] in SORTS else None, "page_size": ROWS}
+    try:
+        found = board.search(query | _filters(typed) | {"cursor": request.GET.get("after")})
+    except BadFilter as bad:
+        context["problem"] = str(bad)
+    except Refused as refusal:
+        raise Http404 from refusal
+    except Unavailable:
+        context["is_down"] = True
+    else:
+        items = _for_visitor(found["items"], ids_blocked_by(user_of(request)))
+        count = found["count"] if found["has_more"] else found["count"] - len(found["items"]) + len(items)
+        context |= {"found": found, "items": items, "count": count, "behind_seconds": (found["index"]["age_ms"] or 0) // 1000}
+        context["has_console"] = settings.CONSOLE_IS_PUBLIC
+    return render(request, "pages/search.html", context)
+
+
+def _boards(slug: str) -> list[Json]:
+    """Those of the menu, and the chosen one."""
+    return [one for one in board.boards.all() if one in board.boards.for_people() or one["slug"] == slug]
+
+
+def _periods(since: str) -> dict[str, Any]:
+    """An address may also name a day."""
+    names: dict[str, Any] = {key: name for key, (name, _length) in PERIODS.items()}
+    return names | ({since: since} if since and since not in names else {})
+
+
+def _filters(typed: dict[str, str]) -> Json:
+    """As the service takes them. BadFilter, Unavailable."""
+    filters: Json = {}
+    if typed["in"]:
+        if (chosen := board.boards.by_slug(typed["in"])) is None:
+            raise BadFilter(_("There is no such board. Choose one from the list."))
+        filters["board_id"] = chosen["id"]
+    if typed["by"]:
+        if (person := selectors.user_by_name(typed["by"].removeprefix("@"))) is None:
+            raise BadFilter(_("Nobody has this name. Check its spelling, or leave the author empty."))
+        filters["writer_id"] = person.id
+    if typed["since"]:
+        filters["since"] = _since(typed["since"]).isoformat(timespec="seconds")
+    return filters
+
+
+def _since(typed: str) -> datetime:
+    """BadFilter."""
+    if typed in PERIODS:
+        return timezone.now() - PERIODS[typed][1]
+    try:
+        # Zones of earlier centuries have seconds, which no address may have.
+        return timezone.make_aware(datetime.combine(max(date.fromisoformat(typed), date(2000, 1, 1)), time()))
+    except ValueError:
+        raise BadFilter(_("There is no such period. Choose one from the list.")) from None
+
+
+def _for_visitor(found: list[Json], blocked: frozenset[str]) -> list[Json]:
+    """Without what blocked people wrote and those who have left; comments below their posts stay, without the title."""
+    names = selectors.names_of(int(item[field]) for item in found for field in ("writer_id", "article_writer_id"))
+    left = {str(user_id) for user_id, name in names.items() if name == selectors.LEFT}
+    items = [item for item in found if item["writer_id"] not in blocked | left]
+    people.add_names(items)
+    for item in items:
+        if item["article_writer_id"] in left:
+            item["title"] = {"text": _("Post of a member who has left"), "marks": []}
+        elif item["article_writer_id"] in blocked:
+            item["title"] = {"text": _("Post of somebody you have blocked"), "marks": []}
+        item["board"] = board.boards.by_id(item["board_id"])
+        for part in (item["title"], item["excerpt"]):
+            part["pieces"] = _pieces(part["text"], part["marks"])
+    return items
+
+
+def _pieces(text: str, marks: list[list[int]]) -> list[tuple[str, str]]:
+    """What stands before each mark, and what is marked. The last has no mark."""
+    cuts = [0, *(cut for mark in marks for cut in mark), len(text), len(text)]
+    parts = [direction.one_line(text[start:stop]) for start, stop in pairwise(cuts)]
+    return list(zip(parts[::2], parts[1::2], strict=True))

@@ -1,0 +1,88 @@
+"""The search page: what it asks the service, and what it shows of the answer to whom."""
+
+from collections.abc import Callable
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+import pytest
+from board_services import BoardServices
+from board_web.accounts.selectors import user_by_name
+from board_web.personal.leaving import account_delete
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
+from page_visitor import Visitor
+
+Join = Callable[..., Visitor]
+
+
+def hit(title: str = "제목", excerpt: str = "본문", marks: list[list[int]] | None = None, **given: Any) -> dict[str, Any]:
+    ids = {"article_id": "11", "comment_id": None, "board_id": "1", "writer_id": "7", "article_writer_id": "7"}
+    texts = {"title": {"text": title, "marks": []}, "excerpt": {"text": excerpt, "marks": marks or []}}
+    return ids | texts | {"created_at": "2026-03-01T00:00:00.000Z"} | given
+
+
+def test_every_page_has_one_form(guest: Visitor) -> None:
+    for path in ("/", "/b/free", "/login", "/no-such-page", "/search"):
+        assert guest.get(path).html.count('role="search" action="/search"') == 1, path
+
+
+def test_results_are_text_with_marks_and_lead_to_their_places(guest: Visitor, services: BoardServices) -> None:
+    services.found |= {"items": [hit("<i>", "😀<b>서울</b>에서", [[1, 6], [10, 12]]), hit(comment_id="12")], "count": 2}
+    services.found["next_cursor"] = "1-5-2"
+    page = guest.get("/search?q=%22%3E서울&in=free")
+    assert "😀<mark>&lt;b&gt;서울</mark>&lt;/b&gt;<mark>에서</mark>" in page.html and "<i>" not in page.html
+    assert 'href="/a/11"' in page.html and 'href="/c/12"' in page.html and "결과 2개" in page.text
+    assert 'value="&quot;&gt;서울"' in page.html and 'value="free" selected' in page.html
+    assert 'in=free&amp;after=1-5-2" rel="next"' in page.html
+
+
+def test_filters_are_passed_on_by_id(guest: Visitor, join: Join, services: BoardServices) -> None:
+    writer = join("Minji")
+    guest.get("/search?q=a%00b&in=free&by=@minji&since=2026-03-01&sort=newest&after=0-5-0")
+    assert services.searched.pop() == {
+        "q": "a b", "board_id": "1", "writer_id": writer.id, "since": "2026-03-01T00:00:00+09:00",
+        "sort": "newest", "cursor": "0-5-0", "page_size": "20",
+    }
+    before = datetime.now(UTC) - timedelta(days=7, seconds=1)
+    guest.get(f"/search?q={'가' * 900}&since=week&sort=other")
+    asked = services.searched.pop()
+    assert (asked["q"], "sort" in asked) == ("가" * 200, False)
+    assert before <= datetime.fromisoformat(asked["since"]) <= datetime.now(UTC) - timedelta(days=7)
+
+
+@pytest.mark.parametrize(("query", "said"), [("in=no", "no such board"), ("by=no", "Nobody has"), ("since=no", "no such period")])
+def test_a_filter_that_names_nothing_is_explained(join: Join, services: BoardServices, query: str, said: str) -> None:
+    page = join("minji", language="en").get(f"/search?q=kept&{query}")
+    assert (page.status, services.searched) == (200, []) and said in page.text and 'value="kept"' in page.html
+
+
+def test_nothing_is_shown_of_blocked_people_and_of_those_who_have_left(
+    guest: Visitor, join: Join, services: BoardServices
+) -> None:
+    member, pest, gone = join("minji", language="en"), join("pest"), join("gone")
+    member.post("/u/pest/block", form_at="/u/pest")
+    account_delete(user_by_name("gone"), by=None, reason="asked")
+    for who, word in ((pest, "Noise"), (gone, "Secret")):
+        services.found["items"] += [hit(word, word, writer_id=who.id, article_writer_id=who.id)]
+        services.found["items"] += [hit(word, "A calm reply", comment_id="12", article_writer_id=who.id)]
+    services.found["count"] = 4
+    services.asked.clear()
+    with CaptureQueriesContext(connection) as queries:
+        page = member.get("/search?q=a")
+    assert len(queries) <= 5 and len(services.asked) <= 2
+    assert "Noise" not in page.html and "Secret" not in page.html
+    assert page.text.count("A calm reply") == 2 and "2 results" in page.text
+    others = guest.get("/search?q=a")
+    assert "Noise" in others.text and "Secret" not in others.html
+
+
+def test_it_says_what_waits(join: Join, services: BoardServices) -> None:
+    member = join("minji", language="en")
+    assert "Nothing was found" in member.get("/search?q=a").text
+    services.found["index"] = {"state": "building", "percent": 42, "age_ms": None}
+    assert "being built: 42% done" in member.get("/search").text
+    services.found["index"] = {"state": "behind", "percent": 100, "age_ms": 12_500}
+    assert "Search is 12 seconds behind" in member.get("/search?q=a").text
+    services.down.add("search")
+    page = member.get("/search?q=kept")
+    assert page.status == 200 and "not available right now" in page.text and 'value="kept"' in page.html
