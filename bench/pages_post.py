@@ -1,6 +1,7 @@
 """Rows of `./board bench pages`: what a post with 100 comments costs all processes of the board together.
 
-What they use meanwhile without any reader is measured as well, and taken off.
+What they use meanwhile without any reader is measured as well, and taken off. One request after the other is a crowd, for which web
+shares the services' answers; a lone reader leaves pauses. The bounds are a third of the cost at commit 7c3e7dc.
 """
 
 import re
@@ -13,10 +14,11 @@ from running_board import EmbeddedBoard
 from table import Figures
 
 COMMENTS, WRITERS, REQUESTS = 100, 10, 50
+LONE_REQUESTS, LONE_PAUSE_SECONDS = 20, 0.3
 TIMEOUT_SECONDS = 60.0
 TEXT = "댓글 {number}: 컨슈머 그룹마다 **자기 오프셋**이 있습니다. `acks=all`은 https://example.org/{number} 에 있습니다."
 ROW = "CPU of a post with 100 comments for {reader}, all processes, {unit}"
-BOUNDS = {ROW.format(reader=reader, unit="x /livez"): 12 for reader in ("a guest", "a member")}
+BOUNDS = {ROW.format(reader="a guest", unit="x /livez"): 8.5, ROW.format(reader="a member", unit="x /livez"): 11.5}
 
 
 def measure(board: EmbeddedBoard, rounds: int) -> list[Figures]:
@@ -29,8 +31,9 @@ def measure(board: EmbeddedBoard, rounds: int) -> list[Figures]:
             livez, cost = _cpu_ms(board, readers["a guest"], f"{web}/livez"), _cpu_ms(board, session, address)
             figures |= {ROW.format(reader=reader, unit="x /livez"): cost / livez, ROW.format(reader=reader, unit="ms"): cost}
         found.append(figures)
+    alone = _cpu_ms(board, readers["a member"], address, LONE_REQUESTS, LONE_PAUSE_SECONDS)
     # The first round fills caches and opens connections.
-    return found[1:]
+    return [*found[1:], {ROW.format(reader="a lone member", unit="ms"): alone}]
 
 
 def _discussed_post(board: EmbeddedBoard) -> str:
@@ -57,12 +60,13 @@ def _member(board: EmbeddedBoard) -> requests.Session:
     return session
 
 
-def _cpu_ms(board: EmbeddedBoard, session: requests.Session, address: str) -> float:
+def _cpu_ms(board: EmbeddedBoard, session: requests.Session, address: str, count: int = REQUESTS, pause: float = 0.0) -> float:
     """For one request."""
     pids = [process["pid"] for process in board.processes().values()]
     began, before = time.monotonic(), cpu_seconds(pids)
-    for _ in range(REQUESTS):
+    for _ in range(count):
         session.get(address, timeout=TIMEOUT_SECONDS).raise_for_status()
+        time.sleep(pause)
     busy = cpu_seconds(pids)
     time.sleep(time.monotonic() - began)
-    return (busy - before - (cpu_seconds(pids) - busy)) / REQUESTS * 1000
+    return (busy - before - (cpu_seconds(pids) - busy)) / count * 1000

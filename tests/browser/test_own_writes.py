@@ -2,6 +2,7 @@
 standing still, and with read-view down."""
 
 import re
+import time
 from collections.abc import Iterator
 from contextlib import AbstractContextManager
 
@@ -79,3 +80,16 @@ def test_a_comment_and_a_like_count_at_once(visitor: NewVisitor, late: AbstractC
         one.page.get_by_role("button", name=re.compile("좋아요 0")).click()
         expect(one.page.get_by_role("button", name=re.compile("좋아요 1"))).to_have_attribute("aria-pressed", "true")
         expect(one.open(path).get_by_role("button", name=re.compile("좋아요 1"))).to_have_attribute("aria-pressed", "true")
+
+
+@pytest.mark.soak
+def test_a_crowd_sees_each_change_with_its_next_page(board: EmbeddedBoard) -> None:
+    article_id = board.post()["id"]
+    comment_id = board.comment(article_id)["id"]
+    for text in ("first edit", "second edit"):
+        # Long enough for the note about the last change to go.
+        until = time.monotonic() + 3
+        while time.monotonic() < until:
+            assert text not in board.page(f"/a/{article_id}")
+        board.made("comment", "PATCH", f"comments/{comment_id}", {"content": text})
+        assert text in board.page(f"/a/{article_id}")

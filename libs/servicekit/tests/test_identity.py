@@ -63,6 +63,14 @@ def test_an_expired_token_is_called_expired() -> None:
     assert refused(f"Bearer {sign(KIM, private_key(), timedelta(minutes=-1))}") == "token_expired"
 
 
+def test_a_token_that_was_accepted_still_expires(monkeypatch: pytest.MonkeyPatch) -> None:
+    header = f"Bearer {sign(KIM, private_key(), timedelta(seconds=-1))}"
+    monkeypatch.setattr("servicekit.identity.CLOCK_SKEW", HOUR)
+    assert me(header).status_code == 200
+    monkeypatch.setattr("servicekit.identity.CLOCK_SKEW", timedelta(0))
+    assert refused(header) == "token_expired"
+
+
 def test_clocks_may_differ() -> None:
     """By half a minute when this one is ahead; when it is behind, by any time."""
     now = int(time.time())

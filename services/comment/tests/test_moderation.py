@@ -153,3 +153,24 @@ def test_hiding_editing_deleting_and_removing_at_once_count_each_comment_once() 
     at_once(steps)
     assert list(Comment.objects.order_by("id").values_list("content", "hidden_reason")) == [("edited", "spam"), ("stays", "")]
     assert told()[-1][1] == Thread.objects.get().comment_count == 1
+
+
+def test_a_page_is_sent_again_after_each_change_and_a_hidden_text_has_tags_of_its_own(others: BoardServices) -> None:
+    article = others.article()
+    one, path = write(article_id=article["id"]).json()["id"], f"/v1/comments?article_id={article['id']}"
+
+    def again(reader: Client, tag: str, query: str = "") -> int:
+        return reader.get(path + query, headers={"If-None-Match": tag}).status_code
+
+    readers, tag = [Client(), client(OTHER), client(WRITER), client(STAFF)], client(WRITER).get(path)["ETag"]
+    assert [again(reader, tag) for reader in readers] == [304] * 4 and again(Client(), tag, "&page_size=1") == 200
+    for change in (partial(edit, WRITER, one), partial(write, article_id=article["id"]), partial(hide, one)):
+        change()
+        assert again(client(WRITER), tag) == 200
+        tag = client(WRITER).get(path)["ETag"]
+    assert [again(reader, tag) for reader in readers] == [200, 200, 304, 200]
+    client(WRITER).delete(f"/v1/comments/{one}")
+    assert again(client(WRITER), tag) == 200
+    tag = Client().get(path)["ETag"]
+    article["hidden_reason"] = "spam"
+    assert again(Client(), tag) == 403

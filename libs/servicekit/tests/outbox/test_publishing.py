@@ -89,6 +89,16 @@ def test_what_does_not_fit_its_schema_takes_the_rows_with_it() -> None:
     assert OutboxEvent.objects.count() == 0
 
 
+def test_a_change_is_noted_once_it_is_committed_where_that_is_asked_for(monkeypatch: pytest.MonkeyPatch, settings: Any) -> None:
+    noted: list[str] = []
+    monkeypatch.setattr(publishing.changes, "note", noted.append)
+    for settings.OUTBOX_NOTES_CHANGES in (False, True):
+        with transaction.atomic():
+            publish(liked(), time=TIME)
+            assert noted == []
+    assert noted == [str(liked().subject)]
+
+
 def test_the_relay_is_woken_once_it_is_committed_and_not_before(monkeypatch: pytest.MonkeyPatch) -> None:
     seen: list[int] = []
     monkeypatch.setattr(publishing, "wake_relay", lambda: seen.append(OutboxEvent.objects.count()))

@@ -18,6 +18,7 @@ from board_web.accounts.models import Departure, User
 from board_web.moderation.models import Block, Report
 from board_web.pages.upstream import ask
 from board_web.personal import clearing, leaving, writings
+from board_web.saved import posts
 from django.contrib.sessions.models import Session
 from page_visitor import Visitor
 from peers.valkey import ValkeyServer
@@ -112,6 +113,8 @@ def test_the_download_has_everything_or_is_refused(story: Story, services: Board
     Block.objects.create(user=story.minji, blocked=story.jun, created_at=now())
     Report.objects.create(reporter=story.minji, kind="article", subject_id=1, reason="spam", note="광고", created_at=now())
     Report.objects.create(reporter=story.jun, kind="article", subject_id=2, writer=story.minji, reason="spam", created_at=now())
+    posts.save(story.minji, 5)
+    posts.save(story.jun, 6)
     response = download(story.visitor)
     text = response.getvalue().decode()
     found = json.loads(text)
@@ -121,6 +124,7 @@ def test_the_download_has_everything_or_is_refused(story: Story, services: Board
     assert [(one["title"], one["hidden_reason"]) for one in found["posts"]][1:3] == [("hidden", "광고"), ("discussed", "")]
     assert len(found["posts"]) == 5 and (found["posts"][4]["content"], found["posts"][4]["board"]) == ('"alone"의\n본문', "free")
     assert [one["content"] for one in found["comments"]] == ["댓글 gone", "댓글 of jun", "댓글 monologue"]
+    assert [one["article_id"] for one in found["saved"]] == ["5"]
     assert [one["article_id"] for one in found["likes"]] == [story.ids["of jun"]]
     assert ([one["name"] for one in found["blocks"]], [one["note"] for one in found["reports"]]) == (["jun"], ["광고"])
 

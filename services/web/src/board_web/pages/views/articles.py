@@ -1,5 +1,6 @@
 """Pages about one article: reading with its thread, writing, editing, deleting, liking."""
 
+import uuid
 from http import HTTPStatus
 
 from django.core.exceptions import PermissionDenied
@@ -54,7 +55,9 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
         "is_mine": user is not None and str(user.id) == article["writer_id"],
         "is_closed": bool(article.get("hidden_reason") or (article.get("locked") and not (user and user.is_staff))),
         "is_late": article.get("event") is None and own.is_late(article_id),
-        "form": CommentForm(),
+        # Made only if the template needs them.
+        "form": CommentForm,
+        "key": uuid.uuid4,
     }
     return render(request, "pages/article.html", context)
 
