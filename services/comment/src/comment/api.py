@@ -148,7 +148,7 @@ class CommentsView(APIView):
         comment = services.comment_create(writer_id=caller.id, by=caller, request_key=idempotency.key_of(request), **given)
         return Response(for_caller(request, CommentOutput, comment), status=status.HTTP_201_CREATED)
 
-    @extend_schema(operation_id="comments_list", parameters=[CommentListQuery], responses={200: ThreadOutput, 304: None})
+    @extend_schema(operation_id="comments_list", parameters=[CommentListQuery], responses=ThreadOutput)
     def get(self, request: Request) -> HttpResponseBase:
         """The comments of an article, each followed by its replies, and how many there are.
 
