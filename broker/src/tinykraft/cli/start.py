@@ -49,6 +49,11 @@ def main(argv: list[str], world: MakeWorld = real_world) -> int:
     parser.add_argument(
         "--metrics", metavar="HOST:PORT", help=f"where Prometheus finds the metrics (or {METRICS}; default: nowhere)"
     )
+    parser.add_argument(
+        "--short-waits",
+        action="store_true",
+        help="while records or metadata change, answer an empty Fetch within 500 ms: clients can then afford long waits",
+    )
     options = parser.parse_args(argv)
     try:
         logging.basicConfig(level=_log_level(), stream=sys.stderr, format="[%(asctime)s] %(levelname)s %(message)s (%(name)s)")
@@ -60,7 +65,7 @@ def main(argv: list[str], world: MakeWorld = real_world) -> int:
             raise ConfigError(
                 f"the port {metrics[1]} is that of a listener; metrics need one of their own (--metrics, {METRICS})"
             )
-        run(config, _cluster_id(config), _say_ready, world, metrics=metrics)
+        run(config, _cluster_id(config), _say_ready, world, metrics=metrics, short_waits=options.short_waits)
     except (ConfigError, StartError) as error:
         print(f"tinykraft start: {_explain(error)}", file=sys.stderr)
         return 1

@@ -18,7 +18,8 @@ class RealClock:
         return time.time_ns() // 1_000_000
 
     def call_at(self, deadline_ms: int, callback: Callable[[], None]) -> asyncio.TimerHandle:
-        return self._loop.call_later(max(0.0, deadline_ms - time.monotonic_ns() / 1_000_000) / 1000, callback)
+        # In whole milliseconds, as uvloop counts: rounded down, a timer would come early, and be set again until its time.
+        return self._loop.call_later(max(0, deadline_ms - self.monotonic_ms()) / 1000, callback)
 
     def call_soon(self, callback: Callable[[], None]) -> None:
         self._loop.call_soon(callback)

@@ -55,10 +55,11 @@ async def serve(
     world: MakeWorld = real_world,
     *,
     metrics: Address | None = None,
+    short_waits: bool = False,
 ) -> None:
     """Run a broker until `stop` is set. StartError when it cannot start, or fails: its log directory, or a callback.
 
-    `metrics`: where its figures are served, if anywhere.
+    `metrics`: where its figures are served, if anywhere. `short_waits`: see `replication.lull`.
     """
     loop = asyncio.get_running_loop()
     fatal: list[str] = []
@@ -84,6 +85,7 @@ async def serve(
         except START_ERRORS as error:
             broker.abandon(str(error))
             raise StartError(str(error)) from error
+        broker.services.replicas.lull.is_on = short_waits
         start_monitor()
         await stop.wait()
         if not fatal:
@@ -142,6 +144,7 @@ def run(
     world: MakeWorld = real_world,
     *,
     metrics: Address | None = None,
+    short_waits: bool = False,
 ) -> None:
     """Run a broker in this process until SIGTERM or SIGINT."""
     sys.setswitchinterval(SWITCH_INTERVAL_S)
@@ -168,7 +171,7 @@ def run(
             loop.add_signal_handler(number, on_signal)
         _report_threads_to(loop)
         try:
-            await serve(config, cluster_id, on_ready, stop, world, metrics=metrics)
+            await serve(config, cluster_id, on_ready, stop, world, metrics=metrics, short_waits=short_waits)
         except Exception:
             failed.start()
             raise

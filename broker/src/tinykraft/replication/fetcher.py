@@ -92,6 +92,8 @@ class ReplicaFetcher:
         self._hold: Timer | None = None
         # Hears of a partition whose log may have grown.
         self.on_fetched: Callable[[Partition], None] = lambda partition: None
+        # May shorten the wait that a request asks for.
+        self.wait_ms: Callable[[int], int] = lambda configured_ms: configured_ms
         # Changes for the next request: partitions with a new position, and partitions to forget.
         self._changed: dict[Key, None] = {}
         self._dropped: dict[Key, None] = {}
@@ -212,9 +214,10 @@ class ReplicaFetcher:
         for key in dropped:
             del self._told[key]
             forgotten.setdefault(key[0], ForgottenTopic(topic_id=key[0])).partitions.append(key[1])
+        wait_ms = self.wait_ms(self._limits.max_wait_ms)
         return FetchRequest(
             replica_state=ReplicaState(replica_id=self._node_id, replica_epoch=self._own_epoch()),
-            max_wait_ms=min(self._limits.max_wait_ms, FLUSH_WAIT_MS) if self._flushing else self._limits.max_wait_ms,
+            max_wait_ms=min(wait_ms, FLUSH_WAIT_MS) if self._flushing else wait_ms,
             min_bytes=self._limits.min_bytes,
             max_bytes=self._limits.response_max_bytes,
             session_id=self._session_id,

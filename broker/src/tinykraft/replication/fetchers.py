@@ -11,12 +11,20 @@ MakeFetcher = Callable[[int, str, int], ReplicaFetcher]
 
 
 class Fetchers:
-    """See the module. `make_fetcher(leader, host, port)` opens nothing yet; `on_fetched` hears of a log that may have grown."""
+    """See the module. `make_fetcher(leader, host, port)` opens nothing yet; `on_fetched` hears of a log that may have grown.
+
+    `wait_ms` makes of replica.fetch.wait.max.ms what the next request asks for.
+    """
 
     def __init__(
-        self, config: BrokerConfig, make_fetcher: MakeFetcher, on_fetched: Callable[[Partition], None] = lambda partition: None
+        self,
+        config: BrokerConfig,
+        make_fetcher: MakeFetcher,
+        on_fetched: Callable[[Partition], None] = lambda partition: None,
+        wait_ms: Callable[[int], int] = lambda configured_ms: configured_ms,
     ) -> None:
         self._on_fetched = on_fetched
+        self._wait_ms = wait_ms
         self._config = config
         self._make_fetcher = make_fetcher
         self._fetchers: dict[int, ReplicaFetcher] = {}
@@ -68,4 +76,5 @@ class Fetchers:
         self._addresses[leader_id] = address
         self._fetchers[leader_id] = self._make_fetcher(leader_id, *address)
         self._fetchers[leader_id].on_fetched = self._on_fetched
+        self._fetchers[leader_id].wait_ms = self._wait_ms
         return self._fetchers[leader_id]

@@ -28,6 +28,7 @@ from tinykraft.replication.hosting import Key
 from tinykraft.replication.isr_updates import ControllerChannel, IsrUpdates
 from tinykraft.replication.leader_state import NO_BROKER_EPOCH
 from tinykraft.replication.local_partitions import LocalPartitions, dynamic_broker_settings
+from tinykraft.replication.lull import Lull
 from tinykraft.replication.partition import ALL_REPLICAS, DivergingEpoch, FollowerFetch, Partition
 from tinykraft.replication.purgatory import Purgatory
 from tinykraft.replication.waiting import OnAnswer
@@ -60,7 +61,8 @@ class ReplicaManager:
         self._isr_updates = IsrUpdates(config.node_id, clock, controller, own_epoch, self._settled)
         self._purgatory = Purgatory(clock)
         self._flusher = Flusher(clock, self._flushed)
-        self._fetchers = Fetchers(config, make_fetcher, self._flusher.check)
+        self.lull = Lull(clock)
+        self._fetchers = Fetchers(config, make_fetcher, self._fetched, self.lull.wait_ms)
         self._local = LocalPartitions(
             config,
             clock,
@@ -93,6 +95,7 @@ class ReplicaManager:
 
     def apply(self, before: MetadataImage, after: MetadataImage) -> None:
         """Follow a new image: logs for new partitions, none for deleted topics, roles and settings for all."""
+        self.lull.disturb()
         self._local.apply(before, after)
 
     # Lookup.
@@ -142,7 +145,12 @@ class ReplicaManager:
         self.figures.appended(info, size)
         self._purgatory.appended(partition)
         self._flusher.check(partition)
+        self.lull.disturb()
         return info
+
+    def _fetched(self, partition: Partition) -> None:
+        self._flusher.check(partition)
+        self.lull.disturb()
 
     def when_flushed(self, partition: Partition, info: AppendInfo, timeout_ms: int, answer: OnAnswer) -> None:
         """`answer(NONE)` when this node has fsynced the records, if flush.messages asks for that; else at once."""

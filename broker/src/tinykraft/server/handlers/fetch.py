@@ -133,6 +133,8 @@ class PendingFetch:
     def _wait(self, found: Sequence[Found], lacking: int) -> None:
         if self._timer is None:
             wait_ms = min(self._request.max_wait_ms, MAX_WAIT_MS)
+            if self._min_bytes <= 1:  # who waits for more would get less
+                wait_ms = self._broker.replicas.lull.join(wait_ms, self._finish)
             self._timer = self._broker.clock.call_at(self._arrived_ms + wait_ms, self._finish)
         self._reader.wait(found, lacking, self.look, self._finish)
 
@@ -156,6 +158,7 @@ class PendingFetch:
         self._context.abandon = None
         self._reader.leave()
         if self._timer is not None:
+            self._broker.replicas.lull.leave(self._finish)
             self._timer.cancel()
             self._timer = None
 
