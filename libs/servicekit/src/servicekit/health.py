@@ -5,6 +5,8 @@ Web processes serve both through Django; workers, which have no web server, thro
 
 import json
 import logging
+import selectors
+import socket
 import threading
 from collections.abc import Callable
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -71,7 +73,9 @@ class HealthServer:
         handler = _handler(check, warnings)
         self._server = ThreadingHTTPServer((host, port), handler)
         self._server.daemon_threads = True
-        self._thread = threading.Thread(target=self._server.serve_forever, name="health", daemon=True)
+        self._server.timeout = 0  # of `handle_request`, for a client that has left again
+        self._stopping, self._stopped = socket.socketpair()
+        self._thread = threading.Thread(target=self._serve, name="health", daemon=True)
 
     @property
     def port(self) -> int:
@@ -81,8 +85,18 @@ class HealthServer:
         self._thread.start()
 
     def stop(self) -> None:
-        self._server.shutdown()
+        self._stopping.close()
+        self._thread.join()
+        self._stopped.close()
         self._server.server_close()
+
+    def _serve(self) -> None:
+        """`serve_forever` would wake twice a second to ask whether it must stop."""
+        with selectors.DefaultSelector() as selector:
+            selector.register(self._server, selectors.EVENT_READ)
+            selector.register(self._stopped, selectors.EVENT_READ)
+            while all(key.fileobj is self._server for key, _ in selector.select()):
+                self._server.handle_request()
 
 
 def _checked(check: Callable[[], Problems]) -> Problems:

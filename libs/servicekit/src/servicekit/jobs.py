@@ -18,7 +18,7 @@ from django.conf import settings
 
 from servicekit.health import HealthServer, Problems, check_valkey
 from servicekit.processes import bound
-from servicekit.project import kafka_options
+from servicekit.project import fetch_wait_ms, kafka_options
 
 # After SIGTERM. librdkafka may wait longer for a broker that is gone; a job that is cut off does no harm.
 STOP_TIMEOUT_SECONDS = 3.0
@@ -55,6 +55,7 @@ def make_app() -> Celery:
             "kafka_producer_config": {"message.timeout.ms": DELIVERY_TIMEOUT_MS},
             "kafka_consumer_config": {
                 "group.id": queue(),
+                "fetch.wait.max.ms": fetch_wait_ms(),
                 "session.timeout.ms": SESSION_TIMEOUT_MS,
                 "heartbeat.interval.ms": SESSION_TIMEOUT_MS // 3,
             },
@@ -99,6 +100,13 @@ def _end_now(**_: Any) -> None:
     raise WorkerShutdown(0)
 
 
+class _Scheduler(Scheduler):
+    """Sleeps until the next job is due. In a thread Celery would wake it every second to see whether it must stop."""
+
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        super().__init__(*arguments, **options | {"max_interval": None})
+
+
 class JobWorker:
     """Celery's worker with its beat, and the health of both."""
 
@@ -132,7 +140,7 @@ class JobWorker:
     def start_beat(self) -> None:
         """A thread, not a process of its own as with `celery worker --beat`: it cannot outlive a worker that is killed."""
         # Beat's default scheduler would keep a file in the working directory.
-        beat = EmbeddedService(self._app, thread=True, scheduler_cls=Scheduler)
+        beat = EmbeddedService(self._app, thread=True, scheduler_cls=_Scheduler)
         beat.start()
         self._beat = beat
 

@@ -1,4 +1,4 @@
-"""SQL as it is written, for the few queries that every view of a post makes.
+"""SQL as it is written, for the few queries that every view of a post makes, or an idle worker again and again.
 
 The ORM builds a query's text anew each time, which costs several times as much as a look into an index. The text has to be the
 same for SQLite and PostgreSQL. Values come as the driver has them, so a time is a text in one and a `datetime` in the other.

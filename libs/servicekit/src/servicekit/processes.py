@@ -30,6 +30,8 @@ STOP_TIMEOUT_SECONDS = 6.0
 WEB_THREADS = 8
 WEB_CONNECTIONS_MAX = 500
 WEB_BACKLOG = 512
+# Between two looks of an idle server for connections that have been silent for minutes.
+WEB_IDLE_SECONDS = 10
 # Above Django's own bound, whose error has our format; the server's own error appears only beyond this multiple.
 WEB_BODY_BOUNDS = 16
 
@@ -91,6 +93,7 @@ def serve_web(host: str, port: int) -> None:
             connection_limit=WEB_CONNECTIONS_MAX,
             backlog=WEB_BACKLOG,
             max_request_body_size=WEB_BODY_BOUNDS * settings.DATA_UPLOAD_MAX_MEMORY_SIZE,
+            asyncore_loop_timeout=WEB_IDLE_SECONDS,
             ident=None,
         )
 

@@ -40,6 +40,11 @@ def kafka_options() -> dict[str, Any]:
     return dict(getattr(settings, "KAFKA_OPTIONS", {}))
 
 
+def fetch_wait_ms() -> int:
+    """KAFKA_FETCH_WAIT_MS: `fetch.wait.max.ms` of consumers. More saves idle CPU time, and may delay reading after a failover."""
+    return int(getattr(settings, "KAFKA_FETCH_WAIT_MS", 500))
+
+
 def outbox_creates_topics() -> bool:
     """OUTBOX_CREATES_TOPICS: whether relay and inbox let the broker create a missing topic, with its default settings."""
     return bool(getattr(settings, "OUTBOX_CREATES_TOPICS", True))

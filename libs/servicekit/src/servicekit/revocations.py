@@ -10,6 +10,7 @@ import logging
 import threading
 import time
 from collections.abc import Mapping
+from contextlib import suppress
 from functools import cache
 
 from redis import Redis, RedisError
@@ -18,8 +19,10 @@ from servicekit.project import valkey_url
 
 log = logging.getLogger(__name__)
 KEY = "board_web:revoked-tokens"
-# Between two reads by a service, and between two checks of the list by services/web.
-INTERVAL_SECONDS = 2.0
+# Between two checks of the list by services/web, and between two attempts of a service to reach Valkey.
+INTERVAL_SECONDS = 3.0
+# A change is published on the channel of the key's name. A service that hears nothing for so long reads the list all the same.
+SILENCE_SECONDS = 6.0
 TIMEOUT_SECONDS = 1.0
 
 
@@ -35,6 +38,7 @@ def announce(generations: Mapping[int, int]) -> None:
     # Valkey appends every write to its file, also one that changes nothing.
     if valkey.get(KEY) != value:
         valkey.set(KEY, value)
+        valkey.publish(KEY, b"")
 
 
 class Revocations:
@@ -61,12 +65,19 @@ class Revocations:
             self._is_failing = False
 
     def follow(self) -> None:
-        """Read the list now, before the first request, and again and again until the process ends."""
+        """Read the list now, before the first request, and after each change until the process ends."""
         self.refresh()
         threading.Thread(target=self._keep_reading, name="revocations", daemon=True).start()
 
     def _keep_reading(self) -> None:
         while True:
+            # `refresh` logs that Valkey is away.
+            with suppress(RedisError), _client(valkey_url()).pubsub() as changes:  # type: ignore[no-untyped-call]
+                changes.subscribe(KEY)
+                while True:
+                    # The first message confirms the subscription: what changed before it is read then.
+                    changes.get_message(timeout=SILENCE_SECONDS)
+                    self.refresh()
             time.sleep(INTERVAL_SECONDS)
             self.refresh()
 

@@ -32,7 +32,8 @@ class DeadLetters:
 
     def __init__(self, bootstrap_servers: str, group: str) -> None:
         self._bootstrap_servers, self._group = bootstrap_servers, group
-        self._producer = self._make_producer()
+        # Made for the first letter: a client has threads and connections, and most consumers never need it.
+        self._producer: Producer | None = None
 
     def _make_producer(self) -> Producer:
         return Producer(
@@ -57,30 +58,33 @@ class DeadLetters:
             ("dlt.group", self._group.encode()),
             ("dlt.time", format_time(datetime.now(UTC)).encode()),
         ]
+        if self._producer is None:
+            self._producer = self._make_producer()
+        producer = self._producer
         own, left_out = records.headers_of(message), ("dlt.value", b"left out: it is too large")
         for key, value, headers in (
             (message.key(), message.value(), [*own, *why]),
             (message.key(), None, [*own, *why, left_out]),
             (None, None, [*why, left_out]),
         ):
-            error = self._deliver(dead_letter_topic(str(message.topic()), self._group), key, value, headers)
+            error = self._deliver(producer, dead_letter_topic(str(message.topic()), self._group), key, value, headers)
             if error is None or error.code() != KafkaError.MSG_SIZE_TOO_LARGE:
                 break
         if error is not None:
             # After a fatal error an idempotent producer refuses everything. And this letter must not arrive later.
-            self._producer.purge()
-            self._producer = self._make_producer()
+            producer.purge()
+            self._producer = None
             raise DeadLetterFailed(f"the dead letter was not acknowledged: {error.str()}")
         log.error("dead letter from %s-%s at offset %s: %s", message.topic(), message.partition(), message.offset(), reason)
 
-    def _deliver(self, topic: str, key: bytes | None, value: bytes | None, headers: Headers) -> KafkaError | None:
+    def _deliver(
+        self, producer: Producer, topic: str, key: bytes | None, value: bytes | None, headers: Headers
+    ) -> KafkaError | None:
         """Send and wait; returns the error, if any."""
         outcome: list[KafkaError | None] = []
         try:
-            self._producer.produce(
-                topic, key=key, value=value, headers=headers, on_delivery=lambda error, _: outcome.append(error)
-            )
-            self._producer.flush(ACKNOWLEDGE_SECONDS)
+            producer.produce(topic, key=key, value=value, headers=headers, on_delivery=lambda error, _: outcome.append(error))
+            producer.flush(ACKNOWLEDGE_SECONDS)
         except KafkaException as error:
             found: KafkaError = error.args[0]
             return found

@@ -36,13 +36,15 @@ from servicekit.consuming.projecting import configured_projection, live_store
 from servicekit.consuming.records import open_record
 from servicekit.correlation import correlated
 from servicekit.envelope import BadEvent, Envelope, NewerVersion, UnknownType
-from servicekit.project import kafka_options
+from servicekit.project import fetch_wait_ms, kafka_options
 
 log = logging.getLogger(__name__)
 BATCH = 200
 POLL_SECONDS = 0.2
 # How often an idle consumer checks the projection's position.
 LOOK_SECONDS = 1.0
+# After so long without a record, a consumer wakes only for that check. A record ends its wait at once all the same.
+QUIET_SECONDS = 5.0
 BRAKE_AFTER = 20
 TRIES_MAX = 3
 SESSION_TIMEOUT_MS = 6000
@@ -108,6 +110,7 @@ class GroupConsumer:
         self._gaps: dict[Partition, int] = {}
         self._lost_the_store = False
         self._looked_at = 0.0
+        self._read_at = time.monotonic()
         # Partitions read to their end, and whether that is uncertain because a broker did not answer.
         self._at_end: set[Partition] = set()
         self._in_doubt = False
@@ -152,7 +155,7 @@ class GroupConsumer:
                 "partition.assignment.strategy": "cooperative-sticky",
                 "session.timeout.ms": SESSION_TIMEOUT_MS,
                 "heartbeat.interval.ms": SESSION_TIMEOUT_MS // 3,
-                "fetch.wait.max.ms": 500,
+                "fetch.wait.max.ms": fetch_wait_ms(),
                 "reconnect.backoff.max.ms": 1000,
                 "on_commit": self._told_of_commit,
                 "error_cb": self._told_of_trouble,
@@ -221,7 +224,10 @@ class GroupConsumer:
     # Records.
 
     def _turn(self, consumer: Consumer, stop: threading.Event) -> None:
-        messages = read(consumer, POLL_SECONDS)
+        is_quiet = time.monotonic() - self._read_at > QUIET_SECONDS and not self._uncommitted
+        messages = read(consumer, LOOK_SECONDS if is_quiet else POLL_SECONDS)
+        if messages:
+            self._read_at = time.monotonic()
         # After a rebalance: commit the projection's position before any new effect, even if it is lower.
         self._commit(consumer, self._next, asynchronous=True)
         try:
@@ -259,6 +265,7 @@ class GroupConsumer:
             # The end of a partition is reported once, and again after a seek, when its leader has responded.
             for topic, number in self._at_end:
                 consumer.seek(TopicPartition(topic, number, self._next[topic, number]))
+            self._uncommitted |= self._at_end  # see `_reposition`
             self._at_end, self._in_doubt = set(), False
         store, ended = self._projection.store, self._at_end | (self._caught_up & self._next.keys())
         store.mark_ends(ended)
@@ -389,7 +396,8 @@ class GroupConsumer:
     def _reposition(self, consumer: Consumer) -> None:
         """Seek to the projection's position in every partition. DependencyDown."""
         stored = self._projection.store.begin(self._next)
-        self._uncommitted |= {partition for partition, offset in stored.items() if offset != self._next[partition]}
+        # Also those that stay: a seek waits for the Fetch under way, and a commit ends a long one (ADR 0060).
+        self._uncommitted |= stored.keys()
         self._next, self._lost_the_store = stored, False
         self._at_end, self._caught_up = set(), set()
         for (topic, number), offset in self._next.items():

@@ -4,8 +4,7 @@ import logging
 import time
 import uuid
 
-from django.db import DatabaseError, IntegrityError, transaction
-from django.db.models import Q
+from django.db import DatabaseError, IntegrityError, connection, transaction
 
 from servicekit.outbox.models import RelayLease
 from servicekit.sqlite_turns import turn
@@ -35,9 +34,14 @@ def hold(holder: uuid.UUID) -> bool:
 
 def _take(holder: uuid.UUID, now: int) -> bool:
     """In one statement: SQLite refuses a transaction that reads first, and writes when another has written meanwhile."""
-    free = Q(holder=holder) | Q(expires_ms__lt=now)
-    if RelayLease.objects.filter(free, name=NAME).update(holder=holder, expires_ms=now + LEASE_MS):
-        return True
+    # Plain SQL: an idle relay does little else, and the ORM would take most of its CPU time.
+    with connection.cursor() as cursor:
+        cursor.execute(
+            "UPDATE relay_lease SET holder = %s, expires_ms = %s WHERE name = %s AND (holder = %s OR expires_ms < %s)",
+            [holder.hex, now + LEASE_MS, NAME, holder.hex, now],
+        )
+        if cursor.rowcount:
+            return True
     if RelayLease.objects.filter(name=NAME).exists():
         return False
     try:

@@ -20,12 +20,12 @@ from confluent_kafka import KafkaException, Producer
 from django.db import Error, close_old_connections, connection, transaction
 from django.utils import timezone
 
-from servicekit import crash_points
+from servicekit import crash_points, plain_sql
 from servicekit.outbox import ledger, refusals
 from servicekit.outbox.delivery import Delivery
-from servicekit.outbox.lease import hold, release
+from servicekit.outbox.lease import RENEW_AFTER_MS, hold, release
 from servicekit.outbox.models import IdempotencyKey, OutboxEvent
-from servicekit.outbox.waking import RelayBell
+from servicekit.outbox.waking import RelayBell, wake_relay
 from servicekit.project import bootstrap_servers, kafka_options, outbox_creates_topics, service_name
 from servicekit.pruning import Pruning
 from servicekit.sqlite_turns import turn
@@ -33,6 +33,8 @@ from servicekit.sqlite_turns import turn
 log = logging.getLogger(__name__)
 BATCH_ROWS = 500
 POLL_SECONDS = 0.5
+# When the outbox has been empty for a while and the bell works, the relay wakes only to renew its lease.
+IDLE_AFTER_SECONDS, IDLE_POLL_SECONDS = 10.0, RENEW_AFTER_MS / 1000
 FLUSH_SECONDS = 30.0
 STOP_FLUSH_SECONDS = 1.0
 BACK_OFF_SECONDS = (0.1, 0.5, 1.0, 2.0)
@@ -79,6 +81,8 @@ class Relay:
         self._problem: str | None = None
         self._refused: list[refusals.Refused] = []
         self._failures = 0
+        # Since when it has held the lease, and found the outbox empty.
+        self._idle_since = math.inf
         self._pruning = Pruning(KEEP, {OutboxEvent: "sent_at", IdempotencyKey: "created_at"})
         self._stop = threading.Event()
 
@@ -93,15 +97,18 @@ class Relay:
     def run(self, stop: threading.Event) -> None:
         self._stop = stop
         bell = RelayBell()
+        threading.Thread(target=_wake_at, args=(stop,), name="relay stop", daemon=True).start()
         while not stop.is_set():
             if self._turn(stop) == 0:
-                bell.wait(POLL_SECONDS)
+                is_idle = time.monotonic() - self._idle_since > IDLE_AFTER_SECONDS
+                bell.wait(IDLE_POLL_SECONDS if is_idle and bell.is_reliable else POLL_SECONDS)
         bell.close()
         release(self._holder)
         connection.close()
 
     def _turn(self, stop: threading.Event) -> int:
         """Send one batch; the number of rows read. Errors are reported, and retried after a pause."""
+        idle_since, self._idle_since = min(self._idle_since, time.monotonic()), math.inf
         try:
             close_old_connections()
             if not hold(self._holder):
@@ -118,6 +125,8 @@ class Relay:
             self._failures += 1
             return 0
         self._problem, self._failures = None, 0
+        if not count and not self._refused:
+            self._idle_since = idle_since
         return count
 
     def drain_once(self) -> int:
@@ -125,6 +134,9 @@ class Relay:
 
         DeliveryFailed when one was neither; the others are marked nevertheless.
         """
+        if not plain_sql.rows("SELECT id FROM outbox_event WHERE sent_at IS NULL LIMIT 1"):
+            self._refused = []
+            return 0
         rows = refusals.sendable(BATCH_ROWS)
         if not rows:
             self._refused = refusals.summary()
@@ -172,6 +184,11 @@ class Relay:
         if producer is not None:
             producer.purge()
             producer.flush(0)
+
+
+def _wake_at(stop: threading.Event) -> None:
+    stop.wait()
+    wake_relay()
 
 
 def _describe(refused: Sequence[refusals.Refused]) -> str | None:

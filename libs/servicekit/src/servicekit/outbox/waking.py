@@ -1,6 +1,7 @@
 """Waking the relay after a commit: a message through Valkey; without Valkey the relay polls."""
 
 import logging
+import math
 import threading
 import time
 
@@ -55,6 +56,12 @@ class RelayBell:
 
     def __init__(self) -> None:
         self._subscription: PubSub | None = None
+        self._subscribed_at = math.inf
+
+    @property
+    def is_reliable(self) -> bool:
+        """Whether it has listened for so long that writers who had lost Valkey ring again."""
+        return time.monotonic() - self._subscribed_at > 2 * QUIET_SECONDS
 
     def wait(self, seconds: float) -> None:
         """Wait for a wake-up, for this long at most. Without Valkey it is just a pause."""
@@ -67,13 +74,17 @@ class RelayBell:
             if self._subscription is None:
                 self._subscription = _client(url).pubsub(ignore_subscribe_messages=True)  # type: ignore[no-untyped-call]
                 self._subscription.subscribe(_channel())
+                self._subscribed_at = started
             while (left := seconds - (time.monotonic() - started)) > 0:
                 if self._subscription.get_message(timeout=left) is not None:
                     self._quiet()
                     return
         except RedisError:
+            was_reliable = self.is_reliable
             self.close()
-            time.sleep(max(0.0, seconds - (time.monotonic() - started)))
+            # Otherwise the caller has chosen a long wait, and chooses again.
+            if not was_reliable:
+                time.sleep(max(0.0, seconds - (time.monotonic() - started)))
 
     def _quiet(self) -> None:
         """Drop pending wake-ups: one read of the outbox covers all of them."""
@@ -83,4 +94,4 @@ class RelayBell:
     def close(self) -> None:
         if self._subscription is not None:
             self._subscription.close()
-            self._subscription = None
+            self._subscription, self._subscribed_at = None, math.inf

@@ -10,6 +10,7 @@ from typing import Any
 
 from redis import Redis
 
+from board_web.live import presence
 from board_web.live.feed import CLUSTER_NEWS
 
 TIMEOUT_SECONDS = 2.0
@@ -90,7 +91,13 @@ def keep(client: Redis, data: bytes | None, brokers: dict[str, bool]) -> bool:
         return bool(pipe.execute()[0])
 
 
-def sleep(client: Redis, seconds: float, brokers: dict[str, bool]) -> bool:
-    """Say which brokers are up, then wait until somebody wants a look. Whether somebody does."""
-    client.publish(CLUSTER_NEWS, json.dumps({"brokers": brokers, "look": False}))
+def has_viewers(client: Redis) -> bool:
+    """Whether any page of the board is open."""
+    return bool(client.exists(presence.KEY))
+
+
+def sleep(client: Redis, seconds: float, brokers: dict[str, bool] | None) -> bool:
+    """Say which brokers are up, if anything, then wait until somebody wants a look. Whether somebody does."""
+    if brokers is not None:
+        client.publish(CLUSTER_NEWS, json.dumps({"brokers": brokers, "look": False}))
     return client.blpop([_BELL], timeout=seconds) is not None or bool(client.exists(_WANTED))

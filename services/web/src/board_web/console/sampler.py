@@ -1,7 +1,7 @@
 """Looks at the cluster for all viewers of all web processes: a component of the worker (`docs/adr/0031`).
 
 Twice a second while somebody wants to see it, and once when nothing has changed for a while. While nobody looks it only says
-every second which brokers are up, for the line on top of every page.
+which brokers are up, for the line on top of every page: every second while a page is open, else every few.
 """
 
 import asyncio
@@ -27,6 +27,8 @@ QUIET_SECONDS, QUIET_INTERVAL_SECONDS = 5.0, 1.0
 # After a broker has ended its connection, until all partitions have a leader, but not for ever.
 HURRY_SECONDS, HURRY_SECONDS_MAX = 0.1, 3.0
 IDLE_SECONDS = 1.0
+# While no page is open; the first one that opens begins with what was said last.
+UNSEEN_SECONDS = 5.0
 
 
 class Sampler:
@@ -40,6 +42,7 @@ class Sampler:
         self._last: Look | None = None
         self._kept_ms = 0
         self._news_at = 0.0
+        self._asked_at = 0.0
         self._unsettled_since = 0.0
 
     def run(self, stop: threading.Event) -> None:
@@ -62,7 +65,9 @@ class Sampler:
     async def _idle(self, watch: Watch) -> bool:
         """Whether somebody wants a look. The next one is kept, whatever it shows: somebody waits for it."""
         self._kept_ms = 0
-        brokers = {}
+        if time.monotonic() - self._asked_at < UNSEEN_SECONDS and not kept.has_viewers(self._valkey):
+            return kept.sleep(self._valkey, IDLE_SECONDS, None)
+        brokers, self._asked_at = {}, time.monotonic()
         with suppress(NoAnswer):
             brokers = {str(node_id): not broker.fenced for node_id, broker in (await watch.overview()).brokers.items()}
         return kept.sleep(self._valkey, IDLE_SECONDS, brokers)

@@ -32,7 +32,7 @@ RETRY_SECONDS = 1.0
 ARTICLES_MAX = 200
 # A viewer who does not take what he is sent is sent away.
 MESSAGES_MAX = 20
-# The worker says every second which brokers are up. When it says nothing, nobody knows.
+# The worker says every few seconds which brokers are up. When it says nothing, nobody knows.
 BROKERS_SECONDS = 10.0
 Json = dict[str, Any]
 
@@ -70,6 +70,7 @@ class Feed:
         self._viewers_max = viewers_max
         self._hear_look = hear_look
         self._viewers: set[Viewer] = set()
+        self.has_viewers = asyncio.Event()
         self._changes = Changes(time.monotonic())
         self._brokers: Json = {}
         self._forgetting: asyncio.TimerHandle | None = None
@@ -159,7 +160,10 @@ class Feed:
         viewer = Viewer()
         viewer.tell(self._message(self._changes.since(time.monotonic() - age_seconds)))
         self._viewers.add(viewer)
+        self.has_viewers.set()
         try:
             yield viewer
         finally:
             self._viewers.discard(viewer)
+            if not self._viewers:
+                self.has_viewers.clear()

@@ -14,6 +14,7 @@ from django.db import DatabaseError, InterfaceError, connection
 from django.db.models import F, Q
 from django.utils import timezone
 from redis import RedisError
+from servicekit import plain_sql
 from servicekit.problems import Unavailable
 
 from board_web.accounts import revoking
@@ -30,6 +31,7 @@ TURN_SECONDS = 1.0
 # The worker leaves the first turn to the request.
 HEAD_START = timedelta(seconds=3)
 INTERVAL_SECONDS = 2.0
+_ANY_UNFINISHED = f"SELECT 1 FROM {Removal._meta.db_table} WHERE clean_at IS NULL OR clean_at < watch_until LIMIT 1"
 
 
 def start(person: User, *, by: User, reason: str) -> bool:
@@ -97,7 +99,7 @@ class Remover:
     def run(self, stop: threading.Event) -> None:
         while not stop.is_set():
             try:
-                if go_on():
+                if plain_sql.rows(_ANY_UNFINISHED) and go_on():
                     continue
             except (DatabaseError, InterfaceError) as error:
                 log.warning("failed to go on with the removals, will retry: %s", error)

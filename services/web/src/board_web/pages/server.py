@@ -8,6 +8,8 @@ import logging
 import shutil
 import signal
 import socket
+from collections.abc import Callable
+from contextlib import suppress
 from types import FrameType
 
 import uvicorn
@@ -20,6 +22,7 @@ from servicekit.processes import bound
 
 from board_web.live.feed import Feed
 from board_web.live.pages import Pages
+from board_web.live.presence import Presence
 from board_web.live.stream import Streams
 from board_web.pages.protocol import BoundedHeadProtocol
 from board_web.request_threads import RequestThreads
@@ -35,6 +38,8 @@ BACKLOG = 512
 # A client that acknowledges nothing for so long is gone, and its place is free. Linux itself would wait a quarter of an hour.
 GONE_MS = 60_000
 STOP_TIMEOUT_SECONDS = 6
+# Between two renewals of the header Date.
+TICK_SECONDS = 1.0
 # The manifest storage writes the hash of a file into its name.
 HASHED_NAME = r"\.[0-9a-f]{12}\."
 
@@ -42,9 +47,23 @@ HASHED_NAME = r"\.[0-9a-f]{12}\."
 class _Server(uvicorn.Server):
     """Uvicorn, which follows the news while it runs, and ends the streams before it waits for open answers."""
 
-    def __init__(self, config: uvicorn.Config, *followers: Feed | Pages) -> None:
+    def __init__(self, config: uvicorn.Config, *followers: Feed | Pages | Presence) -> None:
         super().__init__(config)
         self._followers = followers
+        self._on_exit: Callable[[], object] = lambda: None
+
+    async def main_loop(self) -> None:
+        """Uvicorn's own wakes ten times a second to ask whether a signal has come."""
+        signalled, loop = asyncio.Event(), asyncio.get_running_loop()
+        self._on_exit = lambda: loop.call_soon_threadsafe(signalled.set)
+        while not await self.on_tick(0):
+            with suppress(TimeoutError):
+                async with asyncio.timeout(TICK_SECONDS):
+                    await signalled.wait()
+
+    def handle_exit(self, sig: int, frame: FrameType | None) -> None:
+        super().handle_exit(sig, frame)
+        self._on_exit()
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         self._following = [asyncio.create_task(one.run()) for one in self._followers]
@@ -99,6 +118,6 @@ def serve(host: str, port: int) -> None:
             timeout_graceful_shutdown=STOP_TIMEOUT_SECONDS,
         )
         log.info("%s serves http://%s:%d", settings.SERVICE, host, listener.getsockname()[1])
-        _Server(config, feed, pages).run(sockets=[listener])
+        _Server(config, feed, Presence(feed), pages).run(sockets=[listener])
     finally:
         shutil.rmtree(settings.STATIC_ROOT, ignore_errors=True)

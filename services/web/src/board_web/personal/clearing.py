@@ -15,6 +15,7 @@ from django.conf import settings
 from django.contrib.auth import SESSION_KEY
 from django.contrib.sessions.models import Session
 from django.db import DatabaseError, InterfaceError, connection
+from servicekit import plain_sql
 from servicekit.outbox.publishing import now
 from servicekit.problems import Unavailable
 
@@ -44,7 +45,8 @@ class Clearer:
     def run(self, stop: threading.Event) -> None:
         while not stop.is_set():
             try:
-                self.clear_due(stop)
+                if plain_sql.rows(f"SELECT 1 FROM {Departure._meta.db_table} WHERE due_at IS NOT NULL LIMIT 1"):
+                    self.clear_due(stop)
             except (DatabaseError, InterfaceError) as error:
                 log.warning("failed to read or write the departures, will retry: %s", error)
                 connection.close()
