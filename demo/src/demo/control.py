@@ -8,6 +8,7 @@ import hmac
 import json
 import os
 import secrets
+import socket
 from dataclasses import asdict
 from http import HTTPStatus
 from pathlib import Path
@@ -43,6 +44,10 @@ class Control:
         except OSError as error:
             raise DemoError(f"the control port {layout.control_port} is not available: {error.strerror}") from error
         self._token = _new_token(layout.control_token_file)
+
+    def interrupt_by(self, bell: socket.socket) -> None:
+        """`serve` returns early when bytes arrive on this socket."""
+        self._server.interrupt_by(bell)
 
     def serve(self, seconds: float) -> None:
         """Answer requests for this long."""

@@ -62,6 +62,10 @@ class Server:
         self._selector.register(self._listener, selectors.EVENT_READ)
         self._connections: set[_Connection] = set()
 
+    def interrupt_by(self, bell: socket.socket) -> None:
+        """`serve` returns early when bytes arrive on this socket, and drops them."""
+        self._selector.register(bell, selectors.EVENT_READ, bell)
+
     def serve(self, seconds: float) -> None:
         """Answer requests for this long."""
         until = time.monotonic() + seconds
@@ -69,6 +73,9 @@ class Server:
             for key, _ in self._selector.select(left):
                 if key.data is None:
                     self._accept()
+                elif isinstance(key.data, socket.socket):
+                    key.data.recv(RECEIVE_BYTES)
+                    until = 0
                 else:
                     self._advance(key.data)
             for connection in [one for one in self._connections if time.monotonic() > one.deadline]:

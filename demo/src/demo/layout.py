@@ -31,6 +31,10 @@ JOBS_PORT_OFFSET = 20
 PORT_BASE_MIN = 1024
 PORT_BASE_MAX = 65535 - METRICS_PORT_OFFSET - BROKERS
 STOP_TIMEOUT_SECONDS = 4.0
+# How long consumers and followers wait for records at brokers that shorten this while anything happens (ADR 0060).
+FETCH_WAIT_MS = 8000
+# Between the no-op records of an idle controller, each of which costs every broker an fsync.
+NO_OP_INTERVAL_MS = 10_000
 
 
 @dataclass(frozen=True)
@@ -220,6 +224,8 @@ class Layout:
             "BOARD_PUBLIC_URL": self.public_url,
         }
         settings |= {f"{one.variable}_URL": self.url(one) for one in SERVICES.values()}
+        if not self.external_broker and not (self.data / apache_kafka.FILE).exists():
+            settings["KAFKA_FETCH_WAIT_MS"] = str(FETCH_WAIT_MS)
         if service.database:
             settings["DATABASE_URL"] = f"sqlite:///{quote(str(self.database_file(service)))}"
         if service.keys:
@@ -275,12 +281,15 @@ class Layout:
         if moved is not None and broker_id in moved.brokers:
             command = moved.command(overrides, self.log_directory)
             return ProcessSpec(name, command, self.data, inherited(), stage=0, port=port, kind="Apache Kafka")
+        overrides["metadata.max.idle.interval.ms"] = str(NO_OP_INTERVAL_MS)
+        if self.brokers > 1:
+            overrides["replica.fetch.wait.max.ms"] = str(FETCH_WAIT_MS)
         arguments = [argument for key, value in overrides.items() for argument in ("--override", f"{key}={value}")]
         env = inherited()
         if self.cluster_id_file.exists():
             env["CLUSTER_ID"] = self.cluster_id_file.read_text().strip()
         metrics = f"{HOST}:{self.metrics_port(broker_id)}"
-        command = (tinykraft(), "start", "--metrics", metrics, *arguments)
+        command = (tinykraft(), "start", "--metrics", metrics, "--short-waits", *arguments)
         return ProcessSpec(name, command, self.data, env, stage=0, port=port, metrics_url=f"http://{metrics}/metrics")
 
     def _valkey(self) -> ProcessSpec:
@@ -296,6 +305,8 @@ class Layout:
             "maxmemory": self.valkey_maxmemory,
             "maxmemory-policy": "noeviction",
             "save": "",
+            # Its housekeeping, such as removing expired keys that nobody asks for: four times a second, not ten.
+            "hz": "4",
         }
         command = [str(get_binary_path())]
         for name, value in options.items():

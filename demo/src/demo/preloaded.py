@@ -26,6 +26,6 @@ MODULES = (
     "jsonschema",
     "jwt",
     "redis",
-    "requests",
+    "urllib3",
     "waitress",
 )

@@ -7,10 +7,12 @@ between it serves the control port.
 
 import contextlib
 import errno
+import gc
 import os
 import signal
+import socket
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from demo import feature_levels, lock, origin, prepare, republishing
 from demo.child import Child
@@ -27,6 +29,8 @@ from demo.services import SERVICES
 from demo.state import State
 
 POLL_SECONDS = 0.05
+# Between two turns while all children are ready and no drill runs. A signal, such as that of a child's end, begins one at once.
+IDLE_SECONDS = 1.0
 READY_TIMEOUT_SECONDS = 120.0
 # A child that dies this many times in a row before it is ready cannot start: `up` gives up with the end of its log;
 # a board that was ready reports it once and continues to retry.
@@ -74,17 +78,20 @@ class Supervisor:
             turn.end(self.layout)  # one that has outlived an earlier supervisor
             turn.restore_dead(self.layout)
             self._start()
+            gc.collect()  # Kafka clients that an exception has kept alive, with their threads
             with (
                 contextlib.closing(Control(self.layout)) as control,
                 contextlib.closing(Timer(self.layout, purge_seconds)) as purges,
+                _signal_bell() as bell,
             ):
+                control.interrupt_by(bell)
                 self.state.phase = "ready"
                 self._save()
                 on_ready()
                 while True:
                     self._tick()
                     purges.tick()
-                    control.serve(POLL_SECONDS * 2)
+                    control.serve(IDLE_SECONDS if self._is_idle() else POLL_SECONDS * 2)
         except Stopped:
             self.say("stopping")
         except OSError as error:
@@ -156,6 +163,10 @@ class Supervisor:
             turn.end(self.layout)
         if turn.restore_dead(self.layout):
             self.say("a drill was killed; what it had changed is restored")
+
+    def _is_idle(self) -> bool:
+        is_ready = all(child.state.status == "ready" for child in self.children)
+        return is_ready and self._state_is_written and lock.holder(self.layout.drill_lock_file) is None
 
     def _note_ready(self) -> list[Child]:
         """The children that have become ready since the last call."""
@@ -247,6 +258,20 @@ class Supervisor:
             if self._state_is_written:  # said once, not at every change
                 self.say(f"cannot write {self.layout.state_file}, {PROGRAM} status is out of date: {error.strerror}")
             self._state_is_written = False
+
+
+@contextlib.contextmanager
+def _signal_bell() -> Iterator[socket.socket]:
+    """A socket on which a byte arrives for each signal that has a handler, and for the end of each child."""
+    bell, ringing = socket.socketpair()
+    with bell, ringing:
+        ringing.setblocking(False)
+        signal.signal(signal.SIGCHLD, lambda number, frame: None)
+        signal.set_wakeup_fd(ringing.fileno(), warn_on_full_buffer=False)
+        try:
+            yield bell
+        finally:
+            signal.set_wakeup_fd(-1)
 
 
 def take_lock(layout: Layout) -> lock.Lock:

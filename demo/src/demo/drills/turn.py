@@ -1,7 +1,7 @@
 """One drill at a time: a drill runs exactly while it holds the lock in the data directory.
 
 The lock comes with the journal of the drill's changes and the report of its run. When a drill has died, its lock is free and its
-journal still exists: the supervisor sees that within a tenth of a second and restores everything (`restore_dead`).
+journal still exists: the supervisor restores everything (`restore_dead`), within a tenth of a second once it has seen the lock.
 It ends a drill that is suspended, which would keep the lock and leave the board broken.
 """
 
