@@ -310,3 +310,13 @@ def test_they_are_exported_and_erased_with_the_account(
     services.down |= {"article", "comment"}
     clearing.Clearer().clear_due(threading.Event())
     assert not stored(uploads) and not Picture.objects.exists()
+
+
+def test_two_uploads_cannot_share_the_last_room(
+    mina: Visitor, uploads: Path, settings: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The second has found room before the first was stored."""
+    settings.PICTURE_QUOTA_MB, path = 1, upload(mina).json()["url"]
+    Picture.objects.update(stored_bytes=990_000)
+    monkeypatch.setattr("board_web.pictures.adding._make_room", lambda owner, needed: None)
+    assert upload(mina).json()["code"] == "over_quota" and stored(uploads) == {path}

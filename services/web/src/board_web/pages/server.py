@@ -25,6 +25,7 @@ from board_web.live.pages import Pages
 from board_web.live.presence import Presence
 from board_web.live.stream import Streams
 from board_web.pages.protocol import BoundedHeadProtocol
+from board_web.pictures.receiving import Uploads
 from board_web.request_threads import RequestThreads
 from board_web.site.current import current
 
@@ -100,7 +101,7 @@ def serve(host: str, port: int) -> None:
         feed = Feed(VIEWERS_MAX, pages.hear)
         config = uvicorn.Config(
             ServeStaticASGI(
-                Streams(RequestThreads(application), feed, pages),
+                Streams(Uploads(RequestThreads(application)), feed, pages),
                 root=settings.STATIC_ROOT,
                 prefix=settings.STATIC_URL,
                 immutable_file_test=HASHED_NAME,

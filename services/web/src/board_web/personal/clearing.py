@@ -1,4 +1,4 @@
-"""Removes the comments, likes and posts of people who have left. A component of the worker.
+"""Removes the pictures, comments, likes and posts of people who have left. A component of the worker.
 
 A round can be repeated and interrupted anywhere: what is left to do is what the services still have. Rounds come again, at
 intervals that double, until the person's last token has expired. They find what was on its way when the account was deleted, and
@@ -24,6 +24,7 @@ from board_web.accounts.models import Departure, User
 from board_web.pages.board import Json
 from board_web.pages.upstream import Refused, ask
 from board_web.personal import writings
+from board_web.pictures.removing import remove_files_of
 
 log = logging.getLogger(__name__)
 POLL_SECONDS = 1.0
@@ -60,7 +61,7 @@ class Clearer:
             try:
                 if any(stop.is_set() for _ in _round(departure)):
                     return
-            except (Refused, Unavailable) as error:
+            except (Refused, Unavailable, OSError) as error:
                 text = f"what user {departure.user_id} wrote may not all be removed yet, will retry: {error}"
                 if departure.user_id not in self._failing:
                     log.warning(text)
@@ -80,7 +81,8 @@ class Clearer:
 
 
 def _round(departure: Departure) -> Iterator[None]:
-    """Yields after each step. Refused, Unavailable."""
+    """Yields after each step. Refused, Unavailable, OSError."""
+    remove_files_of(departure.user_id)
     user = User(id=departure.user_id, name="-", token_generation=revoking.generation_of(departure.user_id))
     # First: a post that has comments afterwards has those of others.
     yield from _remove_all(user, f"{settings.COMMENT_URL}/v1/writers/{user.id}/comments")

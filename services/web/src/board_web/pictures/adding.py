@@ -3,6 +3,7 @@
 import hashlib
 import logging
 import secrets
+import threading
 from contextlib import suppress
 from typing import Any
 
@@ -27,6 +28,8 @@ from board_web.pictures.refusals import NotTaken
 log = logging.getLogger(__name__)
 # A smaller picture counts as this much, so the quota bounds rows and files as well.
 COUNTED_BYTES_MIN = 20_000
+# A form that is sent twice writes the same files. A transaction around that would keep all other writers of SQLite waiting.
+_storing = threading.Lock()
 
 
 def picture_add(owner: User, upload: "UploadedFile[Any]", key: str | None = None) -> Picture:
@@ -86,23 +89,25 @@ def _store(owner: User, picture_id: str, made: converting.Converted) -> Picture:
         id=picture_id, owner=owner, width=width, height=height, ending=made.ending, stored_bytes=size, created_at=now()
     )
     _make_room(owner, size)
-    saved: list[str] = []
-    try:
-        with transaction.atomic():
-            # Two uploads of one member take turns here, and so does the deletion of the account.
-            if not User.objects.select_for_update().filter(id=owner.id).exists():
-                raise NotTaken("logged_out")
-            if (known := Picture.objects.filter(id=picture_id).first()) is not None:
-                return known
-            _require_room(owner, size)
+    with _storing:
+        if (known := Picture.objects.filter(id=picture_id).first()) is not None:
+            return known
+        try:
             for path, file in ({picture.address.page_path: page} | {picture.address.path: whole}).items():
-                saved.append(picture.file_name(path))
                 # A storage would choose another name beside what an interrupted attempt has left.
-                default_storage.delete(saved[-1])
-                default_storage.save(saved[-1], file)
-            picture.save(force_insert=True)
-    except OSError:
-        for name in saved:
-            default_storage.delete(name)
-        raise
+                default_storage.delete(picture.file_name(path))
+                default_storage.save(picture.file_name(path), file)
+            _insert(picture)
+        except (NotTaken, OSError):
+            removing.remove(picture)
+            raise
     return picture
+
+
+@transaction.atomic
+def _insert(picture: Picture) -> None:
+    """The uploads of one member take turns here, and so does the deletion of the account. NotTaken."""
+    if not User.objects.select_for_update().filter(id=picture.owner_id).exists():
+        raise NotTaken("logged_out")
+    _require_room(picture.owner, picture.stored_bytes)
+    picture.save(force_insert=True)
