@@ -63,7 +63,7 @@ def test_a_file_that_this_broker_does_not_understand(run: Run, tmp_path: Path) -
     file.write_text(WHOLE + "authorizer.class.name=org.example.Own\n")
     found = run("migrate", "check", "--back", "-c", str(file))
     assert found.status == 1
-    assert any(f"{file}: authorizer.class.name is not a setting of this broker" in line for line in found.lines)
+    assert any(f"{file}: authorizer.class.name=org.example.Own is not supported" in line for line in found.lines)
 
 
 def metadata(isr: list[int]) -> MetadataResponse:

@@ -65,8 +65,8 @@ def test_bitnamis_variables_stand_between_the_others_and_overrides() -> None:
     environment = variables("KAFKA_CFG_NUM_PARTITIONS=3 KAFKA_NUM_PARTITIONS=2 KAFKA_BROKER_RACK=a KAFKA_CFG_BROKER_RACK=b")
     assert combine("num.partitions=1", environment, []) == {"num.partitions": "3", "broker.rack": "b"}
     assert combine("", environment, ["num.partitions=4"])["num.partitions"] == "4"
-    with pytest.raises(ConfigError, match="`unset KAFKA_CFG_AUTHORIZER_CLASS_NAME`"):
-        combine(None, {"KAFKA_CFG_AUTHORIZER_CLASS_NAME": "StandardAuthorizer"}, [])
+    with pytest.raises(ConfigError, match="`unset KAFKA_CFG_CREATE_TOPIC_POLICY_CLASS_NAME`"):
+        combine(None, {"KAFKA_CFG_CREATE_TOPIC_POLICY_CLASS_NAME": "org.example.Own"}, [])
 
 
 def test_every_setting_may_be_given_at_kafkas_default() -> None:

@@ -209,7 +209,7 @@ def test_a_variable_of_another_program_is_ignored_and_named() -> None:
 @pytest.mark.parametrize(
     ("variable", "name"),
     [
-        ("KAFKA_AUTHORIZER_CLASS_NAME", "authorizer.class.name"),
+        ("KAFKA_CLIENT_QUOTA_CALLBACK_CLASS", "client.quota.callback.class"),
         ("KAFKA_SASL_LOGIN_CLASS", "sasl.login.class"),
         ("KAFKA_DELEGATION_TOKEN_SECRET_KEY", "delegation.token.secret.key"),
         ("KAFKA_LISTENER_NAME_INTERNAL_SSL_PROVIDER", "listener.name.internal.ssl.provider"),
@@ -236,4 +236,6 @@ def test_no_password_of_a_file_or_an_override_is_shown(name: str) -> None:
 
 def test_no_setting_is_both_there_and_to_come() -> None:
     assert not LATER & BY_NAME.keys()
-    assert len((LATER | BY_NAME.keys()) - {"unclean.recovery.timeout.ms"}) == 359, "Apache Kafka 4.3 has so many, and broker.id"
+    # One is ours, and two are read by Kafka's authorizer, not by its broker.
+    others = {"unclean.recovery.timeout.ms", "super.users", "allow.everyone.if.no.acl.found"}
+    assert len((LATER | BY_NAME.keys()) - others) == 359, "Apache Kafka 4.3 has so many, and broker.id"

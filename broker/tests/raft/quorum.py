@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from types import SimpleNamespace
 from typing import Any
 
+from tinykraft.authorizer.port import Authorizer
 from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.simulated import NodeClock, SimulatedClock
 from tinykraft.clock.slices import Slices
@@ -152,6 +153,7 @@ class Voter:
         )
         self.driver.register(self.listener)
         services: Any = SimpleNamespace(
+            authorizer=Authorizer(),
             config=self.config(),
             quorum=self.driver,
             metadata=SimpleNamespace(image=MetadataImage()),

@@ -8,12 +8,10 @@ from tinykraft.server import missing
 from tinykraft_wire.protocol.api_keys import ApiKey
 from tinykraft_wire.protocol.headers import RequestHeader, encode_request_header
 from tinykraft_wire.protocol.message import Request
-from tinykraft_wire.protocol.messages.alter_client_quotas import AlterClientQuotasRequest, EntryData
 from tinykraft_wire.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from tinykraft_wire.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from tinykraft_wire.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
 from tinykraft_wire.protocol.messages.describe_acls import DescribeAclsRequest
-from tinykraft_wire.protocol.messages.describe_client_quotas import DescribeClientQuotasRequest
 from tinykraft_wire.protocol.messages.find_coordinator import FindCoordinatorRequest
 from tinykraft_wire.protocol.messages.sasl_handshake import SaslHandshakeRequest
 from tinykraft_wire.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
@@ -45,8 +43,6 @@ def unserved(key: int, version: int) -> bytes:
         (DescribeAclsRequest(), None, ["SECURITY_DISABLED"], "ACLs"),
         (CreateAclsRequest(creations=[AclCreation()] * 2), "results", ["SECURITY_DISABLED"] * 2, "ACLs"),
         (DeleteAclsRequest(filters=[DeleteAclsFilter()] * 2), "filter_results", ["SECURITY_DISABLED"] * 2, "ACLs"),
-        (DescribeClientQuotasRequest(), None, ["UNSUPPORTED_VERSION"], "quotas"),
-        (AlterClientQuotasRequest(entries=[EntryData()]), "entries", ["UNSUPPORTED_VERSION"], "quotas"),
         (
             FindCoordinatorRequest(key_type=2, coordinator_keys=["a", "b"]),
             "coordinators",

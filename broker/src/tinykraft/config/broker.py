@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from tinykraft.config.definitions import BROKER_SETTINGS, BY_NAME, TOPIC_ONLY, TOPIC_SETTINGS, find, parse_topic
 from tinykraft.config.later import DYNAMIC_TUNING, TUNING, can_do_without, is_ignored_by_kafka
 from tinykraft.config.listeners import PROTOCOL_MAP, find_override, is_override_of, override_name, security_protocols
-from tinykraft.config.security import SecurityProtocol
+from tinykraft.config.security import STANDARD_AUTHORIZER, SecurityProtocol
 from tinykraft.config.setting import ConfigError, Setting, shown
 from tinykraft.config.sources import BOOTSTRAP_SERVERS, SHIPPED
 
@@ -204,6 +204,7 @@ class BrokerConfig:
             raise ConfigError(f"log.dirs={','.join(self.value('log.dirs'))} is not supported yet: it takes one directory")
         self._check_metadata_directory()
         self._check_voters()
+        self._check_authorizer()
         names = [endpoint.name for endpoint in self.listeners]
         for name in self.controller_listener_names:
             if name not in names:
@@ -249,6 +250,21 @@ class BrokerConfig:
                 f"{INTER_BROKER_PROTOCOL}={wanted} is not allowed: the listener between brokers, {name}, has {protocol}; "
                 f"add a listener with {wanted}, or set inter.broker.listener.name alone"
             )
+
+    def _check_authorizer(self) -> None:
+        name = self.value("authorizer.class.name")
+        if name not in ("", STANDARD_AUTHORIZER):
+            raise ConfigError(f"authorizer.class.name={name} is not supported: it takes {STANDARD_AUTHORIZER}, or nothing")
+        for user in self.super_users:
+            if ":" not in user or re.search(r",\s*User:", user):
+                raise ConfigError(
+                    f"super.users={self.value('super.users')} is not allowed: it takes principals with their type, "
+                    "and semicolons between them, as in User:broker;User:admin"
+                )
+
+    @property
+    def super_users(self) -> list[str]:
+        return [user.strip() for user in self.value("super.users").split(";") if user.strip()]
 
     def _check_voters(self) -> None:
         ids = [voter.node_id for voter in self.voters]

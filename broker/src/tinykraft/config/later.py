@@ -10,7 +10,7 @@ from tinykraft.config.setting import Setting
 
 _NAMES = """
 alter.config.policy.class.name
-alter.log.dirs.replication.quota.window.num alter.log.dirs.replication.quota.window.size.seconds authorizer.class.name
+alter.log.dirs.replication.quota.window.num alter.log.dirs.replication.quota.window.size.seconds
 background.threads client.quota.callback.class
 config.providers
 controller.performance.always.log.threshold.ms controller.performance.sample.period.ms controller.quorum.auto.join.enable
@@ -45,7 +45,7 @@ max.connection.creation.rate
 max.connections.per.ip.overrides metric.reporters metrics.num.samples metrics.recording.level
 metrics.sample.window.ms num.replica.alter.log.dirs.threads num.replica.fetchers
 offsets.topic.compression.codec principal.builder.class producer.id.expiration.check.interval.ms
-producer.purgatory.purge.interval.requests quota.window.num quota.window.size.seconds remote.fetch.max.wait.ms
+producer.purgatory.purge.interval.requests remote.fetch.max.wait.ms
 remote.list.offsets.request.timeout.ms remote.log.index.file.cache.total.size.bytes remote.log.index.file.cache.ttl.ms
 remote.log.manager.copier.thread.pool.size remote.log.manager.copy.max.bytes.per.second
 remote.log.manager.copy.quota.window.num remote.log.manager.copy.quota.window.size.seconds
@@ -83,7 +83,7 @@ unstable.feature.versions.enable
 """
 # Refused: they restrict access, protect records, say where data is stored, or load the user's own classes.
 _RELIED_ON = """
-alter.config.policy.class.name authorizer.class.name client.quota.callback.class config.providers
+alter.config.policy.class.name client.quota.callback.class config.providers
 controller.quorum.auto.join.enable cordoned.log.dirs create.topic.policy.class.name delegation.token.secret.key
 max.connection.creation.rate max.connections.per.ip.overrides
 principal.builder.class remote.log.storage.system.enable security.providers ssl.engine.factory.class ssl.provider

@@ -140,7 +140,18 @@ SASL_SETTINGS = (
     ),
     *OAUTH_CLIENT_SETTINGS,
 )
+STANDARD_AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+ACCESS_SETTINGS = (
+    Setting(
+        "authorizer.class.name", "string", "", "Kafka's StandardAuthorizer turns ACLs on; empty: everybody may do everything."
+    ),
+    Setting("super.users", "string", "", "Principals that need no ACL, as in User:broker;User:admin. Name every node here."),
+    Setting("allow.everyone.if.no.acl.found", "boolean", False, "Whether everybody may use a resource that no ACL names."),
+    Setting("quota.window.num", "int", 11, "Over how many windows the rate of a client with a quota is measured.", low=1),
+    Setting("quota.window.size.seconds", "int", 1, "The length of each of these windows.", low=1),
+)
 SECURITY_SETTINGS = (
     *TLS_SETTINGS,
     *SASL_SETTINGS,
+    *ACCESS_SETTINGS,
 )

@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from enum import IntEnum
 
+from tinykraft_wire.protocol.acls import AclOperation
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.message import Record
 from tinykraft_wire.protocol.messages.alter_configs import AlterConfigsRequest, AlterConfigsResponse
@@ -116,6 +117,8 @@ def _as_changes(request: AlterConfigsRequest) -> IncrementalAlterConfigsRequest:
 
 def _alter(resource: AlterConfigsResource, context: DecisionContext) -> list[Record]:
     kind, name = resource.resource_type, resource.resource_name
+    if context.caller is not None:
+        context.authorizer.check_configs(context.caller, AclOperation.ALTER_CONFIGS, kind, name)
     _check_names(resource.configs)
     _check_resource(kind, name, context)
     if kind == BROKER_RESOURCE:

@@ -5,10 +5,17 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 from uuid import UUID
 
+from tinykraft_wire.protocol.acls import CLUSTER_NAME
+
+from tinykraft.authorizer.port import Authorizer, Permission
 from tinykraft.clock.randomness import Randomness
 from tinykraft.config import BrokerConfig
 from tinykraft.controller.sessions import BrokerSessions
 from tinykraft.metadata.image import BROKER_RESOURCE, MetadataImage
+from tinykraft.principal import Caller
+
+# What one request may ask for, so that its records fit into one batch (Kafka: MAX_RECORDS_PER_USER_OP).
+RECORDS_PER_REQUEST_MAX = 10_000
 
 
 class Wait(NamedTuple):
@@ -36,6 +43,13 @@ class DecisionContext:
     now_ms: int
     # By topic id and index; soft state, like the sessions.
     waits: dict[tuple[UUID, int], Wait] = field(default_factory=dict)
+    authorizer: Authorizer = field(default_factory=Authorizer)
+    # None when this node asks for itself.
+    caller: Caller | None = None
+
+    def allows(self, permission: Permission, name: str = CLUSTER_NAME, *, quiet: bool = False) -> bool:
+        """As `Authorizer.allows`, for whoever has sent the request."""
+        return self.caller is None or self.authorizer.allows(self.caller, permission, name, quiet=quiet)
 
     @property
     def dynamic(self) -> Mapping[str, str]:

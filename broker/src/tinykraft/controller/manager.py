@@ -6,12 +6,14 @@ image when it becomes active again. Source: ``QuorumController``.
 """
 
 import contextlib
+import importlib
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 from uuid import UUID
 
+from tinykraft_wire.protocol.api_keys import ApiKey
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.message import Record, Request, Response
 from tinykraft_wire.protocol.messages.allocate_producer_ids import AllocateProducerIdsRequest, AllocateProducerIdsResponse
@@ -33,6 +35,7 @@ from tinykraft_wire.protocol.messages.incremental_alter_configs import Increment
 from tinykraft_wire.protocol.messages.unregister_broker import UnregisterBrokerRequest, UnregisterBrokerResponse
 from tinykraft_wire.protocol.messages.update_features import UpdateFeaturesRequest
 
+from tinykraft.authorizer.port import Authorizer
 from tinykraft.clock.port import Clock, Timer
 from tinykraft.clock.randomness import Randomness
 from tinykraft.config import BrokerConfig
@@ -43,6 +46,7 @@ from tinykraft.core import Result
 from tinykraft.metadata.features import NEWEST_LEVELS, metadata_version
 from tinykraft.metadata.image import MetadataImage
 from tinykraft.metadata.records import NO_OP, decode_record, encode_record, is_no_op
+from tinykraft.principal import Caller
 from tinykraft.raft.driver import RaftDriver
 
 log = logging.getLogger("tinykraft.controller")
@@ -80,16 +84,26 @@ DECISIONS: dict[type[Request], tuple[Decide, Refuse]] = {
 }
 
 
-def refuse(request: Request, code: ErrorCode) -> Response:
+# Modules with `DECISIONS` of their own. They are loaded with their first request, since most clusters never see one.
+LOADED_LATER: dict[int, str] = {ApiKey.CREATE_ACLS: "acls", ApiKey.DELETE_ACLS: "acls", ApiKey.ALTER_CLIENT_QUOTAS: "quotas"}
+
+
+def _decision(request: Request) -> tuple[Decide, Refuse]:
+    later = LOADED_LATER.get(request.API_KEY)
+    decisions = DECISIONS if later is None else importlib.import_module(f"tinykraft.controller.{later}").DECISIONS
+    return decisions[type(request)]
+
+
+def refuse(request: Request, code: ErrorCode, message: str | None = None) -> Response:
     """The answer to a request that no controller decided on."""
-    return DECISIONS[type(request)][1](request, KafkaError(code))
+    return _decision(request)[1](request, KafkaError(code, message))
 
 
 def is_undecided(response: Response) -> bool:
     """Whether nobody decided: `refuse` and a former controller say so in the response or in each of its parts."""
     if getattr(response, "error_code", None) == ErrorCode.NOT_CONTROLLER:
         return True
-    for name in ("topics", "responses", "results"):
+    for name in ("topics", "responses", "results", "filter_results", "entries"):
         parts = getattr(response, name, None)
         if parts:
             return all(getattr(part, "error_code", None) == ErrorCode.NOT_CONTROLLER for part in parts)
@@ -113,7 +127,9 @@ class ControllerManager:
         on_active: Callable[[], None],
         first_levels: Mapping[str, int] = NEWEST_LEVELS,
         first_users: Sequence[Record] = (),
+        authorizer: Authorizer | None = None,
     ) -> None:
+        self._authorizer = authorizer or Authorizer()
         self._config = config
         self._cluster_id = cluster_id
         self._clock = clock
@@ -181,12 +197,15 @@ class ControllerManager:
 
     # Requests.
 
-    def submit(self, request: Request, version: int, on_done: Callable[[Any], None]) -> None:
-        """Decide; `on_done(response)` is called when what was decided is committed, or refused as NOT_CONTROLLER."""
+    def submit(self, request: Request, version: int, on_done: Callable[[Any], None], caller: Caller | None = None) -> None:
+        """Decide; `on_done(response)` is called when what was decided is committed, or refused as NOT_CONTROLLER.
+
+        `caller`: whose permissions for topics and settings count. One for the whole request is checked before, by the API table.
+        """
         if not self.active:
             on_done(refuse(request, ErrorCode.NOT_CONTROLLER))
             return
-        result = DECISIONS[type(request)][0](request, self._context())
+        result = _decision(request)[0](request, self._context(caller))
         held: BrokerSession | None = None
 
         def committed(code: ErrorCode) -> None:
@@ -209,7 +228,7 @@ class ControllerManager:
                 self._driver.when_committed(committed)
         except KafkaError as error:
             log.error("failed to append the records of %s: %s", type(request).__name__, error)
-            on_done(DECISIONS[type(request)][1](request, error))
+            on_done(refuse(request, error.code, error.message))
         if isinstance(request, BrokerHeartbeatRequest):
             self._elect_awaited()
 
@@ -220,9 +239,9 @@ class ControllerManager:
 
     def decides(self, request: type[Request]) -> bool:
         """Whether requests of this kind are decided on here."""
-        return request in DECISIONS
+        return request in DECISIONS or request.API_KEY in LOADED_LATER
 
-    def _context(self) -> DecisionContext:
+    def _context(self, caller: Caller | None = None) -> DecisionContext:
         return DecisionContext(
             self._image,
             self._driver.log.log_end_offset,
@@ -232,6 +251,8 @@ class ControllerManager:
             self._cluster_id,
             self._clock.monotonic_ms(),
             self._waits,
+            self._authorizer,
+            caller,
         )
 
     def _append(self, records: Sequence[Record], done: Callable[[ErrorCode], None]) -> None:

@@ -27,18 +27,26 @@ from tinykraft_wire.protocol.messages.delete_topics import (
 from tinykraft_wire.protocol.messages.metadata_records import ConfigRecord, RemoveTopicRecord, TopicRecord
 from tinykraft_wire.protocol.types import UUID, ZERO_UUID
 
+from tinykraft.authorizer.port import (
+    ALTER_TOPIC,
+    CREATE_IN_CLUSTER,
+    CREATE_TOPIC,
+    DELETE_IN_CLUSTER,
+    DELETE_TOPIC,
+    DESCRIBE_TOPIC,
+    DESCRIBE_TOPIC_CONFIGS,
+)
 from tinykraft.config import ConfigError
 from tinykraft.config.definitions import find_topic, parse_topic
 from tinykraft.config.entries import DynamicSettings, topic_entries
 from tinykraft.controller.configs import check_together
-from tinykraft.controller.context import DecisionContext
+from tinykraft.controller.context import RECORDS_PER_REQUEST_MAX, DecisionContext
 from tinykraft.controller.placement import check_assignment, new_partition, place
 from tinykraft.core import Result
 from tinykraft.metadata import topic_names
 from tinykraft.metadata.image import TOPIC_RESOURCE, TopicImage
 
-# What one request may ask for, so that its records fit into one batch (Kafka: MAX_RECORDS_PER_USER_OP).
-PARTITIONS_PER_REQUEST_MAX = 10_000
+PARTITIONS_PER_REQUEST_MAX = RECORDS_PER_REQUEST_MAX
 TOO_MANY_PARTITIONS = KafkaError(ErrorCode.POLICY_VIOLATION, "Excessively large number of partitions per request.")
 
 
@@ -94,6 +102,9 @@ def _create(
         for name, value in overrides.items()
     ]
     records += [new_partition(context, topic_id, index, replicas) for index, replicas in enumerate(assignments)]
+    if not context.allows(DESCRIBE_TOPIC_CONFIGS, topic.name, quiet=True):
+        code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+        return CreatableTopicResult(name=topic.name, topic_id=topic_id, error_message=None, topic_config_error_code=code), records
     shown = topic_entries(context.config, overrides, DynamicSettings(cluster=context.dynamic))
     result = CreatableTopicResult(
         name=topic.name,
@@ -114,6 +125,8 @@ def _flat(name: str) -> str:
 def _check_name(name: str, context: DecisionContext, flat: Mapping[str, str]) -> None:
     if name == topic_names.CLUSTER_METADATA:
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"Creation of internal topic {name} is prohibited.")
+    if not (context.allows(CREATE_IN_CLUSTER, quiet=True) or context.allows(CREATE_TOPIC, name)):
+        raise KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED, "Authorization failed.")
     wrong = topic_names.problem(name)
     if wrong is not None:
         raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, wrong)
@@ -187,6 +200,10 @@ def delete_topics(request: DeleteTopicsRequest, context: DecisionContext) -> Res
                 what = "name" if state.name is not None else "id"
                 raise KafkaError(ErrorCode.INVALID_REQUEST, f"Duplicate topic {what}.")
             topic = _find(state, context)
+            if not (context.allows(DELETE_IN_CLUSTER, quiet=True) or context.allows(DELETE_TOPIC, topic.name)):
+                shown = topic.name if _may_see(topic.name, context, quiet=True) else state.name
+                results.append(_undeleted(state._replace(name=shown), DELETE_TOPIC.denial()))
+                continue
             if topic.topic_id in topics:
                 raise KafkaError(ErrorCode.INVALID_REQUEST, "The provided topic name maps to an ID that was already supplied.")
             topics[topic.topic_id] = None
@@ -215,12 +232,19 @@ def refuse_delete(request: DeleteTopicsRequest, error: KafkaError) -> DeleteTopi
     return DeleteTopicsResponse(responses=[_undeleted(state, error) for state in dict.fromkeys(_wanted(request))])
 
 
+def _may_see(name: str, context: DecisionContext, *, quiet: bool = False) -> bool:
+    """Whether one who wants to delete a topic may know that it exists."""
+    return context.allows(DELETE_IN_CLUSTER, quiet=True) or context.allows(DESCRIBE_TOPIC, name, quiet=quiet)
+
+
 def _find(state: _Wanted, context: DecisionContext) -> TopicImage:
     if not context.config.value("delete.topic.enable"):
         raise KafkaError(ErrorCode.TOPIC_DELETION_DISABLED, "Topic deletion is disabled.")
     if state.name is not None and state.topic_id != ZERO_UUID:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "You may not specify both topic name and topic id.")
     if state.name is not None:
+        if not _may_see(state.name, context):
+            raise DESCRIBE_TOPIC.denial()
         topic = context.image.topics.get(state.name)
         if topic is None:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "This server does not host this topic-partition.")
@@ -262,6 +286,8 @@ def refuse_partitions(request: CreatePartitionsRequest, error: KafkaError) -> Cr
 
 
 def _add_partitions(topic: CreatePartitionsTopic, context: DecisionContext) -> list[Record]:
+    if not context.allows(ALTER_TOPIC, topic.name):
+        raise ALTER_TOPIC.denial()
     known = context.image.topics.get(topic.name)
     if known is None:
         raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)

@@ -1,7 +1,7 @@
 """The metadata image: an immutable picture of the cluster at an offset of the metadata log.
 
 `apply` makes the next image from the records that were committed together; what did not change is shared between images.
-ACLs, quotas and the like have no effect here and are only kept (`metadata.kept`).
+Delegation tokens and the like have no effect here and are only kept (`metadata.kept`).
 """
 
 import uuid
@@ -9,10 +9,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from tinykraft_wire.protocol.acls import Acl
 from tinykraft_wire.protocol.message import Record
 from tinykraft_wire.protocol.messages import metadata_records as records
 
 from tinykraft.metadata.kept import Key, kept_change
+from tinykraft.metadata.quotas import Entity, entity_of
 
 NO_LEADER = -1
 # ConfigResource types.
@@ -119,6 +121,8 @@ class MetadataImage:
     kept: Mapping[Key, Record] = field(default_factory=dict)
     # While a transaction of the controller lasts: what holds again if it is aborted (KIP-868).
     before_transaction: "MetadataImage | None" = None
+    acls: Mapping[uuid.UUID, Acl] = field(default_factory=dict)
+    quotas: Mapping[Entity, Mapping[str, float]] = field(default_factory=dict)
 
     def topic_by_id(self, topic_id: uuid.UUID) -> TopicImage | None:
         name = self.names_by_id.get(topic_id)
@@ -314,6 +318,21 @@ class _Builder:
             self.configs[key] = changed
         else:
             self.configs.pop(key, None)
+
+    def _AccessControlEntryRecord(self, record: records.AccessControlEntryRecord, offset: int) -> None:
+        pattern = (record.resource_type, record.resource_name, record.pattern_type)
+        self._part("acls")[record.id] = Acl(*pattern, record.principal, record.host, record.operation, record.permission_type)
+
+    def _RemoveAccessControlEntryRecord(self, record: records.RemoveAccessControlEntryRecord, offset: int) -> None:
+        self._part("acls").pop(record.id, None)
+
+    def _ClientQuotaRecord(self, record: records.ClientQuotaRecord, offset: int) -> None:
+        quotas, entity = self._part("quotas"), entity_of(record.entity)
+        quotas[entity] = {**quotas.get(entity, {}), record.key: record.value}
+        if record.remove:
+            del quotas[entity][record.key]
+        if not quotas[entity]:
+            del quotas[entity]
 
     def _FeatureLevelRecord(self, record: records.FeatureLevelRecord, offset: int) -> None:
         if record.feature_level:

@@ -1,4 +1,4 @@
-"""Metadata that this broker stores but does not use: quotas, ACLs, delegation tokens.
+"""Metadata that this broker stores but does not use: delegation tokens.
 
 It is kept for the Apache Kafka nodes that the cluster has, had or will have.
 """
@@ -11,14 +11,11 @@ from tinykraft_wire.protocol.messages import metadata_records as records
 # The type of a record, and the fields that tell it from others of its type.
 Key = tuple[Any, ...]
 FIELDS: dict[type[Record], tuple[str, ...]] = {
-    records.ClientQuotaRecord: ("entity", "key"),
-    records.AccessControlEntryRecord: ("id",),
     records.DelegationTokenRecord: ("token_id",),
     records.ZkMigrationStateRecord: (),
 }
-# These have the same fields as what they remove. A quota is removed by one of its own type.
+# These have the same fields as what they remove.
 REMOVALS: dict[type[Record], type[Record]] = {
-    records.RemoveAccessControlEntryRecord: records.AccessControlEntryRecord,
     records.RemoveDelegationTokenRecord: records.DelegationTokenRecord,
 }
 
@@ -28,11 +25,5 @@ def kept_change(record: Record) -> tuple[Key, Record | None] | None:
     cls = REMOVALS.get(type(record), type(record))
     if cls not in FIELDS:
         return None
-    key = (cls, *(_hashable(getattr(record, name)) for name in FIELDS[cls]))
-    is_removed = type(record) in REMOVALS or getattr(record, "remove", False)
-    return key, None if is_removed else record
-
-
-def _hashable(value: Any) -> Any:
-    """The parts of a quota's entity have no order."""
-    return frozenset((one.entity_type, one.entity_name) for one in value) if isinstance(value, list) else value
+    key = (cls, *(getattr(record, name) for name in FIELDS[cls]))
+    return key, None if type(record) in REMOVALS else record

@@ -8,14 +8,17 @@ from itertools import islice
 
 from tinykraft_wire.protocol.message import Record
 from tinykraft_wire.protocol.messages.metadata_records import (
+    AccessControlEntryRecord,
     BrokerEndpoint,
     BrokerFeature,
+    ClientQuotaRecord,
     ConfigRecord,
     ControllerEndpoint,
     ControllerFeature,
     FeatureLevelRecord,
     PartitionRecord,
     ProducerIdsRecord,
+    QuotaEntity,
     RegisterBrokerRecord,
     RegisterControllerRecord,
     TopicRecord,
@@ -46,6 +49,11 @@ def image_records(image: MetadataImage) -> Iterator[Record]:
     if image.next_producer_id:
         yield ProducerIdsRecord(broker_id=NO_BROKER, next_producer_id=image.next_producer_id)
     yield from image.scram.values()
+    for entity, limits in image.quotas.items():
+        parts = [QuotaEntity(entity_type=kind, entity_name=name) for kind, name in entity]
+        yield from (ClientQuotaRecord(entity=parts, key=key, value=value) for key, value in limits.items())
+    for acl_id, acl in image.acls.items():
+        yield AccessControlEntryRecord(id=acl_id, **acl._asdict())
     yield from image.kept.values()
 
 

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from tinykraft_wire.protocol.messages.broker_registration import BrokerRegistrationRequest
 from tinykraft_wire.protocol.types import UUID
 
+from tinykraft.authorizer.port import Authorizer
 from tinykraft.client import PEER_CONNECT_MS, ClientConnection
 from tinykraft.clock.port import Clock
 from tinykraft.clock.randomness import Randomness
@@ -96,6 +97,7 @@ class Broker:
         self.logs = LogManager(self.world.storage, self.world.clock, self.config.log_directory, self._log_directory_failed)
         self.disk_watch = DiskWatch(self.world.storage, self.world.clock, self.config.log_directory, self.logs.fail)
         self.metadata = MetadataPublisher()
+        self.authorizer = self._make_authorizer()
         self._slices = Slices(self.world.clock)
         self._tls = tls_listeners(self.config, self._slices, self.world.storage)
         self._sasl = sasl_listeners(self.config, self.world.clock, self.world.randomness, lambda: self.metadata.image)
@@ -115,6 +117,16 @@ class Broker:
         self._begun = False
         self._served = False
         self._stopping = False
+
+    def _make_authorizer(self) -> Authorizer:
+        if not self.config.value("authorizer.class.name"):
+            return Authorizer()
+        from tinykraft.authorizer.standard import StandardAuthorizer  # noqa: PLC0415 - most brokers never need it
+
+        authorizer = StandardAuthorizer(self.config, self.world.clock)
+        # The first subscriber: the others may answer requests that have waited.
+        self.metadata.subscribe(authorizer.follow)
+        return authorizer
 
     # Starting.
 
@@ -164,6 +176,7 @@ class Broker:
             on_active=self._controller_active,
             first_levels=read_bootstrap(world.storage, config.log_directory),
             first_users=read_first_users(world.storage, config.log_directory),
+            authorizer=self.authorizer,
         )
         self.channel = ControllerChannel(
             world.network,
@@ -230,6 +243,7 @@ class Broker:
             decoders=WorkPool(self._slices, DECODING_REQUESTS_MAX),
             on_peer_lost=self._peer_lost,
             in_doubt=self.doors.in_doubt,
+            authorizer=self.authorizer,
             check_stores=self._check_stores,
         )
         self.metadata.subscribe(self.services.lately_fenced.follow)

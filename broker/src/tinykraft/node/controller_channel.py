@@ -1,7 +1,8 @@
 """The channel to the active controller: this node's own when it leads the quorum, else that of the leader, over the network.
 
-Requests of clients are forwarded in an Envelope and retried while the controller moves, until they time out; requests of the
-broker itself are sent once, and their sender decides on retries. Responses arrive in the order of the requests, so
+Requests of clients are forwarded in an Envelope, with their principal and host, and retried while the controller moves, until
+they time out. So are the topics that this broker creates for itself, but without an Envelope: they need its own permissions. Its
+other requests are sent once, and their sender decides on retries. Responses arrive in the order of the requests, so
 heartbeats, ISR changes and clients have separate connections: none delays another.
 Source: ``NodeToControllerChannelManager``, ``ForwardingManager``, KIP-590.
 """
@@ -22,12 +23,13 @@ from tinykraft_wire.protocol.messages.alter_partition import AlterPartitionReque
 from tinykraft_wire.protocol.messages.broker_heartbeat import BrokerHeartbeatRequest
 from tinykraft_wire.protocol.messages.broker_registration import BrokerRegistrationRequest
 from tinykraft_wire.protocol.messages.controller_registration import ControllerRegistrationRequest
-from tinykraft_wire.protocol.messages.envelope import EnvelopeRequest, EnvelopeResponse
+from tinykraft_wire.protocol.messages.envelope import DefaultPrincipalData, EnvelopeRequest, EnvelopeResponse
 
 from tinykraft.client import PEER_CONNECT_MS, UNSECURED, ClientConnection, LinkSecurity
 from tinykraft.clock.port import Clock
 from tinykraft.controller.manager import ControllerManager, is_undecided, refuse
 from tinykraft.network.port import Network
+from tinykraft.principal import Caller, address_of
 from tinykraft.raft.driver import RaftDriver
 
 log = logging.getLogger("tinykraft.node")
@@ -36,10 +38,13 @@ OWN_REQUESTS = (*SIGNS_OF_LIFE, AlterPartitionRequest, AllocateProducerIdsReques
 OWN_TIMEOUT_MS = 4_000
 FORWARD_TIMEOUT_MS = 30_000
 RETRY_MS = 50
-# Kafka's ``DefaultPrincipalData``, version 0, `User:ANONYMOUS` without a token: its controllers refuse an envelope that has no
-# principal. And a host nobody checks.
+# `User:ANONYMOUS` at 127.0.0.1, as an envelope says it.
 ANONYMOUS = b"\0\0\x05User\x0aANONYMOUS\0\0"
 ANONYMOUS_HOST = b"\x7f\x00\x00\x01"
+# A host that has no address, in the simulation.
+NO_ADDRESS = bytes(4)
+PRINCIPAL_VERSION = 0
+MAY_NOT_FORWARD = "the controller does not let this broker forward requests; name the broker's principal in super.users"
 OnDone = Callable[[Any], None]
 
 
@@ -77,13 +82,13 @@ class ControllerChannel:
         self._connections: dict[tuple[int, Line], ClientConnection] = {}
         self._stopped = False
 
-    def submit(self, request: Request, version: int, on_done: OnDone) -> None:
+    def submit(self, request: Request, version: int, on_done: OnDone, caller: Caller | None = None) -> None:
         """`on_done(response)` exactly once. NOT_CONTROLLER or REQUEST_TIMED_OUT stands in it when no controller decided."""
         if isinstance(request, OWN_REQUESTS):
             self._ask(request, version, on_done)
             return
         timeout_ms = getattr(request, "timeout_ms", FORWARD_TIMEOUT_MS)
-        _Forwarding(self, self._clock, request, version, timeout_ms=timeout_ms, on_done=on_done).attempt()
+        _Forwarding(self, self._clock, request, version, timeout_ms=timeout_ms, on_done=on_done, caller=caller).attempt()
 
     def follow(self, leader_id: int) -> None:
         """The leader has changed: stop waiting for responses of the former one."""
@@ -110,10 +115,10 @@ class ControllerChannel:
 
         connection.submit(request, OWN_TIMEOUT_MS, answered, version_max=version)
 
-    def forward(self, request: Request, version: int, timeout_ms: int, on_done: OnDone) -> None:
+    def forward(self, request: Request, version: int, timeout_ms: int, on_done: OnDone, caller: Caller | None = None) -> None:
         """Once, for a client; refused as NOT_CONTROLLER when nobody leads or answers."""
         if self._local.active:
-            self._local.submit(request, version, on_done)
+            self._local.submit(request, version, on_done, caller)
             return
         connection = self._connection(Line.CLIENTS)
         if connection is None:
@@ -123,7 +128,10 @@ class ControllerChannel:
         def answered(outcome: Outcome) -> None:
             on_done(_opened(request, version, outcome))
 
-        connection.submit(_envelope(request, version, self._client_id), timeout_ms, answered)
+        if caller is None:
+            connection.submit(request, timeout_ms, answered, version_max=version)
+        else:
+            connection.submit(_envelope(request, version, caller.client_id, *_sender(caller)), timeout_ms, answered)
 
     def _connection(self, line: Line) -> ClientConnection | None:
         leader_id = self._driver.leader_id
@@ -148,8 +156,17 @@ class _Forwarding:
     """One client's request until a controller has responded, or it times out."""
 
     def __init__(
-        self, channel: ControllerChannel, clock: Clock, request: Request, version: int, *, timeout_ms: int, on_done: OnDone
+        self,
+        channel: ControllerChannel,
+        clock: Clock,
+        request: Request,
+        version: int,
+        *,
+        timeout_ms: int,
+        on_done: OnDone,
+        caller: Caller | None,
     ) -> None:
+        self._caller = caller
         self._channel = channel
         self._clock = clock
         self._request = request
@@ -159,7 +176,7 @@ class _Forwarding:
 
     def attempt(self) -> None:
         left_ms = max(self._deadline_ms - self._clock.monotonic_ms(), 1)
-        self._channel.forward(self._request, self._version, left_ms, self._answered)
+        self._channel.forward(self._request, self._version, left_ms, self._answered, self._caller)
 
     def _answered(self, response: Response) -> None:
         if not is_undecided(response):
@@ -170,17 +187,31 @@ class _Forwarding:
             self._clock.call_at(self._clock.monotonic_ms() + RETRY_MS, self.attempt)
 
 
-def _envelope(request: Request, version: int, client_id: str) -> EnvelopeRequest:
+def _sender(caller: Caller) -> tuple[bytes, bytes]:
+    """A client's principal and address, as an envelope has them. Source: ``DefaultKafkaPrincipalBuilder.serialize``."""
+    data = DefaultPrincipalData(type=caller.principal.type, name=caller.principal.name)
+    principal = PRINCIPAL_VERSION.to_bytes(2) + b"".join(codec.encode(data, PRINCIPAL_VERSION))
+    address = address_of(caller.client_host)
+    return principal, NO_ADDRESS if address is None else address.packed
+
+
+def _envelope(
+    request: Request, version: int, client_id: str | None, principal: bytes = ANONYMOUS, address: bytes = ANONYMOUS_HOST
+) -> EnvelopeRequest:
     cls = type(request)
     header = encode_request_header(RequestHeader(cls.API_KEY, version, 0, client_id), flexible=cls.is_flexible(version))
     body = b"".join(bytes(part) for part in codec.encode(request, version))
-    return EnvelopeRequest(request_data=bytes(header) + body, request_principal=ANONYMOUS, client_host_address=ANONYMOUS_HOST)
+    return EnvelopeRequest(request_data=bytes(header) + body, request_principal=principal, client_host_address=address)
 
 
 def _opened(request: Request, version: int, outcome: Outcome) -> Response:
     if isinstance(outcome, RequestFailed):
         return refuse(request, ErrorCode.NOT_CONTROLLER)
-    assert isinstance(outcome, EnvelopeResponse)
+    if not isinstance(outcome, EnvelopeResponse):
+        return outcome
+    if outcome.error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+        # It is not the client that lacks a permission.
+        return refuse(request, ErrorCode.UNKNOWN_SERVER_ERROR, MAY_NOT_FORWARD)
     if outcome.error_code != ErrorCode.NONE or outcome.response_data is None:
         return refuse(request, error_of(outcome.error_code))
     cls = type(request)

@@ -39,6 +39,7 @@ def page_of(broker: Broker, loop_delay: Summary, started_ms: int) -> Page:
     _stable_offsets(page, broker)
     _transactions(page, broker.services.transactions)
     _cluster(page, broker)
+    _access(page, broker)
     _disk(page, broker.world.storage)
     page.summary("tinykraft_loop_delay_ms", "How late the event loop runs what is due.", loop_delay)
     page.gauge("process_open_fds", "Open files and connections.", process.open_files())
@@ -171,6 +172,14 @@ def _cluster(page: Page, broker: Broker) -> None:
     page.gauge(f"{name}_current_leader", "The node that leads the quorum; -1 when it is not known.", quorum.leader_id)
     page.gauge(f"{name}_current_epoch", "Its epoch; each election begins another.", quorum.epoch)
     page.gauge(f"{name}_high_watermark", "The end of what the quorum agrees on.", quorum.high_watermark)
+
+
+def _access(page: Page, broker: Broker) -> None:
+    denials = {kind.name.lower(): count for kind, count in broker.authorizer.denials.items()}
+    page.counter("tinykraft_authorization_denials_total", "What the authorizer has refused.", denials, "resource")
+    page.gauge("tinykraft_acls", "ACLs of the cluster.", len(broker.metadata.image.acls))
+    throttled_ms = broker.services.throttled_ms
+    page.counter("tinykraft_throttle_time_ms_total", "Time that clients had to wait for their quotas.", throttled_ms, "quota")
 
 
 def _disk(page: Page, storage: Storage) -> None:

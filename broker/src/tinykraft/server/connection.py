@@ -21,7 +21,8 @@ from tinykraft_wire.protocol.message import Response
 from tinykraft_wire.protocol.pieces import long_array
 from tinykraft_wire.protocol.types import Buffer
 
-from tinykraft.clock.port import Clock
+from tinykraft.authorizer.port import CLUSTER_ACTION
+from tinykraft.clock.port import Clock, Timer
 from tinykraft.clock.slices import Steps
 from tinykraft.config import BrokerConfig
 from tinykraft.log.file_slice import FileSlice
@@ -99,6 +100,8 @@ class Connection(asyncio.BufferedProtocol):
         # Since the others last had their turn.
         self._requests_run = self._busy_ms = 0
         self._gives_way = False
+        # While the client waits for its quota (KIP-219).
+        self._muted: Timer | None = None
         # While the frames of one read are cut.
         self._cutting = False
         # The id of the node at the other end, once known, and whether the other end is a node at all.
@@ -190,6 +193,7 @@ class Connection(asyncio.BufferedProtocol):
             or self._in_steps
             or self._in_login
             or self._gives_way
+            or self._muted
             or len(self._slots) >= self._acceptor.config.queued_max_requests
         ):
             return False
@@ -253,16 +257,33 @@ class Connection(asyncio.BufferedProtocol):
             self._answer(slot, parts)
 
         context = RequestContext(
-            version, client_id, self.client_host, self.listener_name, respond, is_peer=self._peer_found, principal=self.principal
+            version,
+            client_id,
+            self.client_host,
+            self.listener_name,
+            respond,
+            is_peer=self._peer_found,
+            principal=self.principal,
+            frame_bytes=len(frame),
+            mute=self._mute,
         )
         if api.listeners == NODES or counted_as == FETCH_FOLLOWER:
-            self._is_node = True
+            self._is_node = self._acceptor.services.authorizer.allows(context, CLUSTER_ACTION, quiet=True)
         slot = Slot(api.key, self._acceptor.requests[counted_as], len(frame), arrived_ms, queued_ms)
         self._slots.append(slot)
         self._handle(api.handler, request, context, slot)
 
     def _peer_found(self, node_id: int) -> None:
         self._peer_id = node_id
+
+    def _mute(self, milliseconds: int) -> None:
+        if self._transport is not None and self._muted is None:
+            self._muted = self._acceptor.clock.call_at(self._acceptor.clock.monotonic_ms() + milliseconds, self._unmute)
+            self._throttle()
+
+    def _unmute(self) -> None:
+        self._muted = None
+        self._advance()
 
     def _handle(self, handler: object, request: object, context: RequestContext, slot: Slot) -> None:
         try:
@@ -397,7 +418,8 @@ class Connection(asyncio.BufferedProtocol):
     def is_held(self) -> bool:
         """Whether reading is paused."""
         share = self._frames.share
-        return bool(self._waiting or self._write_paused or self._in_steps or self._in_login or (share and share.is_waiting))
+        is_busy = self._in_steps or self._in_login or self._muted
+        return bool(self._waiting or self._write_paused or is_busy or (share and share.is_waiting))
 
     @property
     def frame_since_ms(self) -> int | None:
@@ -420,13 +442,17 @@ class Connection(asyncio.BufferedProtocol):
         return self._peer_id is not None or self._is_node
 
     def is_slow(self, now_ms: int) -> bool:
-        """Whether it holds room in the budget for a frame that arrives too slowly."""
+        """Whether it holds room in the budget for a frame that arrives too slowly, or that waits for its client's quota."""
+        if self._muted:
+            return self._frames.share is not None or any(share is not None for _, share, _ in self._waiting)
         return not self.is_held and self._frames.is_slow(now_ms)
 
     def _release(self) -> None:
         """Drop all received frames that have not run, and a login that is under way."""
         if self._session is not None:
             self._session.close()
+        if self._muted:
+            self._muted.cancel()
         shares = [share for _, share, _ in self._waiting if share is not None]
         self._waiting.clear()
         self._frames.close()

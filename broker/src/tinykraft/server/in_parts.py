@@ -7,6 +7,7 @@ so only the time between the parts is new. Not divided: one topic, however many 
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable
 from copy import copy
+from dataclasses import replace
 from typing import Any, NamedTuple
 
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -28,6 +29,33 @@ class Lists(NamedTuple):
     answered: str
 
 
+def forward(request: Request, context: RequestContext, broker: BrokerServices) -> None:
+    """Hand a client's request to the controller whole."""
+    broker.controller.submit(request, context.api_version, context.respond, context)
+
+
+def submit_in_order(
+    request: Request,
+    context: RequestContext,
+    broker: BrokerServices,
+    lists: Lists,
+    *,
+    is_late: Callable[[Any], bool],
+    partitions: Callable[[Any], int] = lambda item: 0,
+) -> None:
+    """For results that belong to their items by position. Items that are late are decided after all the others."""
+    items = getattr(request, lists.asked)
+    order = sorted(range(len(items)), key=lambda number: is_late(items[number]))
+    setattr(request, lists.asked, [items[number] for number in order])
+
+    def respond(response: Any) -> None:
+        by_number = dict(zip(order, getattr(response, lists.answered), strict=True))
+        setattr(response, lists.answered, [by_number[number] for number in range(len(items))])
+        context.respond(response)
+
+    submit_in_parts(request, replace(context, respond=respond), broker, lists, key=id, partitions=partitions)
+
+
 def submit_in_parts(
     request: Request,
     context: RequestContext,
@@ -40,7 +68,7 @@ def submit_in_parts(
     """Items with the same `key` stay together, so that the controller sees what is named twice."""
     parts = deque(_divided(getattr(request, lists.asked), key, partitions))
     if len(parts) <= 1:
-        broker.controller.submit(request, context.api_version, context.respond)
+        forward(request, context, broker)
         return
     results: list[Any] = []
 
@@ -50,7 +78,7 @@ def submit_in_parts(
         return part
 
     def submit() -> None:
-        broker.controller.submit(with_items(parts.popleft()), context.api_version, answered)
+        broker.controller.submit(with_items(parts.popleft()), context.api_version, answered, context)
 
     def answered(response: Any) -> None:
         latest = getattr(response, lists.answered)

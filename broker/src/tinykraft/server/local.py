@@ -6,6 +6,7 @@ from types import GeneratorType
 from tinykraft_wire.client.exchange import OnDone, RequestFailed
 from tinykraft_wire.protocol.message import Request, Response
 
+from tinykraft.principal import THIS_NODE
 from tinykraft.server.api_table import BY_KEY
 from tinykraft.server.services import BrokerServices, RequestContext, closing_reason
 
@@ -13,7 +14,9 @@ from tinykraft.server.services import BrokerServices, RequestContext, closing_re
 def run_locally(request: Request, on_done: OnDone, broker: BrokerServices) -> None:
     """In its newest version. `on_done` gets a `RequestFailed` where a connection would have been closed."""
     api = BY_KEY[request.API_KEY]
-    context = RequestContext(api.last, f"broker-{broker.node_id}", "this node", broker.config.inter_broker_listener_name, on_done)
+    context = RequestContext(
+        api.last, f"broker-{broker.node_id}", "this node", broker.config.inter_broker_listener_name, on_done, principal=THIS_NODE
+    )
 
     def steps() -> Iterator[None]:
         try:

@@ -20,8 +20,8 @@ STREAMS_GROUPS = "this broker does not support streams groups (KIP-1071); set gr
 SHARE_GROUPS = "this broker does not support share groups (KIP-932); use a consumer group"
 SASL = "the client logs in, and this listener has no SASL; use a listener with SASL, or a security.protocol without"
 TLS = "the client speaks TLS, and this listener does not; use a listener with SSL, or a security.protocol without"
-ACLS = "this broker does not support ACLs; every client may do everything"
-QUOTAS = "this broker does not support quotas"
+ACLS = "No Authorizer is configured on the broker; ACLs need authorizer.class.name"
+QUOTAS = "only producer_byte_rate and consumer_byte_rate have an effect on this broker; other quotas are stored for Apache Kafka"
 
 
 class NotServed(MalformedMessage):

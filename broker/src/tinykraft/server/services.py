@@ -4,12 +4,13 @@ import logging
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from tinykraft_wire.protocol.codec import MalformedMessage
 from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft_wire.protocol.message import Request, Response
 
+from tinykraft.authorizer.port import Authorizer
 from tinykraft.clock.port import Clock
 from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.slices import Slices, Steps, WorkPool
@@ -18,7 +19,8 @@ from tinykraft.group.manager import GroupManager
 from tinykraft.log.log_manager import LogManager
 from tinykraft.metadata.image import BrokerImage, EndpointImage, PartitionImage
 from tinykraft.metadata.publisher import MetadataPublisher
-from tinykraft.principal import ANONYMOUS, Principal
+from tinykraft.metadata.quotas import CONSUMER_BYTE_RATE, PRODUCER_BYTE_RATE
+from tinykraft.principal import ANONYMOUS, Caller, Principal
 from tinykraft.raft.driver import RaftDriver
 from tinykraft.replication.manager import ReplicaManager
 from tinykraft.server.fetch_sessions import FetchSessions
@@ -29,6 +31,9 @@ from tinykraft.server.refusals import Refusals
 from tinykraft.server.verifier import Verifier
 from tinykraft.transaction.coordinator import TransactionCoordinator
 
+if TYPE_CHECKING:
+    from tinykraft.server.client_quotas import ClientQuotas
+
 log = logging.getLogger("tinykraft.connection")
 OnDone = Callable[[Any], None]
 # A request that has more partitions is handled in steps of so many, where each may cost a system call.
@@ -38,8 +43,8 @@ PARTITIONS_AT_ONCE, PARTITIONS_PER_STEP = 100, 10
 class Controller(Protocol):
     """The active controller, on this node or another."""
 
-    def submit(self, request: Request, version: int, on_done: OnDone) -> None:
-        """Decide, append, and call `on_done(response)` when the decision is committed."""
+    def submit(self, request: Request, version: int, on_done: OnDone, caller: Caller | None = None) -> None:
+        """Decide, append, and call `on_done(response)` when the decision is committed. Without `caller` this node asks."""
 
 
 class LocalController(Controller, Protocol):
@@ -81,12 +86,28 @@ class BrokerServices:
     # Topics whose automatic creation failed, and for which that is already logged.
     refused: dict[str, None] = field(default_factory=dict)
     refused_batches: Refusals = field(default_factory=Refusals)
+    authorizer: Authorizer = field(default_factory=Authorizer)
+    # Since the start, by the name of the quota.
+    throttled_ms: dict[str, int] = field(default_factory=lambda: {PRODUCER_BYTE_RATE: 0, CONSUMER_BYTE_RATE: 0})
     verifier: Verifier = field(init=False)
     transactions: TransactionCoordinator = field(init=False)
 
     @cached_property
     def missing(self) -> MissingFeatures:
         return MissingFeatures(self.clock)
+
+    @cached_property
+    def quotas(self) -> "ClientQuotas":
+        from tinykraft.server.client_quotas import ClientQuotas  # noqa: PLC0415 - most clusters have none
+
+        return ClientQuotas(self.config, self.clock)
+
+    def throttle(self, context: "RequestContext", key: str, throttle_ms: int) -> None:
+        """A client has exceeded the quota `key`: run none of its connection's requests for so long."""
+        if throttle_ms:
+            self.throttled_ms[key] += throttle_ms
+            context.throttle_ms = throttle_ms
+            context.mute(throttle_ms)
 
     @cached_property
     def lately_fenced(self) -> LatelyFenced:
@@ -136,6 +157,10 @@ class RequestContext:
     # Set by a handler whose steps hold decompressed records: they wait for one of the `decoders`.
     decodes: bool = False
     principal: Principal = ANONYMOUS
+    # For quotas: the size of the request, what its response is to say, and how its connection is made to wait.
+    frame_bytes: int = 0
+    throttle_ms: int = 0
+    mute: Callable[[int], None] = lambda milliseconds: None
 
 
 class Deferred:

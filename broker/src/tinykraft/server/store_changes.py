@@ -6,13 +6,14 @@ Source: ``ConfigAdminManager.preprocess``.
 from collections.abc import Callable
 from typing import Any
 
-from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.alter_configs import AlterConfigsRequest
 from tinykraft_wire.protocol.messages.incremental_alter_configs import (
     AlterConfigsResourceResponse,
     IncrementalAlterConfigsRequest,
 )
 
+from tinykraft.authorizer.port import ALTER_CLUSTER_CONFIGS
 from tinykraft.config import ConfigError
 from tinykraft.config.listeners import find_override, is_override_of
 from tinykraft.config.security import STORE_SETTINGS
@@ -36,6 +37,9 @@ def refuse_bad_stores(
     after = before | named if isinstance(request, IncrementalAlterConfigsRequest) else named
     touched = [*named, *(before.keys() - after.keys())]
     try:
+        if touched:
+            # Before any file is read that the client has named.
+            broker.authorizer.check(context, ALTER_CLUSTER_CONFIGS)
         given = {name: text for name, text in after.items() if text is not None}
         for name, text in given.items():
             if setting := find_override(name):
@@ -43,9 +47,10 @@ def refuse_bad_stores(
         for listener in broker.config.tls_listener_names:
             if any(is_override_of(name.lower(), listener) for name in touched):
                 broker.check_stores(listener, broker.config.changed_by(given))
-    except ConfigError as error:
+    except (ConfigError, KafkaError) as error:
+        code = error.code if isinstance(error, KafkaError) else ErrorCode.INVALID_REQUEST
         request.resources = [one for one in request.resources if one is not own[0]]  # type: ignore[assignment]
-        context.respond = _with_refusal(context.respond, str(broker.node_id), str(error))
+        context.respond = _with_refusal(context.respond, str(broker.node_id), code, str(error))
 
 
 def _of_stores(settings: dict[str, str | None]) -> dict[str, str | None]:
@@ -56,10 +61,10 @@ def _deletes(item: object) -> bool:
     return getattr(item, "config_operation", Operation.SET) == Operation.DELETE
 
 
-def _with_refusal(respond: Callable[[Any], None], broker: str, problem: str) -> Callable[[Any], None]:
+def _with_refusal(respond: Callable[[Any], None], broker: str, code: ErrorCode, problem: str) -> Callable[[Any], None]:
     def respond_with_refusal(response: Any) -> None:
         refusal = AlterConfigsResourceResponse(
-            error_code=ErrorCode.INVALID_REQUEST, error_message=problem, resource_type=BROKER_RESOURCE, resource_name=broker
+            error_code=code, error_message=problem, resource_type=BROKER_RESOURCE, resource_name=broker
         )
         response.responses.append(refusal)
         respond(response)

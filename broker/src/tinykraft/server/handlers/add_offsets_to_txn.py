@@ -5,8 +5,10 @@ The offsets themselves go to the group's coordinator, by TxnOffsetCommit. Client
 
 from functools import partial
 
+from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest, AddOffsetsToTxnResponse
 
+from tinykraft.authorizer.port import READ_GROUP
 from tinykraft.coordinator.runtime import partition_of
 from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
@@ -18,7 +20,12 @@ from tinykraft.transaction.metadata import VERSION_0, Producer
 PRODUCER_FENCED_SINCE = 2
 
 
-def handle(request: AddOffsetsToTxnRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
+def handle(
+    request: AddOffsetsToTxnRequest, context: RequestContext, broker: BrokerServices
+) -> AddOffsetsToTxnResponse | Deferred:
+    if not broker.authorizer.allows(context, READ_GROUP, request.group_id):
+        return AddOffsetsToTxnResponse(error_code=ErrorCode.GROUP_AUTHORIZATION_FAILED)
+
     def respond(answer: Answer) -> None:
         error = known_error(answer.error, knows_fenced=context.api_version >= PRODUCER_FENCED_SINCE)
         context.respond(AddOffsetsToTxnResponse(error_code=error))

@@ -17,6 +17,7 @@ from tinykraft_wire.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnTransaction,
 )
 
+from tinykraft.authorizer.port import CLUSTER_ACTION, WRITE_TOPIC, WRITE_TRANSACTION
 from tinykraft.clock.slices import Steps, finish
 from tinykraft.metadata.topic_names import INTERNAL
 from tinykraft.server.services import DEFERRED, BrokerServices, Reply, RequestContext
@@ -32,6 +33,8 @@ OnResults = Callable[[list[AddPartitionsToTxnTopicResult]], None]
 
 def handle(request: AddPartitionsToTxnRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
     if context.api_version >= FROM_BROKERS_SINCE:
+        if not broker.authorizer.allows(context, CLUSTER_ACTION):
+            return AddPartitionsToTxnResponse(error_code=ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
         steps = _add_each(request.transactions, context, broker)
         return finish(steps) if len(request.transactions) <= TRANSACTIONS_PER_STEP else steps
 
@@ -44,7 +47,10 @@ def handle(request: AddPartitionsToTxnRequest, context: RequestContext, broker: 
         producer_epoch=request.v3_and_below_producer_epoch,
         topics=request.v3_and_below_topics,
     )
-    _add(transaction, context.api_version, broker, respond)
+    if broker.authorizer.allows(context, WRITE_TRANSACTION, transaction.transactional_id):
+        _add(transaction, context, broker, respond)
+    else:
+        respond(_results(transaction, lambda key: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED))
     return DEFERRED
 
 
@@ -57,15 +63,18 @@ def _add_each(transactions: list[AddPartitionsToTxnTransaction], context: Reques
             context.respond(AddPartitionsToTxnResponse(results_by_transaction=results))
 
     for number, transaction in enumerate(transactions, start=1):
-        _add(transaction, context.api_version, broker, partial(collect, transaction.transactional_id))
+        _add(transaction, context, broker, partial(collect, transaction.transactional_id))
         if number % TRANSACTIONS_PER_STEP == 0:
             yield
     return DEFERRED if transactions else AddPartitionsToTxnResponse()
 
 
-def _add(transaction: AddPartitionsToTxnTransaction, version: int, broker: BrokerServices, on_results: OnResults) -> None:
+def _add(
+    transaction: AddPartitionsToTxnTransaction, context: RequestContext, broker: BrokerServices, on_results: OnResults
+) -> None:
+    version = context.api_version
     partitions = frozenset((topic.name, index) for topic in transaction.topics for index in topic.partitions)
-    if refused := _refusals(partitions, version, broker):
+    if refused := _refusals(partitions, context, broker):
         on_results(_results(transaction, lambda key: refused.get(key, ErrorCode.OPERATION_NOT_ATTEMPTED)))
         return
 
@@ -82,11 +91,16 @@ def _add(transaction: AddPartitionsToTxnTransaction, version: int, broker: Broke
     submit(broker, transaction.transactional_id, decide, answered)
 
 
-def _refusals(partitions: frozenset[TopicPartition], version: int, broker: BrokerServices) -> dict[TopicPartition, ErrorCode]:
+def _refusals(
+    partitions: frozenset[TopicPartition], context: RequestContext, broker: BrokerServices
+) -> dict[TopicPartition, ErrorCode]:
     topics = broker.metadata.image.topics
     refused = {}
+    # A broker that asks has checked its producer's permissions.
+    names = sorted({name for name, _ in partitions}) if context.api_version < FROM_BROKERS_SINCE else []
+    denied = {name for name in names if name in INTERNAL or not broker.authorizer.allows(context, WRITE_TOPIC, name)}
     for name, index in partitions:
-        if name in INTERNAL and version < FROM_BROKERS_SINCE:
+        if name in denied:
             refused[name, index] = ErrorCode.TOPIC_AUTHORIZATION_FAILED
         elif name not in topics or index not in topics[name].partitions:
             refused[name, index] = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION

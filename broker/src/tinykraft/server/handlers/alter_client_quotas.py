@@ -1,21 +1,26 @@
-"""AlterClientQuotas (API key 49), versions 0-1: refused, because there are no quotas."""
+"""AlterClientQuotas (API key 49), versions 0-1: handed to the controller."""
 
-from tinykraft_wire.protocol.errors import ErrorCode
-from tinykraft_wire.protocol.messages.alter_client_quotas import (
-    AlterClientQuotasRequest,
-    AlterClientQuotasResponse,
-    ResponseEntryData,
-)
+import logging
 
+from tinykraft_wire.protocol.errors import KafkaError
+from tinykraft_wire.protocol.messages.alter_client_quotas import AlterClientQuotasRequest, AlterClientQuotasResponse
+
+from tinykraft.controller.quotas import WITHOUT_EFFECT, refuse_alter
+from tinykraft.metadata.quotas import entity_of
+from tinykraft.server.in_parts import Lists, submit_in_parts
 from tinykraft.server.missing import QUOTAS
-from tinykraft.server.services import BrokerServices, RequestContext
+from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+
+log = logging.getLogger("tinykraft.server")
 
 
-def handle(request: AlterClientQuotasRequest, context: RequestContext, broker: BrokerServices) -> AlterClientQuotasResponse:
-    broker.missing.note(context, QUOTAS)
-    return AlterClientQuotasResponse(
-        entries=[
-            ResponseEntryData(error_code=ErrorCode.UNSUPPORTED_VERSION, error_message=QUOTAS, entity=one.entity)
-            for one in request.entries
-        ]
-    )
+def handle(request: AlterClientQuotasRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
+    has_no_effect = any(op.key in WITHOUT_EFFECT and not op.remove for entry in request.entries for op in entry.ops)
+    if has_no_effect and broker.missing.is_news(context.client_host, QUOTAS):
+        log.warning("%s", QUOTAS)
+    submit_in_parts(request, context, broker, Lists("entries", "entries"), key=lambda entry: entity_of(entry.entity))
+    return DEFERRED
+
+
+def refuse(request: AlterClientQuotasRequest, version: int, error: KafkaError) -> AlterClientQuotasResponse:
+    return refuse_alter(request, error)

@@ -1,10 +1,20 @@
 """AlterUserScramCredentials (API key 51), version 0: handed to the controller."""
 
-from tinykraft_wire.protocol.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest
+from tinykraft_wire.protocol.errors import KafkaError
+from tinykraft_wire.protocol.messages.alter_user_scram_credentials import (
+    AlterUserScramCredentialsRequest,
+    AlterUserScramCredentialsResponse,
+)
 
+from tinykraft.controller.scram import refuse_alter
+from tinykraft.server.in_parts import forward
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
 
 def handle(request: AlterUserScramCredentialsRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
-    broker.controller.submit(request, context.api_version, context.respond)
+    forward(request, context, broker)
     return DEFERRED
+
+
+def refuse(request: AlterUserScramCredentialsRequest, version: int, error: KafkaError) -> AlterUserScramCredentialsResponse:
+    return refuse_alter(request, error)

@@ -1,13 +1,26 @@
-"""CreateAcls (API key 30), versions 1-3: refused, as by Kafka without an authorizer."""
+"""CreateAcls (API key 30), versions 1-3: handed to the controller.
 
-from tinykraft_wire.protocol.errors import ErrorCode
-from tinykraft_wire.protocol.messages.create_acls import AclCreationResult, CreateAclsRequest, CreateAclsResponse
+Many are created in parts, those that deny first: no moment allows more than the request does.
+"""
 
+from tinykraft_wire.protocol.acls import AclPermissionType
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.create_acls import CreateAclsRequest, CreateAclsResponse
+
+from tinykraft.controller.acls import refuse_create
+from tinykraft.server.in_parts import Lists, submit_in_order
 from tinykraft.server.missing import ACLS
-from tinykraft.server.services import BrokerServices, RequestContext
+from tinykraft.server.services import DEFERRED, BrokerServices, Reply, RequestContext
 
 
-def handle(request: CreateAclsRequest, context: RequestContext, broker: BrokerServices) -> CreateAclsResponse:
-    broker.missing.note(context, ACLS)
-    refusal = AclCreationResult(error_code=ErrorCode.SECURITY_DISABLED, error_message=ACLS)
-    return CreateAclsResponse(results=[refusal] * len(request.creations))
+def handle(request: CreateAclsRequest, context: RequestContext, broker: BrokerServices) -> Reply:
+    if not broker.authorizer.is_enabled:
+        broker.missing.note(context, ACLS)
+        return refuse_create(request, KafkaError(ErrorCode.SECURITY_DISABLED, ACLS))
+    lists = Lists("creations", "results")
+    submit_in_order(request, context, broker, lists, is_late=lambda acl: acl.permission_type == AclPermissionType.ALLOW)
+    return DEFERRED
+
+
+def refuse(request: CreateAclsRequest, version: int, error: KafkaError) -> CreateAclsResponse:
+    return refuse_create(request, error)

@@ -3,7 +3,7 @@
 from tinykraft_wire.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 
 from tinykraft.controller.topics import PARTITIONS_PER_REQUEST_MAX
-from tinykraft.server.in_parts import Lists, submit_in_parts
+from tinykraft.server.in_parts import Lists, forward, submit_in_parts
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
 
@@ -14,7 +14,7 @@ def handle(request: CreateTopicsRequest, context: RequestContext, broker: Broker
 
     if sum(map(partitions, request.topics)) > PARTITIONS_PER_REQUEST_MAX:
         # The controller refuses it as a whole.
-        broker.controller.submit(request, context.api_version, context.respond)
+        forward(request, context, broker)
     else:
         submit_in_parts(request, context, broker, Lists("topics", "topics"), key=lambda topic: topic.name, partitions=partitions)
     return DEFERRED

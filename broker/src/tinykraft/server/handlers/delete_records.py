@@ -13,6 +13,7 @@ from tinykraft_wire.protocol.messages.delete_records import (
     DeleteRecordsTopicResult,
 )
 
+from tinykraft.authorizer.port import DELETE_TOPIC
 from tinykraft.clock.slices import Steps, finish
 from tinykraft.log.log_config import deletes
 from tinykraft.metadata.topic_names import INTERNAL
@@ -46,6 +47,7 @@ def _delete_all(request: DeleteRecordsRequest, context: RequestContext, broker: 
     for topic in request.topics:
         results = DeleteRecordsTopicResult(name=topic.name)
         response.topics.append(results)
+        is_allowed = broker.authorizer.allows(context, DELETE_TOPIC, topic.name)
         for item in topic.partitions:
             count += 1
             if count % PARTITIONS_PER_STEP == 0:
@@ -53,6 +55,8 @@ def _delete_all(request: DeleteRecordsRequest, context: RequestContext, broker: 
             result = DeleteRecordsPartitionResult(partition_index=item.partition_index, low_watermark=UNKNOWN)
             results.partitions.append(result)
             try:
+                if not is_allowed:
+                    raise DELETE_TOPIC.denial()
                 partition = _delete(topic.name, item.partition_index, item.offset, broker)
             except KafkaError as error:
                 result.error_code = error.code

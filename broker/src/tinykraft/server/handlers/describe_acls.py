@@ -1,12 +1,44 @@
-"""DescribeAcls (API key 29), versions 1-3: refused, as by Kafka without an authorizer."""
+"""DescribeAcls (API key 29), versions 1-3: the ACLs that match a filter, by resource."""
 
+from tinykraft_wire.protocol.acls import problem
 from tinykraft_wire.protocol.errors import ErrorCode
-from tinykraft_wire.protocol.messages.describe_acls import DescribeAclsRequest, DescribeAclsResponse
+from tinykraft_wire.protocol.messages.describe_acls import (
+    AclDescription,
+    DescribeAclsRequest,
+    DescribeAclsResource,
+    DescribeAclsResponse,
+)
 
+from tinykraft.clock.slices import Steps
+from tinykraft.controller.acls import filter_of
 from tinykraft.server.missing import ACLS
-from tinykraft.server.services import BrokerServices, RequestContext
+from tinykraft.server.services import BrokerServices, Reply, RequestContext
+
+ACLS_PER_STEP = 500
 
 
-def handle(request: DescribeAclsRequest, context: RequestContext, broker: BrokerServices) -> DescribeAclsResponse:
-    broker.missing.note(context, ACLS)
-    return DescribeAclsResponse(error_code=ErrorCode.SECURITY_DISABLED, error_message=ACLS)
+def handle(request: DescribeAclsRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
+    if not broker.authorizer.is_enabled:
+        broker.missing.note(context, ACLS)
+        return DescribeAclsResponse(error_code=ErrorCode.SECURITY_DISABLED, error_message=ACLS)
+    return _describe(request, broker)
+
+
+def _describe(request: DescribeAclsRequest, broker: BrokerServices) -> Steps[Reply]:
+    wanted = filter_of(request)
+    if wrong := problem(wanted):
+        return DescribeAclsResponse(error_code=ErrorCode.INVALID_REQUEST, error_message=wrong)
+    resources: dict[tuple[int, str, int], DescribeAclsResource] = {}
+    for number, acl in enumerate(broker.metadata.image.acls.values(), 1):
+        if number % ACLS_PER_STEP == 0:
+            yield
+        if not wanted.matches(acl):
+            continue
+        kind, name, pattern_type, principal, host, operation, permission_type = acl
+        if (kind, name, pattern_type) not in resources:
+            resources[kind, name, pattern_type] = DescribeAclsResource(
+                resource_type=kind, resource_name=name, pattern_type=pattern_type
+            )
+        entry = AclDescription(principal=principal, host=host, operation=operation, permission_type=permission_type)
+        resources[kind, name, pattern_type].acls.append(entry)
+    return DescribeAclsResponse(resources=list(resources.values()))

@@ -1,12 +1,66 @@
-"""DescribeClientQuotas (API key 48), versions 0-1: refused, because there are no quotas."""
+"""DescribeClientQuotas (API key 48), versions 0-1: the quotas of the entities that match. Source: ``ClientQuotasImage``."""
 
-from tinykraft_wire.protocol.errors import ErrorCode
-from tinykraft_wire.protocol.messages.describe_client_quotas import DescribeClientQuotasRequest, DescribeClientQuotasResponse
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.describe_client_quotas import (
+    ComponentData,
+    DescribeClientQuotasRequest,
+    DescribeClientQuotasResponse,
+    EntityData,
+    EntryData,
+    ValueData,
+)
 
-from tinykraft.server.missing import QUOTAS
-from tinykraft.server.services import BrokerServices, RequestContext
+from tinykraft.clock.slices import Steps
+from tinykraft.metadata.quotas import CLIENT_ID, IP, USER, Entity
+from tinykraft.server.services import BrokerServices, Reply, RequestContext
+
+# A component matches one name, the default, or all of its type.
+EXACT, DEFAULT, SPECIFIED = 0, 1, 2
+ENTITIES_PER_STEP = 200
 
 
-def handle(request: DescribeClientQuotasRequest, context: RequestContext, broker: BrokerServices) -> DescribeClientQuotasResponse:
-    broker.missing.note(context, QUOTAS)
-    return DescribeClientQuotasResponse(error_code=ErrorCode.UNSUPPORTED_VERSION, error_message=QUOTAS, entries=None)
+def handle(request: DescribeClientQuotasRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
+    try:
+        _check(request.components)
+    except KafkaError as error:
+        return refuse(request, context.api_version, error)
+    entries = []
+    for number, (entity, limits) in enumerate(broker.metadata.image.quotas.items(), 1):
+        if number % ENTITIES_PER_STEP == 0:
+            yield
+        if _matches(entity, request):
+            parts = [EntityData(entity_type=kind, entity_name=name) for kind, name in entity]
+            entries.append(EntryData(entity=parts, values=[ValueData(key=key, value=value) for key, value in limits.items()]))
+    return DescribeClientQuotasResponse(entries=entries)
+
+
+def refuse(request: DescribeClientQuotasRequest, version: int, error: KafkaError) -> DescribeClientQuotasResponse:
+    return DescribeClientQuotasResponse(error_code=error.code, error_message=error.message, entries=None)
+
+
+def _check(components: list[ComponentData]) -> None:
+    kinds = [one.entity_type for one in components]
+    for one in components:
+        if one.entity_type not in (USER, CLIENT_ID, IP):
+            code = ErrorCode.UNSUPPORTED_VERSION if one.entity_type else ErrorCode.INVALID_REQUEST
+            raise KafkaError(code, f"Unsupported entity type {one.entity_type[:100]}; it takes {USER}, {CLIENT_ID}, {IP}")
+        if kinds.count(one.entity_type) > 1:
+            raise KafkaError(
+                ErrorCode.INVALID_REQUEST, f"Entity type {one.entity_type} cannot appear more than once in the filter."
+            )
+        if one.match_type not in (EXACT, DEFAULT, SPECIFIED):
+            raise KafkaError(ErrorCode.INVALID_REQUEST, f"Unknown match type {one.match_type}")
+        if (one.match_type == EXACT) == (one.match is None):
+            raise KafkaError(ErrorCode.INVALID_REQUEST, "An exact match needs a match string, and no other match takes one.")
+    if IP in kinds and len(kinds) > 1:
+        raise KafkaError(ErrorCode.INVALID_REQUEST, "An IP filter component cannot be combined with a user or a client id.")
+
+
+def _matches(entity: Entity, request: DescribeClientQuotasRequest) -> bool:
+    names = dict(entity)
+    if request.strict and len(names) != len(request.components):
+        return False
+    return all(
+        one.entity_type in names and (one.match_type == SPECIFIED or names[one.entity_type] == one.match)
+        for one in request.components
+    )

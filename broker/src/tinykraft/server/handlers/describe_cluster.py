@@ -11,7 +11,8 @@ from tinykraft_wire.protocol.messages.describe_cluster import (
     DescribeClusterResponse,
 )
 
-from tinykraft.server.authorized_operations import CLUSTER_OPERATIONS
+from tinykraft.authorizer.port import ALTER_CLUSTER
+from tinykraft.server.authorized_operations import cluster_operations
 from tinykraft.server.services import BrokerServices, RequestContext
 
 BROKERS, CONTROLLERS = 1, 2
@@ -22,6 +23,9 @@ ENDPOINT_TYPES_SINCE = 1
 
 def handle(request: DescribeClusterRequest, context: RequestContext, broker: BrokerServices) -> DescribeClusterResponse:
     kind = CONTROLLERS if context.listener_name in broker.config.controller_listener_names else BROKERS
+    if kind == CONTROLLERS and not broker.authorizer.allows(context, ALTER_CLUSTER):
+        error = ALTER_CLUSTER.denial()
+        return DescribeClusterResponse(error_code=error.code, error_message=error.message)
     if request.endpoint_type != kind:
         return _mismatch(request.endpoint_type, kind, context)
     if kind == BROKERS:
@@ -34,7 +38,7 @@ def handle(request: DescribeClusterRequest, context: RequestContext, broker: Bro
         controller = leader_id if any(one.broker_id == leader_id for one in found) else -1
     response = DescribeClusterResponse(cluster_id=broker.cluster_id, controller_id=controller, brokers=found, endpoint_type=kind)
     if request.include_cluster_authorized_operations:
-        response.cluster_authorized_operations = CLUSTER_OPERATIONS
+        response.cluster_authorized_operations = cluster_operations(broker.authorizer, context)
     return response
 
 

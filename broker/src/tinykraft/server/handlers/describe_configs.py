@@ -3,6 +3,7 @@
 Source: ``ConfigHelper``. Not done: loggers, client metrics, groups as resources; they are refused by type.
 """
 
+from tinykraft_wire.protocol.acls import AclOperation
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.describe_configs import (
     DescribeConfigsRequest,
@@ -24,24 +25,25 @@ RESOURCES_AT_ONCE, RESOURCES_PER_STEP = 50, 5
 
 
 def handle(request: DescribeConfigsRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
-    steps = _describe_all(request, broker)
+    steps = _describe_all(request, context, broker)
     return finish(steps) if len(request.resources) <= RESOURCES_AT_ONCE else steps
 
 
-def _describe_all(request: DescribeConfigsRequest, broker: BrokerServices) -> Steps[Reply]:
+def _describe_all(request: DescribeConfigsRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
     response = DescribeConfigsResponse()
     for number, resource in enumerate(request.resources, 1):
-        response.results.append(_describe(resource, request, broker))
+        response.results.append(_describe(resource, request, context, broker))
         if number % RESOURCES_PER_STEP == 0:
             yield
     return response
 
 
 def _describe(
-    resource: DescribeConfigsResource, request: DescribeConfigsRequest, broker: BrokerServices
+    resource: DescribeConfigsResource, request: DescribeConfigsRequest, context: RequestContext, broker: BrokerServices
 ) -> DescribeConfigsResult:
     result = DescribeConfigsResult(resource_type=resource.resource_type, resource_name=resource.resource_name, error_message=None)
     try:
+        broker.authorizer.check_configs(context, AclOperation.DESCRIBE_CONFIGS, resource.resource_type, resource.resource_name)
         entries = _entries(resource.resource_type, resource.resource_name, broker)
     except KafkaError as error:
         result.error_code, result.error_message = error.code, error.message

@@ -4,6 +4,8 @@ A partition that is named twice is described once, so the response is bounded by
 Source: ``ReplicaManager.activeProducerState``.
 """
 
+from collections.abc import Iterable
+
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.describe_producers import (
     ActiveProducer,
@@ -13,6 +15,7 @@ from tinykraft_wire.protocol.messages.describe_producers import (
     TopicResponse,
 )
 
+from tinykraft.authorizer.port import READ_TOPIC
 from tinykraft.metadata import topic_names
 from tinykraft.server.services import BrokerServices, RequestContext
 
@@ -21,16 +24,20 @@ def handle(request: DescribeProducersRequest, context: RequestContext, broker: B
     asked: dict[str, dict[int, None]] = {}
     for topic in request.topics:
         asked.setdefault(topic.name, {}).update(dict.fromkeys(topic.partition_indexes))
-    topics = [
-        TopicResponse(name=name, partitions=[_partition(name, index, broker) for index in indexes])
-        for name, indexes in asked.items()
-    ]
-    return DescribeProducersResponse(topics=topics)
+    return DescribeProducersResponse(topics=[_topic(name, indexes, context, broker) for name, indexes in asked.items()])
+
+
+def _topic(name: str, indexes: Iterable[int], context: RequestContext, broker: BrokerServices) -> TopicResponse:
+    if topic_names.problem(name) is not None:
+        code = ErrorCode.INVALID_TOPIC_EXCEPTION
+    elif not broker.authorizer.allows(context, READ_TOPIC, name):
+        code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+    else:
+        return TopicResponse(name=name, partitions=[_partition(name, index, broker) for index in indexes])
+    return TopicResponse(name=name, partitions=[PartitionResponse(partition_index=index, error_code=code) for index in indexes])
 
 
 def _partition(topic: str, index: int, broker: BrokerServices) -> PartitionResponse:
-    if topic_names.problem(topic) is not None:
-        return PartitionResponse(partition_index=index, error_code=ErrorCode.INVALID_TOPIC_EXCEPTION)
     try:
         partition = broker.replicas.find(topic, index)
     except KafkaError as error:

@@ -1,5 +1,8 @@
 """DescribeTopicPartitions (API key 75), version 0: partitions page by page. Source: ``DescribeTopicPartitionsRequestHandler``."""
 
+from collections.abc import Iterable
+
+from tinykraft_wire.protocol.acls import ResourceType
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.describe_topic_partitions import (
     Cursor,
@@ -9,9 +12,9 @@ from tinykraft_wire.protocol.messages.describe_topic_partitions import (
     DescribeTopicPartitionsResponseTopic,
 )
 
+from tinykraft.authorizer.port import DESCRIBE_TOPIC
 from tinykraft.metadata import topic_names
 from tinykraft.metadata.image import PartitionImage, TopicImage
-from tinykraft.server.authorized_operations import TOPIC_OPERATIONS
 from tinykraft.server.services import BrokerServices, RequestContext
 
 
@@ -23,6 +26,25 @@ def handle(
     except KafkaError as error:
         refused = [DescribeTopicPartitionsResponseTopic(error_code=error.code, name=topic.name) for topic in request.topics]
         return DescribeTopicPartitionsResponse(topics=refused)
+    denied: list[str] = []
+    if request.topics:
+        names, denied = broker.authorizer.divide(context, DESCRIBE_TOPIC, names)
+    allowed = (name for name in names if broker.authorizer.allows(context, DESCRIBE_TOPIC, name, quiet=True))
+    response = _page(allowed, cursor, request, context, broker)
+    for topic in response.topics:
+        topic.topic_authorized_operations = broker.authorizer.operations(context, ResourceType.TOPIC, topic.name or "")
+    code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+    response.topics += [DescribeTopicPartitionsResponseTopic(error_code=code, name=name) for name in denied]
+    return response
+
+
+def _page(
+    names: Iterable[str],
+    cursor: Cursor | None,
+    request: DescribeTopicPartitionsRequest,
+    context: RequestContext,
+    broker: BrokerServices,
+) -> DescribeTopicPartitionsResponse:
     left = max(min(broker.config.max_request_partition_size_limit, request.response_partition_limit), 1)
     found: list[DescribeTopicPartitionsResponseTopic] = []
     for name in names:
@@ -59,9 +81,7 @@ def _missing(name: str) -> DescribeTopicPartitionsResponseTopic:
     bad = topic_names.problem(name) is not None
     code = ErrorCode.INVALID_TOPIC_EXCEPTION if bad else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     internal = name in topic_names.INTERNAL
-    return DescribeTopicPartitionsResponseTopic(
-        error_code=code, name=name, is_internal=internal, topic_authorized_operations=TOPIC_OPERATIONS
-    )
+    return DescribeTopicPartitionsResponseTopic(error_code=code, name=name, is_internal=internal)
 
 
 def _topic(
@@ -71,7 +91,6 @@ def _topic(
         name=topic.name,
         topic_id=topic.topic_id,
         is_internal=topic.name in topic_names.INTERNAL,
-        topic_authorized_operations=TOPIC_OPERATIONS,
         partitions=[_partition(index, topic.partitions[index], context, broker) for index in indexes],
     )
 

@@ -8,6 +8,7 @@ from tinykraft_wire.protocol.messages.describe_transactions import (
     TransactionState,
 )
 
+from tinykraft.authorizer.port import DESCRIBE_TOPIC, DESCRIBE_TRANSACTION
 from tinykraft.clock.slices import Steps
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 from tinykraft.server.transactional import when_all_committed
@@ -25,11 +26,16 @@ def handle(request: DescribeTransactionsRequest, context: RequestContext, broker
     found: list[tuple[TransactionShard | None, TransactionState]] = []
     for transactional_id in ids:
         try:
+            broker.authorizer.check(context, DESCRIBE_TRANSACTION, transactional_id)
             shard = broker.transactions.find(transactional_id)
         except KafkaError as error:
             found.append((None, TransactionState(error_code=error.code, transactional_id=transactional_id)))
         else:
-            found.append((shard, _describe(shard, transactional_id)))
+            state = _describe(shard, transactional_id)
+            state.topics = [
+                one for one in state.topics if broker.authorizer.allows(context, DESCRIBE_TOPIC, one.topic, quiet=True)
+            ]
+            found.append((shard, state))
         if len(found) % IDS_PER_STEP == 0:
             yield
 

@@ -3,7 +3,7 @@
 from collections import Counter
 
 from tinykraft_wire.client.scram import SCRAMS_BY_CODE
-from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.describe_user_scram_credentials import (
     CredentialInfo,
     DescribeUserScramCredentialsRequest,
@@ -41,3 +41,8 @@ def _described(name: str, times: int, image: MetadataImage) -> DescribeUserScram
         infos = [CredentialInfo(mechanism=one.mechanism, iterations=one.iterations) for one in found]
         return DescribeUserScramCredentialsResult(user=name, credential_infos=infos)
     return DescribeUserScramCredentialsResult(user=name, error_code=code, error_message=f"{text}: {name[:1000]}")
+
+
+def refuse(request: DescribeUserScramCredentialsRequest, version: int, error: KafkaError) -> DescribeUserScramCredentialsResponse:
+    results = [DescribeUserScramCredentialsResult(error_code=error.code, error_message=error.message)] * len(request.users or ())
+    return DescribeUserScramCredentialsResponse(error_code=error.code, error_message=error.message, results=results)

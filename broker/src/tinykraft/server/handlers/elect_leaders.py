@@ -1,10 +1,17 @@
 """ElectLeaders (API key 43), versions 0-2: handed to the controller."""
 
-from tinykraft_wire.protocol.messages.elect_leaders import ElectLeadersRequest
+from tinykraft_wire.protocol.errors import KafkaError
+from tinykraft_wire.protocol.messages.elect_leaders import ElectLeadersRequest, ElectLeadersResponse
 
+from tinykraft.controller.leaders import refuse_elections
+from tinykraft.server.in_parts import forward
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
 
 def handle(request: ElectLeadersRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
-    broker.controller.submit(request, context.api_version, context.respond)
+    forward(request, context, broker)
     return DEFERRED
+
+
+def refuse(request: ElectLeadersRequest, version: int, error: KafkaError) -> ElectLeadersResponse:
+    return refuse_elections(request, error)

@@ -1,42 +1,41 @@
 """Envelope (API key 58), version 0: a broker forwards a client's request to the active controller (KIP-590).
 
 A controller that is not active reports that in the envelope, and the broker looks for the active one. Inside the envelope, the
-error would reach the client.
+error would reach the client. The broker needs CLUSTER_ACTION; what the request needs is asked of the client that the envelope
+names.
 """
 
-from dataclasses import replace
+import ipaddress
 
 from tinykraft_wire.protocol import codec
 from tinykraft_wire.protocol.api_keys import ApiKey
 from tinykraft_wire.protocol.codec import MalformedMessage
-from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.headers import decode_request_header, encode_response_header, peek_api
 from tinykraft_wire.protocol.message import Response
-from tinykraft_wire.protocol.messages.envelope import EnvelopeRequest, EnvelopeResponse
+from tinykraft_wire.protocol.messages.envelope import DefaultPrincipalData, EnvelopeRequest, EnvelopeResponse
 
 from tinykraft.controller.manager import is_undecided
-from tinykraft.server.api_table import BY_KEY, CONTROLLER
+from tinykraft.principal import ANONYMOUS, Principal
+from tinykraft.server.api_table import BY_KEY, CONTROLLER, Api
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
 # Requests that Apache Kafka's brokers forward although they change nothing.
 READS = frozenset({ApiKey.DESCRIBE_QUORUM, ApiKey.LIST_PARTITION_REASSIGNMENTS})
+PRINCIPAL_VERSION = b"\0\0"
 
 
 def handle(request: EnvelopeRequest, context: RequestContext, broker: BrokerServices) -> EnvelopeResponse | Deferred:
     if not broker.local_controller.active:
         return EnvelopeResponse(error_code=ErrorCode.NOT_CONTROLLER)
     try:
+        principal, host = _sender(request) if broker.authorizer.is_enabled else (ANONYMOUS, context.client_host)
         key, version, correlation_id = peek_api(request.request_data)
-    except MalformedMessage:
-        return EnvelopeResponse(error_code=ErrorCode.INVALID_REQUEST)
-    api = BY_KEY.get(key)
-    if api is None or CONTROLLER not in api.listeners or not (key in READS or broker.local_controller.decides(api.request)):
-        return EnvelopeResponse(error_code=ErrorCode.INVALID_REQUEST)
-    if not api.first <= version <= api.last:
-        return EnvelopeResponse(error_code=ErrorCode.UNSUPPORTED_VERSION)
-    try:
-        _, position = decode_request_header(request.request_data, api.flexible_from)
+        api = _forwarded(key, version, broker)
+        header, position = decode_request_header(request.request_data, api.flexible_from)
         inner = codec.decode(api.request, version, request.request_data, position)
+    except KafkaError as error:
+        return EnvelopeResponse(error_code=error.code)
     except MalformedMessage:
         return EnvelopeResponse(error_code=ErrorCode.INVALID_REQUEST)
     flexible = api.flexible_from is not None and version >= api.flexible_from
@@ -49,10 +48,35 @@ def handle(request: EnvelopeRequest, context: RequestContext, broker: BrokerServ
         body = b"".join(bytes(part) for part in codec.encode(response, version))
         context.respond(EnvelopeResponse(response_data=head + body))
 
-    if key in READS:
-        reply = api.handler(inner, replace(context, api_version=version, respond=respond), broker)
-        if isinstance(reply, Response):
-            respond(reply)
-    else:
-        broker.local_controller.submit(inner, version, respond)
+    client = RequestContext(version, header.client_id, host, context.listener_name, respond, principal=principal)
+    reply = api.handler(inner, client, broker) if key in READS else api.denial(inner, client, broker)
+    if isinstance(reply, Response):
+        respond(reply)
+    elif key not in READS:
+        broker.local_controller.submit(inner, version, respond, client)
     return DEFERRED
+
+
+def _forwarded(key: int, version: int, broker: BrokerServices) -> Api:
+    """KafkaError when no envelope may hold such a request."""
+    api = BY_KEY.get(key)
+    if api is None or CONTROLLER not in api.listeners or not (key in READS or broker.local_controller.decides(api.request)):
+        raise KafkaError(ErrorCode.INVALID_REQUEST)
+    if not api.first <= version <= api.last:
+        raise KafkaError(ErrorCode.UNSUPPORTED_VERSION)
+    return api
+
+
+def _sender(request: EnvelopeRequest) -> tuple[Principal, str]:
+    """The client's principal and host. KafkaError."""
+    written = bytes(request.request_principal or b"")
+    try:
+        if not written.startswith(PRINCIPAL_VERSION):
+            raise MalformedMessage("no principal, or one of a later version")
+        data = codec.decode(DefaultPrincipalData, 0, written, len(PRINCIPAL_VERSION))
+    except MalformedMessage:
+        raise KafkaError(ErrorCode.PRINCIPAL_DESERIALIZATION_FAILURE) from None
+    try:
+        return Principal(data.name, data.type), str(ipaddress.ip_address(bytes(request.client_host_address)))
+    except ValueError:
+        raise KafkaError(ErrorCode.INVALID_REQUEST) from None

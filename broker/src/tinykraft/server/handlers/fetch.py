@@ -5,12 +5,15 @@ has passed. The response has at least one whole batch if any exists (KIP-74). Mi
 but do not end the wait while others exist, as in Kafka. The batches stay in their files until the connection sends them.
 The differences between consumers and followers are in `server.fetch_readers`.
 With read_committed the batches come with the aborted transactions among them, and the client drops their records.
+Permissions are checked at every read, so one that is taken away ends a session's and a wait's records too. A consumer over its
+quota gets an empty response, and waits (`client_quotas`).
 Not done: preferred replicas.
 """
 
 import uuid
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from operator import attrgetter
+from typing import TYPE_CHECKING
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.fetch import (
@@ -24,19 +27,24 @@ from tinykraft_wire.protocol.messages.fetch import (
     PartitionData,
 )
 
+from tinykraft.authorizer.port import CLUSTER_ACTION, READ_TOPIC
 from tinykraft.clock.port import Timer
+from tinykraft.metadata.quotas import CONSUMER_BYTE_RATE
 from tinykraft.replication.follower_session import PartitionKey
 from tinykraft.replication.partition import DivergingEpoch
 from tinykraft.server.fetch_readers import ConsumerReader, FollowerReader, Found, Reader
 from tinykraft.server.fetch_sessions import NO_SESSION, UNTOLD, FetchContext, Wanted
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
+if TYPE_CHECKING:
+    from tinykraft.server.client_quotas import Quota
+
 MAX_WAIT_MS = 5 * 60_000
 # The length of a response has 31 bits, and the last batch may exceed the requested size.
 RESPONSE_BYTES_MAX = 1 << 30
 READ_COMMITTED = 1
 TOPIC_IDS_SINCE, LEADERS_SINCE = 13, 16
-MISSING = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+MISSING = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 WRONG_LEADER = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 # Partitions with records that one turn of the loop reads. A consumer's fetch goes on in the next turn. A follower gets no more
 # in one response, because it appends them all at once; a new log start offset costs it as much as records do.
@@ -48,6 +56,8 @@ _SIZE = attrgetter("size")
 def handle(request: FetchRequest, context: RequestContext, broker: BrokerServices) -> FetchResponse | Deferred:
     if context.listener_name in broker.config.controller_listener_names:
         # A controller serves only the metadata log.
+        if not broker.authorizer.allows(context, CLUSTER_ACTION):
+            return _refusal(request, context, ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
         broker.quorum.handle_fetch(request, context)
         return DEFERRED
     by_id = context.api_version >= TOPIC_IDS_SINCE
@@ -57,6 +67,8 @@ def handle(request: FetchRequest, context: RequestContext, broker: BrokerService
         asked = broker.fetch_sessions.take(request, broker.clock.monotonic_ms(), by_id=by_id)
     except KafkaError as error:
         return FetchResponse(error_code=error.code)
+    if replica_id >= 0 and broker.authorizer.is_enabled and not broker.authorizer.allows(context, CLUSTER_ACTION):
+        return _no_follower(asked)
     reader: Reader = (
         FollowerReader(asked, broker.replicas, replica_id, request, by_id=by_id)
         if replica_id >= 0
@@ -64,6 +76,31 @@ def handle(request: FetchRequest, context: RequestContext, broker: BrokerService
     )
     PendingFetch(request, context, broker, asked, reader).look()
     return DEFERRED
+
+
+def _refusal(request: FetchRequest, context: RequestContext, code: ErrorCode) -> FetchResponse:
+    """An error of the whole request. Versions before topic ids repeat it for each partition."""
+    named = request.topics if context.api_version < TOPIC_IDS_SINCE else []
+    keys = [(topic.topic_id, topic.topic, one.partition) for topic in named for one in topic.partitions]
+    return FetchResponse(error_code=code, session_id=request.session_id, responses=_refused(keys, code))
+
+
+def _no_follower(asked: FetchContext) -> FetchResponse:
+    """To one who claims to be a follower and may not. If it may again later, its session begins from nothing."""
+    session_id = NO_SESSION
+    if asked.session is not None:
+        session_id, asked.session.follower = asked.session.session_id, None
+    for wanted in asked.partitions.values():
+        wanted.told = UNTOLD
+    return FetchResponse(session_id=session_id, responses=_refused(asked.partitions, ErrorCode.TOPIC_AUTHORIZATION_FAILED))
+
+
+def _refused(keys: Iterable[PartitionKey], code: ErrorCode) -> list[FetchableTopicResponse]:
+    topics: dict[tuple[uuid.UUID, str], list[PartitionData]] = {}
+    for topic_id, name, index in keys:
+        data = PartitionData(partition_index=index, error_code=code, high_watermark=-1, records=b"")
+        topics.setdefault((topic_id, name), []).append(data)
+    return [FetchableTopicResponse(topic=name, topic_id=topic_id, partitions=found) for (topic_id, name), found in topics.items()]
 
 
 class PendingFetch:
@@ -78,7 +115,11 @@ class PendingFetch:
         self._asked = asked
         self._reader = reader
         bound = RESPONSE_BYTES_MAX if reader.is_follower else min(broker.config.fetch_max_bytes, RESPONSE_BYTES_MAX)
-        self._max_bytes = min(request.max_bytes, bound)
+        limits = broker.metadata.image.quotas
+        self._quota = broker.quotas.find(limits, CONSUMER_BYTE_RATE, context) if limits and not reader.is_follower else None
+        self._max_bytes = min(request.max_bytes, bound if self._quota is None else min(bound, self._quota.burst_bytes))
+        # By topic, whether the client may read it; None when it may read all.
+        self._may_read: dict[str, bool] | None = {} if broker.authorizer.is_enabled and not reader.is_follower else None
         self._min_bytes = min(request.min_bytes, self._max_bytes)
         self._by_id = context.api_version >= TOPIC_IDS_SINCE
         self._arrived_ms = broker.clock.monotonic_ms()
@@ -169,6 +210,9 @@ class PendingFetch:
 
         Once a follower's response is full, only those are looked at that its request names: their offsets acknowledge records.
         """
+        if self._may_read:
+            # A denial stands, so that it counts once.
+            self._may_read = {topic: False for topic, is_allowed in self._may_read.items() if not is_allowed}
         size = sum(map(_SIZE, before))
         found, filled, is_full = [], 0, False
         for key, wanted in due[len(before) :]:
@@ -193,6 +237,8 @@ class PendingFetch:
         try:
             if topic is None:
                 raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
+            if self._may_read is not None and not self._may_read.get(topic):
+                self._check(topic, self._may_read)
             partition = found.partition = self._broker.replicas.find(topic, key[2])
             batches = self._reader.read(partition, wanted, max_bytes, at_least_one=at_least_one)
             if batches is not None and self._reader.read_committed:
@@ -210,6 +256,12 @@ class PendingFetch:
         found.high_watermark, found.log_start_offset = partition.high_watermark, partition.log.log_start_offset
         return found
 
+    def _check(self, topic: str, may_read: dict[str, bool]) -> None:
+        if topic not in may_read:
+            may_read[topic] = self._broker.authorizer.allows(self._context, READ_TOPIC, topic)
+        if not may_read[topic]:
+            raise READ_TOPIC.denial()
+
     def _topic_of(self, key: PartitionKey) -> str | None:
         topic_id, name, _ = key
         return self._broker.replicas.name_of(topic_id) if self._by_id else name
@@ -219,6 +271,9 @@ class PendingFetch:
     def _answer(self, found: Sequence[Found], size: int) -> None:
         """All partitions in a full fetch; in an incremental one only those with news."""
         self._end()
+        if self._quota is not None and not self._charge(self._quota, size):
+            self._answer_nothing()
+            return
         self._broker.replicas.figures.served(size, to_follower=self._reader.is_follower)
         topics: dict[tuple[uuid.UUID, str], FetchableTopicResponse] = {}
         leaders: set[int] = set()
@@ -240,7 +295,32 @@ class PendingFetch:
                 session.serve_last(one.key)
         session_id = session.session_id if session is not None else NO_SESSION
         endpoints = self._endpoints(leaders) if leaders else []
-        self._context.respond(FetchResponse(session_id=session_id, responses=list(topics.values()), node_endpoints=endpoints))
+        self._context.respond(
+            FetchResponse(
+                throttle_time_ms=self._context.throttle_ms,
+                session_id=session_id,
+                responses=list(topics.values()),
+                node_endpoints=endpoints,
+            )
+        )
+
+    def _charge(self, quota: "Quota", size: int) -> bool:
+        """Whether the records may be sent. A batch that no wait would make fit is sent when the quota is unused."""
+        throttle_ms = quota.throttle_ms(size)
+        self._broker.throttle(self._context, CONSUMER_BYTE_RATE, throttle_ms)
+        if throttle_ms and not quota.is_unused:
+            return False
+        quota.record(size)
+        return True
+
+    def _answer_nothing(self) -> None:
+        """A session goes on as if nothing had been read. None begins, since the client would miss its first, full response."""
+        session = self._asked.session
+        if session is not None and not self._asked.is_incremental:
+            self._broker.fetch_sessions.close(session.session_id)
+            session = None
+        session_id = session.session_id if session is not None else NO_SESSION
+        self._context.respond(FetchResponse(throttle_time_ms=self._context.throttle_ms, session_id=session_id))
 
     def _partition_data(self, one: Found) -> PartitionData:
         data = PartitionData(

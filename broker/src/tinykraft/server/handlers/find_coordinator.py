@@ -7,12 +7,13 @@ and clients retry. Not done: share coordinators, which are refused with INVALID_
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.find_coordinator import Coordinator, FindCoordinatorRequest, FindCoordinatorResponse
 
+from tinykraft.authorizer.port import CLUSTER_ACTION, DESCRIBE_GROUP, DESCRIBE_TRANSACTION
 from tinykraft.metadata.features import why_no_transactions
 from tinykraft.server.missing import SHARE_GROUPS
 from tinykraft.server.services import BrokerServices, RequestContext
 
 GROUP_KEY, TRANSACTION_KEY, SHARE_KEY = 0, 1, 2
-BATCHED_SINCE = 4
+BATCHED_SINCE, SHARE_KEY_SINCE = 4, 6
 NOBODY = -1
 
 
@@ -41,11 +42,15 @@ def _find(key: str, key_type: int, context: RequestContext, broker: BrokerServic
 
 def _leader_of(key: str, key_type: int, context: RequestContext, broker: BrokerServices) -> int:
     if key_type == GROUP_KEY:
+        broker.authorizer.check(context, DESCRIBE_GROUP, key)
         return broker.groups.leader_of(key)
+    if key_type == SHARE_KEY and context.api_version >= SHARE_KEY_SINCE:
+        broker.authorizer.check(context, CLUSTER_ACTION)
     if key_type != TRANSACTION_KEY:
         why = f"key type {key_type} is not supported, only groups (0) and transactional ids (1) have coordinators"
         broker.missing.note(context, SHARE_GROUPS if key_type == SHARE_KEY else why)
         raise KafkaError(ErrorCode.INVALID_REQUEST, why)
+    broker.authorizer.check(context, DESCRIBE_TRANSACTION, key)
     if reason := why_no_transactions(broker.metadata.image):
         broker.missing.note(context, reason)
         # The only refusal on which every client stops, and shows the reason.

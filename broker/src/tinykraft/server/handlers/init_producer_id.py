@@ -8,6 +8,7 @@ from functools import partial
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 
+from tinykraft.authorizer.port import IDEMPOTENT_WRITE, WRITE_TOPIC, WRITE_TRANSACTION
 from tinykraft.metadata.features import why_no_transactions
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 from tinykraft.server.transactional import known_error, submit
@@ -27,7 +28,7 @@ def handle(request: InitProducerIdRequest, context: RequestContext, broker: Brok
     def allocated(error: ErrorCode, producer_id: int) -> None:
         respond(Answer(error, Producer(producer_id, 0) if error is ErrorCode.NONE else NO_PRODUCER))
 
-    if refusal := _refusal(request, context, broker):
+    if refusal := _denial(request, context, broker) or _refusal(request, context, broker):
         respond(Answer(refusal))
     elif request.transactional_id is None:
         broker.producer_ids.next_id(allocated)
@@ -36,6 +37,16 @@ def handle(request: InitProducerIdRequest, context: RequestContext, broker: Brok
         decide = partial(decisions.init_producer_id, timeout_ms=request.transaction_timeout_ms, expected=expected)
         submit(broker, request.transactional_id, decide, respond)
     return DEFERRED
+
+
+def _denial(request: InitProducerIdRequest, context: RequestContext, broker: BrokerServices) -> ErrorCode:
+    """Whoever may write to any topic may do so idempotently (KIP-679)."""
+    authorizer = broker.authorizer
+    if request.transactional_id is not None:
+        is_allowed = authorizer.allows(context, WRITE_TRANSACTION, request.transactional_id)
+        return ErrorCode.NONE if is_allowed else ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+    is_allowed = authorizer.allows_some(context, WRITE_TOPIC) or authorizer.allows(context, IDEMPOTENT_WRITE)
+    return ErrorCode.NONE if is_allowed else ErrorCode.CLUSTER_AUTHORIZATION_FAILED
 
 
 def _refusal(request: InitProducerIdRequest, context: RequestContext, broker: BrokerServices) -> ErrorCode:

@@ -1,5 +1,6 @@
 """JoinGroup (API key 11), versions 0-9: join or rejoin a group; handed to the group coordinator."""
 
+from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft_wire.protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
 
 from tinykraft.group.membership import Client
@@ -18,3 +19,7 @@ def handle(request: JoinGroupRequest, context: RequestContext, broker: BrokerSer
     # Kafka shows hosts as Java prints them, with a slash.
     broker.groups.join_group(request, context.api_version, Client(context.client_id or "", f"/{context.client_host}"), respond)
     return DEFERRED
+
+
+def refuse(request: JoinGroupRequest, version: int, error: KafkaError) -> JoinGroupResponse:
+    return JoinGroupResponse(error_code=error.code, protocol_name=None if version >= NULL_PROTOCOL_SINCE else "")

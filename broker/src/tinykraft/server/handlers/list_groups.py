@@ -2,8 +2,12 @@
 
 from tinykraft_wire.protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 
+from tinykraft.authorizer.port import DESCRIBE_CLUSTER, DESCRIBE_GROUP
 from tinykraft.server.services import BrokerServices, RequestContext
 
 
 def handle(request: ListGroupsRequest, context: RequestContext, broker: BrokerServices) -> ListGroupsResponse:
-    return broker.groups.list_groups(request)
+    response, allows = broker.groups.list_groups(request), broker.authorizer.allows
+    if not allows(context, DESCRIBE_CLUSTER, quiet=True):
+        response.groups = [group for group in response.groups if allows(context, DESCRIBE_GROUP, group.group_id, quiet=True)]
+    return response

@@ -19,6 +19,7 @@ from tinykraft_wire.protocol.messages.list_offsets import (
     ListOffsetsTopicResponse,
 )
 
+from tinykraft.authorizer.port import DESCRIBE_TOPIC
 from tinykraft.log.reader import Search, TimestampOffset
 from tinykraft.replication.partition import Partition
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
@@ -39,10 +40,13 @@ def handle(request: ListOffsetsRequest, context: RequestContext, broker: BrokerS
     searches: deque[Lookup] = deque()
     read_committed = request.isolation_level == READ_COMMITTED and request.replica_id == CONSUMER
     for topic, answers in zip(request.topics, response.topics, strict=True):
+        is_allowed = broker.authorizer.allows(context, DESCRIBE_TOPIC, topic.name)
         for item in topic.partitions:
             lookup = Lookup(topic.name, item, context.api_version, broker, read_committed=read_committed)
             answers.partitions.append(lookup.answer)
-            if named[topic.name, item.partition_index] > 1:
+            if not is_allowed:
+                lookup.answer.error_code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+            elif named[topic.name, item.partition_index] > 1:
                 lookup.answer.error_code = ErrorCode.INVALID_REQUEST
             elif item.timestamp < 0 and SPECIAL_SINCE.get(item.timestamp, NEVER) > context.api_version:
                 lookup.answer.error_code = ErrorCode.UNSUPPORTED_VERSION

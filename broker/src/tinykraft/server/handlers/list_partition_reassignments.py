@@ -4,6 +4,7 @@ Only Apache Kafka's controllers reassign partitions, but clients may ask a broke
 are left out.
 """
 
+from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft_wire.protocol.messages.list_partition_reassignments import (
     ListPartitionReassignmentsRequest,
     ListPartitionReassignmentsResponse,
@@ -42,3 +43,13 @@ def _of(topic: TopicImage, indexes: list[int]) -> list[OngoingPartitionReassignm
         for index, partition in known.items()
         if partition.adding or partition.removing
     ]
+
+
+def refuse(request: ListPartitionReassignmentsRequest, version: int, error: KafkaError) -> ListPartitionReassignmentsResponse:
+    topics = [
+        OngoingTopicReassignment(
+            name=topic.name, partitions=[OngoingPartitionReassignment(partition_index=one) for one in topic.partition_indexes]
+        )
+        for topic in request.topics or ()
+    ]
+    return ListPartitionReassignmentsResponse(error_code=error.code, error_message=error.message, topics=topics)

@@ -5,6 +5,7 @@ from collections.abc import Callable
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.list_transactions import ListTransactionsRequest, ListTransactionsResponse, TransactionState
 
+from tinykraft.authorizer.port import DESCRIBE_TRANSACTION
 from tinykraft.clock.slices import Steps
 from tinykraft.patterns.matcher import Pattern
 from tinykraft.patterns.syntax import PatternError
@@ -34,7 +35,8 @@ def handle(request: ListTransactionsRequest, context: RequestContext, broker: Br
                 yield
                 continue
             name, metadata = found
-            if passes(metadata) and (pattern is None or (yield from pattern.matches(name))):
+            is_shown = passes(metadata) and broker.authorizer.allows(context, DESCRIBE_TRANSACTION, name, quiet=True)
+            if is_shown and (pattern is None or (yield from pattern.matches(name))):
                 state = STATE_NAMES[metadata.state]
                 listed.append(TransactionState(transactional_id=name, producer_id=metadata.producer_id, transaction_state=state))
         if shard.transactions:

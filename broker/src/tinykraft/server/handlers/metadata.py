@@ -1,12 +1,14 @@
 """Metadata (API key 3), versions 0-13: brokers and topics; creates requested topics that do not exist, when allowed.
 
-The error of a topic that is being created is UNKNOWN_TOPIC_OR_PARTITION; clients retry.
+The error of a topic that is being created is UNKNOWN_TOPIC_OR_PARTITION; clients retry. Whoever may not describe a topic
+learns neither whether it exists nor the name that belongs to its id.
 """
 
 import logging
 import uuid
 from collections.abc import Iterable
 
+from tinykraft_wire.protocol.acls import ResourceType
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest, CreateTopicsResponse
 from tinykraft_wire.protocol.messages.metadata import (
@@ -18,11 +20,12 @@ from tinykraft_wire.protocol.messages.metadata import (
 )
 from tinykraft_wire.protocol.types import ZERO_UUID
 
+from tinykraft.authorizer.port import CREATE_IN_CLUSTER, CREATE_TOPIC, DESCRIBE_TOPIC
 from tinykraft.clock.slices import Steps
 from tinykraft.metadata import topic_names
 from tinykraft.metadata.features import why_no_transactions
 from tinykraft.metadata.image import NO_LEADER, PartitionImage, TopicImage
-from tinykraft.server.authorized_operations import CLUSTER_OPERATIONS, NOT_ASKED, TOPIC_OPERATIONS
+from tinykraft.server.authorized_operations import NOT_ASKED, cluster_operations
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
 log = logging.getLogger("tinykraft.server")
@@ -59,9 +62,14 @@ def handle(request: MetadataRequest, context: RequestContext, broker: BrokerServ
 
 def _answer(request: MetadataRequest, context: RequestContext, broker: BrokerServices) -> Steps[None]:
     wants_all = request.topics is None or (context.api_version == 0 and not request.topics)
-    found: Iterable[MetadataResponseTopic]
+    found: Iterable[MetadataResponseTopic | None]
     if wants_all:
-        found = (_topic(topic, request, context, broker) for _, topic in sorted(broker.metadata.image.topics.items()))
+        found = (
+            _topic(topic, request, context, broker)
+            if broker.authorizer.allows(context, DESCRIBE_TOPIC, name, quiet=True)
+            else None
+            for name, topic in sorted(broker.metadata.image.topics.items())
+        )
     else:
         found = (_asked(item.name, item.topic_id, request, context, broker) for item in request.topics or [])
     topics = []
@@ -70,8 +78,10 @@ def _answer(request: MetadataRequest, context: RequestContext, broker: BrokerSer
         if count >= DESCRIBED_PER_STEP:
             count = 0
             yield
-        topics.append(topic)
-        count += 1 + len(topic.partitions)
+        count += 1
+        if topic is not None:
+            topics.append(topic)
+            count += len(topic.partitions)
     image = broker.metadata.image
     # A producer names its topics, and allows their creation.
     may_use_transactions = request.topics and request.allow_auto_topic_creation and topic_names.TRANSACTION_STATE in image.topics
@@ -86,7 +96,7 @@ def _answer(request: MetadataRequest, context: RequestContext, broker: BrokerSer
     controller = next((one.node_id for one in brokers if not image.brokers[one.node_id].fenced), -1)
     response = MetadataResponse(brokers=brokers, cluster_id=broker.cluster_id, controller_id=controller, topics=topics)
     if request.include_cluster_authorized_operations:
-        response.cluster_authorized_operations = CLUSTER_OPERATIONS
+        response.cluster_authorized_operations = cluster_operations(broker.authorizer, context)
     context.respond(response)
 
 
@@ -107,31 +117,38 @@ def _asked(
         by_id = image.topic_by_id(topic_id)
         if by_id is None:
             return MetadataResponseTopic(error_code=ErrorCode.UNKNOWN_TOPIC_ID, name=None, topic_id=topic_id)
+        if not broker.authorizer.allows(context, DESCRIBE_TOPIC, by_id.name):
+            return MetadataResponseTopic(error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED, name=None, topic_id=topic_id)
         return _topic(by_id, request, context, broker)
-    topic = image.topics.get(name or "")
-    if topic is not None:
-        return _topic(topic, request, context, broker)
-    operations = _operations(request)
-    if topic_names.problem(name or "") is not None:
-        return MetadataResponseTopic(
-            error_code=ErrorCode.INVALID_TOPIC_EXCEPTION, name=name, topic_authorized_operations=operations
-        )
-    if request.allow_auto_topic_creation and broker.config.auto_create_topics_enable:
-        _create(name or "", broker)
-    internal = name in topic_names.INTERNAL
+    name = name or ""
+    if not broker.authorizer.allows(context, DESCRIBE_TOPIC, name):
+        return MetadataResponseTopic(error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED, name=name)
+    topic = image.topics.get(name)
+    return _missing(name, request, context, broker) if topic is None else _topic(topic, request, context, broker)
+
+
+def _missing(name: str, request: MetadataRequest, context: RequestContext, broker: BrokerServices) -> MetadataResponseTopic:
+    allows, internal = broker.authorizer.allows, name in topic_names.INTERNAL
+    creates = request.allow_auto_topic_creation and broker.config.auto_create_topics_enable
+    if creates and not (allows(context, CREATE_IN_CLUSTER, quiet=True) or allows(context, CREATE_TOPIC, name)):
+        return MetadataResponseTopic(error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED, name=name, is_internal=internal)
+    is_valid = topic_names.problem(name) is None
+    if creates and is_valid:
+        _create(name, context, broker)
     return MetadataResponseTopic(
-        error_code=ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+        error_code=ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if is_valid else ErrorCode.INVALID_TOPIC_EXCEPTION,
         name=name,
         is_internal=internal,
-        topic_authorized_operations=operations,
+        topic_authorized_operations=_operations(name, request, context, broker),
     )
 
 
-def _operations(request: MetadataRequest) -> int:
-    return TOPIC_OPERATIONS if request.include_topic_authorized_operations else NOT_ASKED
+def _operations(name: str, request: MetadataRequest, context: RequestContext, broker: BrokerServices) -> int:
+    is_asked = request.include_topic_authorized_operations
+    return broker.authorizer.operations(context, ResourceType.TOPIC, name) if is_asked else NOT_ASKED
 
 
-def _create(name: str, broker: BrokerServices) -> None:
+def _create(name: str, context: RequestContext, broker: BrokerServices) -> None:
     if name in topic_names.INTERNAL:
         # Internal topics have settings of their own; the coordinators create them.
         if name == topic_names.CONSUMER_OFFSETS:
@@ -155,12 +172,12 @@ def _create(name: str, broker: BrokerServices) -> None:
             broker.refused[name] = None
             log.warning("failed to create topic %s automatically: %s", name, made.error_message)
 
-    broker.controller.submit(request, CREATE_VERSION, done)
+    broker.controller.submit(request, CREATE_VERSION, done, context)
 
 
 def _topic(topic: TopicImage, request: MetadataRequest, context: RequestContext, broker: BrokerServices) -> MetadataResponseTopic:
     return MetadataResponseTopic(
-        topic_authorized_operations=_operations(request),
+        topic_authorized_operations=_operations(topic.name, request, context, broker),
         name=topic.name,
         topic_id=topic.topic_id,
         is_internal=topic.name in topic_names.INTERNAL,

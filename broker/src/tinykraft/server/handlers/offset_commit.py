@@ -1,9 +1,10 @@
 """OffsetCommit (API key 8), versions 2-10: store the offsets of a group.
 
-Version 10 names topics by id. Partitions that do not exist are refused here; the coordinator stores the others.
+Version 10 names topics by id. Partitions that do not exist, or that the client may not read, are refused here; the coordinator
+stores the others.
 """
 
-from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.offset_commit import (
     OffsetCommitRequest,
     OffsetCommitRequestTopic,
@@ -12,6 +13,8 @@ from tinykraft_wire.protocol.messages.offset_commit import (
     OffsetCommitResponseTopic,
 )
 
+from tinykraft.authorizer.port import READ_TOPIC
+from tinykraft.group.offsets import commit_error
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
 TOPIC_IDS_SINCE = 10
@@ -33,7 +36,7 @@ def handle(request: OffsetCommitRequest, context: RequestContext, broker: Broker
 def take_unknown(
     request: OffsetCommitRequest, context: RequestContext, broker: BrokerServices
 ) -> list[OffsetCommitResponseTopic]:
-    """Take the partitions that do not exist out of the request; their part of the response."""
+    """Take the partitions that do not exist or may not be read out of the request; their part of the response."""
     refused: list[OffsetCommitResponseTopic] = []
     request.topics = [_known(topic, context, broker, refused) for topic in request.topics]
     return refused
@@ -50,6 +53,10 @@ def _known(
     else:
         found = image.topics.get(topic.name)
         missing = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    # An unknown id has no name that could be judged.
+    has_name = found is not None or missing is not ErrorCode.UNKNOWN_TOPIC_ID
+    if has_name and not broker.authorizer.allows(context, READ_TOPIC, found.name if found is not None else topic.name):
+        found, missing = None, ErrorCode.TOPIC_AUTHORIZATION_FAILED
     if found is not None:
         topic.name, topic.topic_id = found.name, found.topic_id
     absent = []
@@ -74,3 +81,7 @@ def merge(response: OffsetCommitResponse, refused: list[OffsetCommitResponseTopi
             known.partitions += topic.partitions
         else:
             response.topics.append(topic)
+
+
+def refuse(request: OffsetCommitRequest, version: int, error: KafkaError) -> OffsetCommitResponse:
+    return commit_error(request, error.code)

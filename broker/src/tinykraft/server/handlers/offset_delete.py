@@ -1,6 +1,7 @@
 """OffsetDelete (API key 47), version 0: delete offsets of a group.
 
-Partitions that do not exist are refused here; the coordinator handles the others. An error of the group replaces all results.
+Partitions that do not exist, or that the client may not read, are refused here; the coordinator handles the others.
+An error of the group replaces all results.
 """
 
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -10,6 +11,7 @@ from tinykraft_wire.protocol.messages.offset_delete import (
     OffsetDeleteResponsePartition,
 )
 
+from tinykraft.authorizer.port import READ_TOPIC
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
 
@@ -17,8 +19,12 @@ def handle(request: OffsetDeleteRequest, context: RequestContext, broker: Broker
     refused: list[list[OffsetDeleteResponsePartition]] = []
     for topic in request.topics:
         found = broker.metadata.image.topics.get(topic.name)
+        code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+        if not broker.authorizer.allows(context, READ_TOPIC, topic.name):
+            found, code = None, ErrorCode.TOPIC_AUTHORIZATION_FAILED
         existing = found.partitions if found is not None else {}
-        refused.append([_unknown(item.partition_index) for item in topic.partitions if item.partition_index not in existing])
+        absent = [item.partition_index for item in topic.partitions if item.partition_index not in existing]
+        refused.append([OffsetDeleteResponsePartition(partition_index=index, error_code=code) for index in absent])
         topic.partitions = [item for item in topic.partitions if item.partition_index in existing]
 
     def respond(response: OffsetDeleteResponse) -> None:
@@ -29,7 +35,3 @@ def handle(request: OffsetDeleteRequest, context: RequestContext, broker: Broker
 
     broker.groups.offset_delete(request, respond)
     return DEFERRED
-
-
-def _unknown(index: int) -> OffsetDeleteResponsePartition:
-    return OffsetDeleteResponsePartition(partition_index=index, error_code=ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)

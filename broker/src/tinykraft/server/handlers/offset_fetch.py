@@ -19,6 +19,7 @@ from tinykraft_wire.protocol.messages.offset_fetch import (
     OffsetFetchResponseTopics,
 )
 
+from tinykraft.authorizer.port import DESCRIBE_GROUP, DESCRIBE_TOPIC
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
 GROUPS_SINCE, TOPIC_IDS_SINCE, GROUP_ERROR_SINCE = 8, 10, 2
@@ -40,9 +41,8 @@ def handle(request: OffsetFetchRequest, context: RequestContext, broker: BrokerS
         elif len(found) == len(groups):
             context.respond(OffsetFetchResponse(groups=[found[one] for one in range(len(groups))]))
 
-    fetch = _fetch_by_id if version >= TOPIC_IDS_SINCE else _fetch
     for number, group in enumerate(groups):
-        fetch(group, broker, partial(fetched, number), stable=request.require_stable)
+        _fetch(group, context, broker, partial(fetched, number), stable=request.require_stable)
     return DEFERRED
 
 
@@ -53,49 +53,57 @@ def _only_group(request: OffsetFetchRequest) -> OffsetFetchRequestGroup:
     return OffsetFetchRequestGroup(group_id=request.group_id, topics=topics)
 
 
-def _fetch(group: OffsetFetchRequestGroup, broker: BrokerServices, done: OnFetched, *, stable: bool) -> None:
-    if stable:
-        broker.groups.offset_fetch_stable(group, done)
-    else:
-        done(broker.groups.offset_fetch(group))
-
-
-def _fetch_by_id(group: OffsetFetchRequestGroup, broker: BrokerServices, done: OnFetched, *, stable: bool) -> None:
-    """Look up the names of the topics; the error of an unknown id is UNKNOWN_TOPIC_ID."""
-    image = broker.metadata.image
-    unknown: list[OffsetFetchResponseTopics] = []
-    if group.topics is not None:
-        named = []
-        for topic in group.topics:
-            known = image.topic_by_id(topic.topic_id)
-            if known is None:
-                unknown.append(_refused(topic))
-            else:
-                topic.name = known.name
-                named.append(topic)
-        group.topics = named
+def _fetch(
+    group: OffsetFetchRequestGroup, context: RequestContext, broker: BrokerServices, done: OnFetched, *, stable: bool
+) -> None:
+    if not broker.authorizer.allows(context, DESCRIBE_GROUP, group.group_id):
+        done(OffsetFetchResponseGroup(group_id=group.group_id, error_code=ErrorCode.GROUP_AUTHORIZATION_FAILED))
+        return
+    image, by_id = broker.metadata.image, context.api_version >= TOPIC_IDS_SINCE
+    refused = _take_refused(group, context, broker)
 
     def fetched(response: OffsetFetchResponseGroup) -> None:
-        kept = []
-        for answer in response.topics:
-            found = image.topics.get(answer.name)
-            # The request asked for all topics: deleted ones have no id in the response.
-            if found is not None:
-                answer.topic_id = found.topic_id
-                kept.append(answer)
-        response.topics = kept + unknown
+        # When the request asked for all topics, it gets none that it may not describe, and no deleted one, which has no id.
+        kept = [one for one in response.topics if broker.authorizer.allows(context, DESCRIBE_TOPIC, one.name, quiet=True)]
+        if by_id:
+            kept = [one for one in kept if one.name in image.topics]
+            for one in kept:
+                one.topic_id = image.topics[one.name].topic_id
+        response.topics = kept if response.error_code else kept + refused
         done(response)
 
-    _fetch(group, broker, fetched, stable=stable)
+    if stable:
+        broker.groups.offset_fetch_stable(group, fetched)
+    else:
+        fetched(broker.groups.offset_fetch(group))
 
 
-def _refused(topic: OffsetFetchRequestTopics) -> OffsetFetchResponseTopics:
+def _take_refused(
+    group: OffsetFetchRequestGroup, context: RequestContext, broker: BrokerServices
+) -> list[OffsetFetchResponseTopics]:
+    """Name the topics of the request, and take out those with an unknown id or without permission; their answers."""
+    if group.topics is None:
+        return []
+    kept, refused = [], []
+    for topic in group.topics:
+        name = broker.metadata.image.names_by_id.get(topic.topic_id) if context.api_version >= TOPIC_IDS_SINCE else topic.name
+        if name is None:
+            refused.append(_refused(topic, ErrorCode.UNKNOWN_TOPIC_ID))
+        elif not broker.authorizer.allows(context, DESCRIBE_TOPIC, name):
+            refused.append(_refused(topic, ErrorCode.TOPIC_AUTHORIZATION_FAILED))
+        else:
+            topic.name = name
+            kept.append(topic)
+    group.topics = kept
+    return refused
+
+
+def _refused(topic: OffsetFetchRequestTopics, code: ErrorCode) -> OffsetFetchResponseTopics:
     return OffsetFetchResponseTopics(
+        name=topic.name,
         topic_id=topic.topic_id,
         partitions=[
-            OffsetFetchResponsePartitions(
-                partition_index=index, committed_offset=NO_OFFSET, metadata="", error_code=ErrorCode.UNKNOWN_TOPIC_ID
-            )
+            OffsetFetchResponsePartitions(partition_index=index, committed_offset=NO_OFFSET, metadata="", error_code=code)
             for index in topic.partition_indexes
         ],
     )

@@ -5,7 +5,7 @@ answered after the append, and after the fsync if flush.messages asks for one; a
 passed its batch, or the timeout has expired.
 A request with many batches, or with records to check or convert (`log.validation`), is handled in steps, batch by batch.
 The first batch of a transaction in a partition waits for the coordinator (`admission`), and its whole connection with it.
-Not done: quotas.
+A client over its quota has its batches appended, and then waits (`client_quotas`).
 """
 
 from functools import partial
@@ -26,10 +26,12 @@ from tinykraft_wire.protocol.messages.produce import (
 from tinykraft_wire.record.batch import Buffer
 from tinykraft_wire.record.compression import ZSTD
 
+from tinykraft.authorizer.port import WRITE_TOPIC, WRITE_TRANSACTION
 from tinykraft.clock.slices import Steps, finish
 from tinykraft.log.partition_log import AppendInfo
 from tinykraft.log.validation import RecordValidationError, ValidationRules, check_ahead, needs_check_ahead, sent_codec
 from tinykraft.metadata import topic_names
+from tinykraft.metadata.quotas import PRODUCER_BYTE_RATE
 from tinykraft.replication.partition import ALL_REPLICAS, Partition
 from tinykraft.server.admission import Admission, Admissions, admit, has_transactional_batch
 from tinykraft.server.services import (
@@ -53,7 +55,9 @@ ZSTD_SINCE, LEADERS_SINCE, TOPIC_IDS_SINCE = 7, 10, 13
 
 
 def handle(request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply] | Waiting:
-    admissions: Admissions = {}
+    if broker.metadata.image.quotas:
+        _charge(context, broker)
+    admissions: Admissions = _take_denied(request, context, broker) if broker.authorizer.is_enabled else {}
     waiting = _admit(admissions, request, context, broker) if has_transactional_batch(request) else None
     unchecked = _unchecked(request, context, broker)
     steps = _append_all(unchecked, admissions, request, context, broker)
@@ -69,6 +73,38 @@ def handle(request: ProduceRequest, context: RequestContext, broker: BrokerServi
         return steps
     waiting.steps = steps
     return waiting
+
+
+def _charge(context: RequestContext, broker: BrokerServices) -> None:
+    quota = broker.quotas.find(broker.metadata.image.quotas, PRODUCER_BYTE_RATE, context)
+    if quota is not None:
+        broker.throttle(context, PRODUCER_BYTE_RATE, quota.throttle_ms(context.frame_bytes))
+        quota.record(context.frame_bytes)
+
+
+def _take_denied(request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Admissions:
+    """Take the batches that the client may not write out of the request, so that nobody decodes them; their refusals.
+
+    A transactional batch without a transactional id is left to `admit`.
+    """
+    allows, transactional_id = broker.authorizer.allows, request.transactional_id
+    is_transactional = transactional_id is not None and has_transactional_batch(request)
+    has_foreign_id = is_transactional and not allows(context, WRITE_TRANSACTION, transactional_id or "")
+    denied: Admissions = {}
+    for topic in request.topic_data:
+        name = _name_of(topic, context, broker)
+        if has_foreign_id:
+            code = ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+        elif name is None:
+            # Refused here already: the id may be known by the time of its append.
+            code = ErrorCode.UNKNOWN_TOPIC_ID
+        elif allows(context, WRITE_TOPIC, name):
+            continue
+        else:
+            code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+        for data in topic.partition_data:
+            denied[id(data)], data.records = KafkaError(code), None
+    return denied
 
 
 def _admit(admissions: Admissions, request: ProduceRequest, context: RequestContext, broker: BrokerServices) -> Waiting | None:
@@ -121,7 +157,11 @@ def _append_all(
             if code is ErrorCode.NOT_LEADER_OR_FOLLOWER and broker.replicas.name_of(partition.topic_id) is not None:
                 _name_leader(answer, partition.topic, context, broker)
         if left == 0:
-            context.respond(ProduceResponse(responses=answers, node_endpoints=_leaders(answers, context, broker)))
+            context.respond(
+                ProduceResponse(
+                    responses=answers, throttle_time_ms=context.throttle_ms, node_endpoints=_leaders(answers, context, broker)
+                )
+            )
 
     count = 0
     for topic in request.topic_data:
@@ -148,7 +188,13 @@ def _append_all(
             raise CloseConnection(f"an acks=0 produce failed with {ErrorCode(failed[0]).name}")
         return NO_RESPONSE
     left -= 1
-    return DEFERRED if left else ProduceResponse(responses=answers, node_endpoints=_leaders(answers, context, broker))
+    return (
+        DEFERRED
+        if left
+        else ProduceResponse(
+            responses=answers, throttle_time_ms=context.throttle_ms, node_endpoints=_leaders(answers, context, broker)
+        )
+    )
 
 
 def _append(

@@ -1,10 +1,19 @@
 """SyncGroup (API key 14), versions 0-5: the assignment of a generation; handed to the group coordinator."""
 
-from tinykraft_wire.protocol.messages.sync_group import SyncGroupRequest
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
 
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+
+PROTOCOL_SINCE = 5
 
 
 def handle(request: SyncGroupRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
     broker.groups.sync_group(request, context.respond)
     return DEFERRED
+
+
+def refuse(request: SyncGroupRequest, version: int, error: KafkaError) -> SyncGroupResponse:
+    """Kafka looks at the protocol before it looks at the permission."""
+    lacks_protocol = version >= PROTOCOL_SINCE and None in (request.protocol_type, request.protocol_name)
+    return SyncGroupResponse(error_code=ErrorCode.INCONSISTENT_GROUP_PROTOCOL if lacks_protocol else error.code)

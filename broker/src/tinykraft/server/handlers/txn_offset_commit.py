@@ -19,6 +19,7 @@ from tinykraft_wire.protocol.messages.txn_offset_commit import (
 )
 from tinykraft_wire.record.batch import NO_SEQUENCE
 
+from tinykraft.authorizer.port import READ_GROUP
 from tinykraft.coordinator.journal import APPEND_ERRORS, Producer
 from tinykraft.coordinator.runtime import partition_of
 from tinykraft.group.offsets import commit_error
@@ -40,6 +41,8 @@ def handle(
     request: TxnOffsetCommitRequest, context: RequestContext, broker: BrokerServices
 ) -> TxnOffsetCommitResponse | Deferred:
     version = context.api_version
+    if not broker.authorizer.allows(context, READ_GROUP, request.group_id):
+        return refuse(request, version, READ_GROUP.denial())
     commit = _as_commit(request)
     refused = take_unknown(commit, context, broker)
     commit.topics = [topic for topic in commit.topics if topic.partitions]
@@ -128,3 +131,7 @@ def _response(response: OffsetCommitResponse, version: int) -> TxnOffsetCommitRe
 def _known(code: int, version: int) -> int:
     since, before = LATER_ERRORS.get(code, (0, ErrorCode.NONE))
     return code if version >= since else before
+
+
+def refuse(request: TxnOffsetCommitRequest, version: int, error: KafkaError) -> TxnOffsetCommitResponse:
+    return _response(commit_error(_as_commit(request), error.code), version)

@@ -2,9 +2,10 @@
 
 from tinykraft_wire.protocol.messages.unregister_broker import UnregisterBrokerRequest
 
+from tinykraft.server.in_parts import forward
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
 
 def handle(request: UnregisterBrokerRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
-    broker.controller.submit(request, context.api_version, context.respond)
+    forward(request, context, broker)
     return DEFERRED

@@ -16,6 +16,7 @@ from tinykraft_wire.protocol.messages.write_txn_markers import (
     WriteTxnMarkersResponse,
 )
 
+from tinykraft.authorizer.port import ALTER_CLUSTER, CLUSTER_ACTION
 from tinykraft.clock.slices import Steps, finish
 from tinykraft.log.transactions import TxnMarker
 from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
@@ -36,6 +37,8 @@ def handle(request: WriteTxnMarkersRequest, context: RequestContext, broker: Bro
 
 def _write_all(request: WriteTxnMarkersRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
     codes: Codes = {}
+    allows = broker.authorizer.allows
+    is_allowed = allows(context, ALTER_CLUSTER, quiet=True) or allows(context, CLUSTER_ACTION)
     # The markers that wait, and the writing itself.
     left = 1
 
@@ -59,7 +62,10 @@ def _write_all(request: WriteTxnMarkersRequest, context: RequestContext, broker:
             of_topic = codes.setdefault(one.producer_id, {}).setdefault(name, {})
             # Its place in the response is that in the request, whenever it is settled.
             of_topic[index] = ErrorCode.NONE
-            _write(marker, name, index, broker, partial(settled, of_topic, index))
+            if is_allowed:
+                _write(marker, name, index, broker, partial(settled, of_topic, index))
+            else:
+                settled(of_topic, index, ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
     left -= 1
     return DEFERRED if left else _response(codes)
 

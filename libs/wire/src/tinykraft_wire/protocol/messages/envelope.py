@@ -3,8 +3,8 @@
 There is one version.
 """
 
-from tinykraft_wire.protocol.message import Request, Response
-from tinykraft_wire.protocol.types import blob, int16
+from tinykraft_wire.protocol.message import Record, Request, Response
+from tinykraft_wire.protocol.types import blob, boolean, int16, string
 
 
 class EnvelopeRequest(Request, key=58, versions="0", flexible="0+", listeners=("controller",)):
@@ -20,3 +20,11 @@ class EnvelopeResponse(Response, key=58, versions="0", flexible="0+"):
 
     response_data: bytes | None = blob(nullable="0+", default=None)
     error_code: int = int16()
+
+
+class DefaultPrincipalData(Record, versions="0", flexible="0+"):
+    """What `request_principal` holds, after two bytes for its version."""
+
+    type: str = string()
+    name: str = string()
+    token_authenticated: bool = boolean()

@@ -1,0 +1,1 @@
+"""Who may do what: the questions that handlers ask, and Kafka's StandardAuthorizer, which answers them from ACLs."""

@@ -1,0 +1,129 @@
+"""Kafka's StandardAuthorizer: super users may do everything, the others what the ACLs of the metadata image say.
+
+Invariants: until the image has caught up with the log, only super users are allowed anything; a remembered answer is dropped with
+any change of the ACLs. Bounds: `REMEMBERED_MAX` answers, `LINES_MAX` lines of the log in `LINES_MS`.
+"""
+
+import ipaddress
+import logging
+from collections.abc import Mapping
+from functools import lru_cache
+from uuid import UUID
+
+from tinykraft_wire.protocol.acls import CLUSTER_NAME, Acl, ResourceType
+
+from tinykraft.authorizer.port import SUPPORTED, Authorizer, Permission
+from tinykraft.authorizer.rules import EVERYTHING, Rules
+from tinykraft.clock.port import Clock
+from tinykraft.config import BrokerConfig
+from tinykraft.metadata.image import MetadataImage
+from tinykraft.principal import THIS_NODE, Caller, Principal, address_of
+
+log = logging.getLogger("tinykraft.authorizer")
+# A name that is longer than a topic's can be is not remembered: a group id may have 32 kB.
+REMEMBERED_MAX, REMEMBERED_NAME_MAX = 50_000, 249
+LINES_MAX, LINES_MS = 100, 60_000
+SHOWN_CHARACTERS = 250
+NOT_LOADED = "; until this node has loaded the metadata it serves only super.users, so name every node of the cluster there"
+
+
+class StandardAuthorizer(Authorizer):
+    """See the module. `follow` subscribes to the metadata."""
+
+    def __init__(self, config: BrokerConfig, clock: Clock) -> None:
+        super().__init__()
+        self.is_enabled = True
+        self._super_users = {*config.super_users, str(THIS_NODE)}
+        self._without_acl = EVERYTHING if config.value("allow.everyone.if.no.acl.found") else 0
+        self._rules = Rules()
+        self._acls: Mapping[UUID, Acl] | None = None
+        self._remembered: dict[tuple[Principal, str, ResourceType, str], int] = {}
+        self._log = DenialLog(clock)
+
+    def follow(self, before: MetadataImage, after: MetadataImage) -> None:
+        if after.acls is self._acls:
+            return
+        known = self._acls or {}
+        known_ids, ids = set(known), set(after.acls)
+        for acl_id in known_ids - ids:
+            self._rules.remove(known[acl_id])
+        for acl_id in ids - known_ids:
+            self._rules.add(after.acls[acl_id])
+        self._acls = after.acls
+        self._remembered.clear()
+
+    def allows(self, caller: Caller, permission: Permission, name: str = CLUSTER_NAME, *, quiet: bool = False) -> bool:
+        operation, resource_type = permission
+        if self._operations(caller, resource_type, name) >> operation & 1:
+            return True
+        if not quiet:
+            self.denials[resource_type] += 1
+            self._log.note(caller, permission, name, NOT_LOADED if self._acls is None else "")
+        return False
+
+    def allows_some(self, caller: Caller, permission: Permission) -> bool:
+        # No ACL has an empty name, so this asks about super users, wildcards and `allow.everyone.if.no.acl.found`.
+        return self.allows(caller, permission, "", quiet=True) or self._rules.allow_some(
+            str(caller.principal), acl_host(caller.client_host), permission.resource_type, permission.operation
+        )
+
+    def operations(self, caller: Caller, resource_type: ResourceType, name: str = CLUSTER_NAME) -> int:
+        return self._operations(caller, resource_type, name) & SUPPORTED[resource_type]
+
+    def _operations(self, caller: Caller, resource_type: ResourceType, name: str) -> int:
+        question = (caller.principal, caller.client_host, resource_type, name)
+        answer = self._remembered.get(question)
+        if answer is None:
+            answer = self._decide(str(caller.principal), caller.client_host, resource_type, name)
+            if len(self._remembered) >= REMEMBERED_MAX:
+                self._remembered.clear()
+            if len(name) <= REMEMBERED_NAME_MAX:
+                self._remembered[question] = answer
+        return answer
+
+    def _decide(self, principal: str, host: str, resource_type: ResourceType, name: str) -> int:
+        if principal in self._super_users:
+            return EVERYTHING
+        if self._acls is None:
+            return 0
+        found = self._rules.operations(principal, acl_host(host), resource_type, name)
+        return self._without_acl if found is None else found
+
+
+@lru_cache(maxsize=1024)
+def acl_host(host: str) -> str:
+    """A client's address as ACLs name it, which is how Java prints it: `::1` is `0:0:0:0:0:0:0:1`."""
+    address = address_of(host)
+    if isinstance(address, ipaddress.IPv6Address):
+        return ":".join(f"{int.from_bytes(address.packed[start : start + 2]):x}" for start in range(0, 16, 2))
+    return host if address is None else str(address)
+
+
+class DenialLog:
+    """A line for each denial. Clients ask again and again, so within `LINES_MS` a line is not repeated; the rest is counted."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._said: set[str] = set()
+        self._unsaid = 0
+
+    def note(self, caller: Caller, permission: Permission, name: str, hint: str) -> None:
+        if len(self._said) < LINES_MAX and (line := _line(caller, permission, name) + hint) not in self._said:
+            if not self._said:
+                self._clock.call_at(self._clock.monotonic_ms() + LINES_MS, self._sum_up)
+            self._said.add(line)
+            log.warning("%s", line)
+        else:
+            self._unsaid += 1
+
+    def _sum_up(self) -> None:
+        if self._unsaid:
+            log.warning("denied %d more times in %d seconds", self._unsaid, LINES_MS // 1000)
+        self._said, self._unsaid = set(), 0
+
+
+def _line(caller: Caller, permission: Permission, name: str) -> str:
+    """Whatever a client has chosen is quoted and cut, so that it forges no line."""
+    principal, name, client = (text[:SHOWN_CHARACTERS] for text in (str(caller.principal), name, caller.client_id or ""))
+    what = f"{permission.operation.name} on {permission.resource_type.name} {name!r}"
+    return f"denied {what} to {principal!r} at {acl_host(caller.client_host)}, client {client!r}"

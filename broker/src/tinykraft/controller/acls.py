@@ -1,0 +1,96 @@
+"""Decisions about ACLs: create them, and delete those that match filters. Source: ``AclControlManager``, ``AclApis``."""
+
+from uuid import UUID
+
+from tinykraft_wire.protocol.acls import Acl, AclFilter, PatternType, problem
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.message import Record
+from tinykraft_wire.protocol.messages.create_acls import AclCreation, AclCreationResult, CreateAclsRequest, CreateAclsResponse
+from tinykraft_wire.protocol.messages.delete_acls import (
+    DeleteAclsFilter,
+    DeleteAclsFilterResult,
+    DeleteAclsMatchingAcl,
+    DeleteAclsRequest,
+    DeleteAclsResponse,
+)
+from tinykraft_wire.protocol.messages.describe_acls import DescribeAclsRequest
+from tinykraft_wire.protocol.messages.metadata_records import AccessControlEntryRecord, RemoveAccessControlEntryRecord
+
+from tinykraft.authorizer.port import NO_AUTHORIZER
+from tinykraft.controller.context import RECORDS_PER_REQUEST_MAX, DecisionContext
+from tinykraft.core import Result
+
+
+def create_acls(request: CreateAclsRequest, context: DecisionContext) -> Result[Record, CreateAclsResponse]:
+    """Each ACL is decided on its own; one that exists is no error."""
+    if not context.authorizer.is_enabled:
+        return Result(refuse_create(request, KafkaError(ErrorCode.SECURITY_DISABLED, NO_AUTHORIZER)))
+    known = set(context.image.acls.values())
+    results, records = [], list[Record]()
+    for acl in map(_acl_of, request.creations):
+        wrong = problem(acl)
+        results.append(AclCreationResult(error_code=ErrorCode.INVALID_REQUEST if wrong else ErrorCode.NONE, error_message=wrong))
+        if not wrong and acl not in known:
+            known.add(acl)
+            records.append(AccessControlEntryRecord(id=context.randomness.uuid4(), **acl._asdict()))
+        if len(records) > RECORDS_PER_REQUEST_MAX:
+            text = f"Cannot create more than {RECORDS_PER_REQUEST_MAX} acls in a single operation."
+            return Result(refuse_create(request, KafkaError(ErrorCode.POLICY_VIOLATION, text)))
+    return Result(CreateAclsResponse(results=results), records)
+
+
+def _acl_of(one: AclCreation) -> Acl:
+    return Acl(
+        one.resource_type,
+        one.resource_name,
+        one.resource_pattern_type,
+        one.principal,
+        one.host,
+        one.operation,
+        one.permission_type,
+    )
+
+
+def refuse_create(request: CreateAclsRequest, error: KafkaError) -> CreateAclsResponse:
+    refusal = AclCreationResult(error_code=error.code, error_message=error.message)
+    return CreateAclsResponse(results=[refusal] * len(request.creations))
+
+
+def delete_acls(request: DeleteAclsRequest, context: DecisionContext) -> Result[Record, DeleteAclsResponse]:
+    """An ACL that matches several filters is removed once, and reported for each."""
+    if not context.authorizer.is_enabled:
+        return Result(refuse_delete(request, KafkaError(ErrorCode.SECURITY_DISABLED, NO_AUTHORIZER)))
+    by_name: dict[str | None, list[tuple[UUID, Acl]]] = {None: list(context.image.acls.items())}
+    for pair in by_name[None]:
+        by_name.setdefault(pair[1].resource_name, []).append(pair)
+    results, removed = [], dict[UUID, None]()
+    for wanted in map(filter_of, request.filters):
+        if wrong := problem(wanted):
+            results.append(DeleteAclsFilterResult(error_code=ErrorCode.INVALID_REQUEST, error_message=wrong))
+            continue
+        found = {acl_id: acl for acl_id, acl in by_name.get(exact_name(wanted), ()) if wanted.matches(acl)}
+        removed.update(dict.fromkeys(found))
+        if len(removed) > RECORDS_PER_REQUEST_MAX:
+            text = f"Cannot remove more than {RECORDS_PER_REQUEST_MAX} acls in a single delete operation."
+            return Result(refuse_delete(request, KafkaError(ErrorCode.INVALID_REQUEST, text)))
+        matching = [DeleteAclsMatchingAcl(error_message=None, **acl._asdict()) for acl in found.values()]
+        results.append(DeleteAclsFilterResult(error_message=None, matching_acls=matching))
+    return Result(DeleteAclsResponse(filter_results=results), [RemoveAccessControlEntryRecord(id=one) for one in removed])
+
+
+def filter_of(one: DeleteAclsFilter | DescribeAclsRequest) -> AclFilter:
+    pattern = (one.resource_type_filter, one.resource_name_filter, one.pattern_type_filter)
+    return AclFilter(*pattern, one.principal_filter, one.host_filter, one.operation, one.permission_type)
+
+
+def exact_name(wanted: AclFilter) -> str | None:
+    """The name that every matching ACL has; None when the filter must look at all."""
+    return None if wanted.pattern_type == PatternType.MATCH else wanted.resource_name
+
+
+def refuse_delete(request: DeleteAclsRequest, error: KafkaError) -> DeleteAclsResponse:
+    refusal = DeleteAclsFilterResult(error_code=error.code, error_message=error.message)
+    return DeleteAclsResponse(filter_results=[refusal] * len(request.filters))
+
+
+DECISIONS = {CreateAclsRequest: (create_acls, refuse_create), DeleteAclsRequest: (delete_acls, refuse_delete)}

@@ -1,0 +1,118 @@
+"""Decisions about client quotas: set and remove the limits of entities. Source: ``ClientQuotaControlManager``.
+
+Kafka's limits that this broker does not enforce are stored all the same, for Apache Kafka. An address is not looked up by name.
+"""
+
+import math
+import sys
+from collections import Counter
+from collections.abc import Mapping
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.message import Record
+from tinykraft_wire.protocol.messages.alter_client_quotas import (
+    AlterClientQuotasRequest,
+    AlterClientQuotasResponse,
+    EntryData,
+    OpData,
+    ResponseEntryData,
+)
+from tinykraft_wire.protocol.messages.metadata_records import ClientQuotaRecord, QuotaEntity
+
+from tinykraft.controller.context import RECORDS_PER_REQUEST_MAX, DecisionContext
+from tinykraft.core import Result
+from tinykraft.metadata.quotas import CLIENT_ID, CONSUMER_BYTE_RATE, IP, PRODUCER_BYTE_RATE, USER, Entity, entity_of
+from tinykraft.principal import address_of
+
+# The highest value of each limit. Where that is a whole number, every value is one.
+CLIENT_LIMITS: dict[str, float] = {
+    PRODUCER_BYTE_RATE: 2**63,
+    CONSUMER_BYTE_RATE: 2**63,
+    "request_percentage": sys.float_info.max,
+    "controller_mutation_rate": sys.float_info.max,
+}
+IP_LIMITS: dict[str, float] = {"connection_creation_rate": 2**31 - 1}
+WITHOUT_EFFECT = frozenset({*CLIENT_LIMITS, *IP_LIMITS}) - {PRODUCER_BYTE_RATE, CONSUMER_BYTE_RATE}
+SHOWN_CHARACTERS = 100
+
+
+def alter_quotas(request: AlterClientQuotasRequest, context: DecisionContext) -> Result[Record, AlterClientQuotasResponse]:
+    """All changes of one entity are taken, or none."""
+    times = Counter(entity_of(entry.entity) for entry in request.entries)
+    results, records = [], []
+    for entry in request.entries:
+        try:
+            if times[entity_of(entry.entity)] > 1:
+                raise _invalid("Ignoring duplicate entity: name each entity once")
+            records += _changes(entry, context)
+            results.append(ResponseEntryData(entity=entry.entity, error_message=None))
+        except KafkaError as error:
+            results.append(_refused(entry, error))
+    if len(records) > RECORDS_PER_REQUEST_MAX:
+        text = f"Cannot change more than {RECORDS_PER_REQUEST_MAX} quotas in a single operation."
+        return Result(refuse_alter(request, KafkaError(ErrorCode.POLICY_VIOLATION, text)))
+    return Result(AlterClientQuotasResponse(entries=results), [] if request.validate_only else records)
+
+
+def _changes(entry: EntryData, context: DecisionContext) -> list[Record]:
+    entity = entity_of(entry.entity)
+    limits = _limits_of(entity)
+    if len({op.key for op in entry.ops}) < len(entry.ops):
+        raise _invalid("Duplicate quota key: name each key once")
+    current = context.image.quotas.get(entity, {})
+    parts = [QuotaEntity(entity_type=kind, entity_name=name) for kind, name in entity]
+    records: list[Record] = []
+    for op in entry.ops:
+        if not op.remove:
+            _check_value(op, limits)
+        if current.get(op.key) != (None if op.remove else op.value):
+            records.append(ClientQuotaRecord(entity=parts, key=op.key, value=0.0 if op.remove else op.value, remove=op.remove))
+    return records
+
+
+def _limits_of(entity: Entity) -> Mapping[str, float]:
+    """The limits that an entity can have. KafkaError when it is none."""
+    names = dict(entity)
+    if not entity:
+        raise _invalid("Invalid empty client quota entity")
+    if len(names) < len(entity):
+        raise _invalid("Invalid client quota entity: it names a type twice")
+    for kind, name in entity:
+        if kind not in (USER, CLIENT_ID, IP):
+            raise _invalid(f"Unhandled client quota entity type: {kind[:SHOWN_CHARACTERS]}; it takes {USER}, {CLIENT_ID}, {IP}")
+        if name == "":
+            raise _invalid(f"Empty {kind} not supported")
+    if IP not in names:
+        return CLIENT_LIMITS
+    if len(names) > 1:
+        raise _invalid("Invalid quota entity combination: an IP entity cannot be combined with a user or a client id")
+    if (address := names[IP]) is not None and address_of(address) is None:
+        raise _invalid(f"{address[:SHOWN_CHARACTERS]} is not a valid IP address")
+    return IP_LIMITS
+
+
+def _check_value(op: OpData, limits: Mapping[str, float]) -> None:
+    highest = limits.get(op.key)
+    if highest is None:
+        raise _invalid(f"Invalid configuration key {op.key[:SHOWN_CHARACTERS]}; this entity takes {', '.join(limits)}")
+    if math.isnan(op.value) or op.value <= 0:
+        raise _invalid(f"Quota {op.key} must be greater than 0")
+    if op.value > highest:
+        raise _invalid(f"Proposed value for {op.key} is too large: it takes at most {highest}")
+    if isinstance(highest, int) and op.value % 1:
+        raise _invalid(f"{op.key} cannot be a fractional value.")
+
+
+def _invalid(text: str) -> KafkaError:
+    return KafkaError(ErrorCode.INVALID_REQUEST, text)
+
+
+def _refused(entry: EntryData, error: KafkaError) -> ResponseEntryData:
+    return ResponseEntryData(error_code=error.code, error_message=error.message, entity=entry.entity)
+
+
+def refuse_alter(request: AlterClientQuotasRequest, error: KafkaError) -> AlterClientQuotasResponse:
+    return AlterClientQuotasResponse(entries=[_refused(entry, error) for entry in request.entries])
+
+
+DECISIONS = {AlterClientQuotasRequest: (alter_quotas, refuse_alter)}

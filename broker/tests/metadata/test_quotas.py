@@ -1,0 +1,41 @@
+"""Quotas and ACLs in the image: they stay until a record removes them, and an earlier image does not change."""
+
+import uuid
+
+from tinykraft.metadata.image import MetadataImage
+from tinykraft_wire.protocol.messages.metadata_records import (
+    AccessControlEntryRecord,
+    ClientQuotaRecord,
+    QuotaEntity,
+    RemoveAccessControlEntryRecord,
+)
+
+ONE, OTHER = uuid.UUID(int=1), uuid.UUID(int=2)
+USER, CLIENT = QuotaEntity(entity_type="user", entity_name="minji"), QuotaEntity(entity_type="client-id", entity_name=None)
+ENTITY = (("client-id", None), ("user", "minji"))
+
+
+def quota(key: str, value: float = 1.0, *, remove: bool = False, turned: bool = False) -> ClientQuotaRecord:
+    return ClientQuotaRecord(entity=[CLIENT, USER] if turned else [USER, CLIENT], key=key, value=value, remove=remove)
+
+
+def test_a_removal_takes_the_quota_that_it_names() -> None:
+    image = MetadataImage().apply([quota("a"), quota("b")], 1)
+    removal = quota("a", remove=True, turned=True)
+    assert image.apply([removal], 2).quotas == {ENTITY: {"b": 1.0}}
+    assert image.apply([removal, quota("b", remove=True)], 3).quotas == {}
+    assert image.quotas == {ENTITY: {"a": 1.0, "b": 1.0}}
+    # A controller may remove what a snapshot did not have any more.
+    assert not MetadataImage().apply([removal], 0).quotas
+
+
+def test_a_later_value_replaces_the_one_before() -> None:
+    assert MetadataImage().apply([quota("a", 1.0), quota("a", 2.0, turned=True)], 1).quotas == {ENTITY: {"a": 2.0}}
+
+
+def test_a_removal_takes_the_acl_that_it_names() -> None:
+    image = MetadataImage().apply([AccessControlEntryRecord(id=ONE), AccessControlEntryRecord(id=OTHER)], 1)
+    removal = RemoveAccessControlEntryRecord(id=ONE)
+    assert list(image.apply([removal], 2).acls) == [OTHER]
+    assert list(image.acls) == [ONE, OTHER]
+    assert not MetadataImage().apply([removal], 0).acls
