@@ -8,6 +8,7 @@ import argparse
 import contextlib
 from collections.abc import Iterator
 
+from tinykraft_wire.client.login import MECHANISMS
 from tinykraft_wire.protocol.messages.describe_configs import DescribeConfigsResourceResult
 from tinykraft_wire.protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse
 from tinykraft_wire.protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
@@ -33,6 +34,7 @@ from tinykraft.config.sources import ANY_HOST
 from tinykraft.metadata.records import SUPPORTED_FEATURES
 from tinykraft.metadata.releases import KRAFT_FEATURE
 from tinykraft.metadata.topic_names import TRANSACTION_STATE
+from tinykraft.sasl.listeners import JAAS_CONFIG, enabled_mechanisms
 
 CHECK = "check"
 KRAFT_VERSION = KRAFT_FEATURE
@@ -171,6 +173,10 @@ def _settings_for_kafka(path: str) -> Iterator[str]:
     for name in needed:
         if not given.get(name):
             yield f"{path} lacks {name}, which Apache Kafka requires"
+    endings = tuple(f".{mechanism.lower()}.{JAAS_CONFIG}" for mechanism in MECHANISMS)
+    for name in given:
+        if name.endswith(JAAS_CONFIG) and not name.endswith(endings):
+            yield f"{path} has {name}, which Apache Kafka ignores: name it listener.name.LISTENER.MECHANISM.{JAAS_CONFIG}"
     if given.get("inter.broker.listener.name") and given.get("security.inter.broker.protocol"):
         yield f"{path} has inter.broker.listener.name and security.inter.broker.protocol; Apache Kafka takes only one"
     # The file may be one that only Apache Kafka starts with.
@@ -183,7 +189,10 @@ def _settings_for_kafka(path: str) -> Iterator[str]:
 
 def _settings_for_us(path: str) -> Iterator[str]:
     try:
-        yield from (f"{path}: {problem}" for problem in dict.fromkeys(stores_for_us(load_config(path, []))))
+        config = load_config(path, [])
+        yield from (f"{path}: {problem}" for problem in dict.fromkeys(stores_for_us(config)))
+        for listener in config.sasl_listener_names:
+            enabled_mechanisms(config, listener)
     except ConfigError as error:
         yield f"{path}: {error}"
 

@@ -40,7 +40,7 @@ def upsertion(mechanism: str, text: str, name: str | None = None) -> ScramCreden
         raise UsageError(f"the name of the user is missing, as in '{EXAMPLE}'")
     count = given.get("iterations", str(ITERATIONS_MIN))
     if not re.fullmatch("[0-9]{1,5}", count) or not ITERATIONS_MIN <= int(count) <= ITERATIONS_MAX:
-        raise UsageError(f"the iterations of user {name} must be a number from {ITERATIONS_MIN} to {ITERATIONS_MAX}")
+        raise UsageError(f"the iterations must be a number from {ITERATIONS_MIN} to {ITERATIONS_MAX}")
     salt = _decoded(given, "salt") if "salt" in given else secrets.token_bytes(SALT_BYTES)
     if given.get("password"):
         salted = scram.salted_password(given["password"], salt, int(count))
@@ -49,7 +49,7 @@ def upsertion(mechanism: str, text: str, name: str | None = None) -> ScramCreden
         if len(salted) != scram.key_bytes:
             raise UsageError(f"a saltedpassword of {scram.name} has {scram.key_bytes} bytes, not {len(salted)}")
     else:
-        raise UsageError(f"user {name} needs a password, or a saltedpassword with its salt")
+        raise UsageError("a user needs a password, or a saltedpassword with its salt")
     return ScramCredentialUpsertion(name=name, mechanism=scram.code, iterations=int(count), salt=salt, salted_password=salted)
 
 

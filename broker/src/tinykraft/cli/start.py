@@ -2,7 +2,7 @@
 
 Settings come from the file, then KAFKA_* variables, then KAFKA_CFG_*, then --override; without a file the values of Kafka's
 shipped server.properties hold. CLUSTER_ID, or else KAFKA_KRAFT_CLUSTER_ID or KAFKA_CLUSTER_ID, names the cluster of a directory
-that is formatted now.
+that is formatted now. KAFKA_OPTS=-Djava.security.auth.login.config=FILE names a JAAS file.
 --metrics HOST:PORT, or TINYKRAFT_METRICS, serves the broker's figures to Prometheus at http://HOST:PORT/metrics.
 """
 
@@ -58,6 +58,7 @@ def main(argv: list[str], world: MakeWorld = real_world) -> int:
     try:
         logging.basicConfig(level=_log_level(), stream=sys.stderr, format="[%(asctime)s] %(levelname)s %(message)s (%(name)s)")
         config = load_config(options.file, options.override)
+        _read_jaas_file(config)
         for line in [*foreign(os.environ), *config.without_effect(), *config.doubtful_paths()]:
             log.warning(line)
         metrics = _metrics_address(options.metrics)
@@ -70,6 +71,16 @@ def main(argv: list[str], world: MakeWorld = real_world) -> int:
         print(f"tinykraft start: {_explain(error)}", file=sys.stderr)
         return 1
     return 0
+
+
+def _read_jaas_file(config: BrokerConfig) -> None:
+    if config.sasl_listener_names:
+        from tinykraft_wire.client.security import SecurityError, jaas_file_sections  # noqa: PLC0415 - only SASL needs it
+
+        try:
+            config.jaas_sections = jaas_file_sections()
+        except SecurityError as error:
+            raise ConfigError(str(error)) from None
 
 
 def _explain(error: Exception) -> str:

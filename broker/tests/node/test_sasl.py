@@ -1,0 +1,229 @@
+"""Whole nodes with SASL listeners, on the virtual clock: among themselves, and with clients."""
+
+import logging
+from collections.abc import Callable
+
+import pytest
+from tinykraft.cli.scram_options import upsertion
+from tinykraft.client import ClientConnection, LinkSecurity
+from tinykraft.clock.randomness import Randomness
+from tinykraft.clock.slices import STEPS_PER_TURN
+from tinykraft.config import ConfigError
+from tinykraft.controller.scram import record_of
+from tinykraft.log.log_manager import LogManager
+from tinykraft.network.simulated import SimulatedNetwork
+from tinykraft.node.broker import Broker
+from tinykraft.node.identity import format_directory
+from tinykraft.server.authentication import LOGIN_MS
+from tinykraft.server.connection import Connection
+from tinykraft.server.frames import STRANGER_BYTES
+from tinykraft_wire.client.exchange import LoginFailed, Outcome
+from tinykraft_wire.client.login import PlainLogin, SaslLogin, ScramLogin
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest
+from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataResponse
+from tinykraft_wire.protocol.messages.sasl_authenticate import SaslAuthenticateRequest
+from tinykraft_wire.protocol.messages.sasl_handshake import SaslHandshakeRequest
+
+from .conftest import Machine
+from .machines import CLUSTER_ID, IDS, Machines
+
+KAFKA = "org.apache.kafka.common.security"
+PLAIN = f'{KAFKA}.plain.PlainLoginModule required username="node" password="n-s3cret" user_node="n-s3cret" user_bob="b-s3cret";'
+SCRAM = "SCRAM-SHA-256"
+ALONE = {
+    "listener.security.protocol.map": "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
+    "sasl.enabled.mechanisms": f"PLAIN,{SCRAM}",
+    "sasl.jaas.config": PLAIN,
+}
+CLUSTER = ALONE | {
+    "listener.security.protocol.map": "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
+    "sasl.mechanism.controller.protocol": "PLAIN",
+    "sasl.mechanism.inter.broker.protocol": SCRAM,
+    "listener.name.plaintext.scram-sha-256.sasl.jaas.config": f"{KAFKA}.scram.ScramLoginModule required username=node password=n",
+}
+
+
+def scram(user: str, password: str) -> ScramLogin:
+    return ScramLogin(SCRAM, user, password, lambda: "nonce")
+
+
+def cluster(**settings: str) -> Machines:
+    machines = Machines(**CLUSTER | settings)
+    for one in IDS:
+        logs = LogManager(machines[one].storage, machines[one].clock, "/data", lambda failure: None)
+        logs.claim()
+        users = [record_of(upsertion(SCRAM, "name=node,password=n"))]
+        format_directory(logs, machines[one].storage, CLUSTER_ID, one, Randomness(one), users=users)
+        logs.release()
+        log_in(machines, one, scram("node", "n"))
+    machines.start()
+    return machines
+
+
+def log_in(machines: Machines, node_id: int, login: SaslLogin) -> None:
+    """From now on `machines.ask` is this user."""
+    security = LinkSecurity(login=login)
+    machines._connections[node_id] = ClientConnection(machines.client, machines.time, f"b{node_id}", 9092, "c", security=security)
+
+
+def counted(machines: Machines, event: str) -> int:
+    return sum(listener.counts[event] for one in machines.up for listener in one.broker.acceptor.sasl.values())
+
+
+def test_nodes_log_in_renew_their_sessions_and_survive_a_death() -> None:
+    machines = cluster(connections_max_reauth_ms="5000")
+    machines.create()
+    for _ in range(4):
+        machines.run(3000)
+        assert machines.produce() is ErrorCode.NONE
+    assert counted(machines, "successful_reauthentication") > 10
+    assert [counted(machines, event) for event in ("failed_reauthentication", "expired_connections_killed")] == [0, 0]
+    leader = machines.partition().leader
+    machines[leader].kill()
+    assert machines.until(lambda: machines.partition().leader not in (leader, -1)) < 3000
+    machines.start(leader)
+    machines.wait_until_in_sync()
+    assert machines.produce() is ErrorCode.NONE
+
+
+def test_a_changed_password_holds_on_every_node_and_after_a_restart_of_all() -> None:
+    machines = cluster(sasl_mechanism_inter_broker_protocol="PLAIN")
+    follower = next(one for one in IDS if one != machines.controller)
+    request = AlterUserScramCredentialsRequest(upsertions=[upsertion(SCRAM, "name=node,password=new")])
+    assert machines.ask(follower, request).results[0].error_code == ErrorCode.NONE
+    for one in IDS:
+        machines[one].kill()
+    machines.start()
+    for one in IDS:
+        log_in(machines, one, scram("node", "n"))
+        assert isinstance(machines.ask(one, MetadataRequest()), LoginFailed), "bootstrap.checkpoint counts once"
+        log_in(machines, one, scram("node", "new"))
+        assert isinstance(machines.ask(one, MetadataRequest()), MetadataResponse)
+
+
+def test_a_node_with_a_wrong_password_stays_out_and_says_why(caplog: pytest.LogCaptureFixture) -> None:
+    machines = cluster()
+    machines[3].kill()
+    machines.settings["sasl.jaas.config"] = PLAIN.replace('password="n-s3cret"', 'password="w-s3cret"')
+    with caplog.at_level(logging.WARNING):
+        machines[3].start()
+        machines.run(5000)
+    assert not machines[3].ready
+    assert 0 < caplog.text.count("cannot log in at b") < 10
+    assert "s3cret" not in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("settings", "words"),
+    [
+        ({"sasl.enabled.mechanisms": "GSSAPI"}, "it takes PLAIN, SCRAM-SHA-256"),
+        ({"sasl.jaas.config": ""}, "has PLAIN and no user"),
+        ({"sasl.jaas.config": PLAIN[:-2]}, "sasl.jaas.config: the quote or comment at line 1"),
+        ({"sasl.jaas.config": 'my.Ldap required secret="s3cret";'}, "login module that is not supported"),
+        ({"sasl.jaas.config": PLAIN.replace("password=", "passwort=")}, "no login for the listener CONTROLLER"),
+        ({"sasl.mechanism.inter.broker.protocol": "SCRAM-SHA-512"}, "it takes PLAIN or SCRAM-SHA-256"),
+        ({"sasl.mechanism.controller.protocol": SCRAM}, "needs the quorum first"),
+        ({"sasl.enabled.mechanisms": "OAUTHBEARER"}, "tokens without a signature are not supported"),
+        ({"sasl.enabled.mechanisms": "OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url": "file:/none"}, "cannot be used"),
+        ({"sasl.server.callback.handler.class": "my.Handler"}, "my.Handler is not allowed"),
+    ],
+)
+def test_settings_that_cannot_work_end_the_start(settings: dict[str, str], words: str) -> None:
+    with pytest.raises(ConfigError, match=words) as raised:
+        Machines(**CLUSTER | settings)[1].start()
+    assert "s3cret" not in str(raised.value)
+
+
+# One node and its clients.
+
+
+def client_of(machine: Machine, login: SaslLogin | None) -> ClientConnection:
+    network = SimulatedNetwork(machine.wires, "client")
+    return ClientConnection(network, machine.time, machine.host, 9092, "client", security=LinkSecurity(login=login))
+
+
+def until(machine: Machine, holds: Callable[[], object]) -> int:
+    began = machine.time.now_ms
+    while not holds():
+        assert machine.time.now_ms - began < 60_000, "it does not happen"
+        machine.time.step()
+    return machine.time.now_ms - began
+
+
+def only_connection(machine: Machine, broker: Broker) -> Connection:
+    until(machine, lambda: broker.acceptor.connections)
+    (connection,) = broker.acceptor.connections
+    return connection
+
+
+@pytest.mark.parametrize(("user", "logged"), [("bob", "a wrong password for user 'bob'"), ("s3cret", "an unknown user")])
+def test_a_failure_is_delayed_logged_and_counted(
+    machine: Machine, caplog: pytest.LogCaptureFixture, user: str, logged: str
+) -> None:
+    broker = machine.start(**ALONE, connection_failed_authentication_delay_ms="700")
+    outcomes: list[Outcome] = []
+    client_of(machine, PlainLogin(user, "w-s3cret")).submit(MetadataRequest(), 30_000, outcomes.append)
+    assert 700 <= until(machine, lambda: outcomes) < 800
+    assert isinstance(outcomes[0], LoginFailed)
+    assert f"failed authentication: PLAIN with {logged}" in caplog.text
+    assert "s3cret" not in caplog.text
+    assert (broker.acceptor.sasl["PLAINTEXT"].counts, broker.acceptor.connections) == ({"failed_authentication": 1}, {})
+
+
+def test_a_request_behind_a_failed_login_is_never_run(machine: Machine) -> None:
+    broker = machine.start(**ALONE)
+    client, outcomes = client_of(machine, None), list[Outcome]()
+    for request in (SaslHandshakeRequest(mechanism="PLAIN"), SaslAuthenticateRequest(auth_bytes=b"\0bob\0wrong")):
+        client.submit(request, 30_000, outcomes.append)
+    client.submit(SaslAuthenticateRequest(auth_bytes=b"\0bob\0b-s3cret"), 30_000, outcomes.append)
+    client.submit(MetadataRequest(), 30_000, outcomes.append)
+    until(machine, lambda: len(outcomes) == 4)
+    assert [type(one).__name__ for one in outcomes[2:]] == ["ConnectionFailed"] * 2
+    assert broker.acceptor.budget.used_bytes == broker.acceptor.sasl["PLAINTEXT"].budget.used_bytes == 0
+
+
+def test_a_stranger_gets_little_memory_and_time(machine: Machine) -> None:
+    broker = machine.start(**ALONE)
+    client_of(machine, None).submit(SaslHandshakeRequest(mechanism="PLAIN"), 30_000, lambda outcome: None)
+    connection = only_connection(machine, broker)
+    machine.run()
+    connection.get_buffer(-1)[:5] = (500_000).to_bytes(4) + b"x"
+    connection.buffer_updated(5)
+    assert len(connection.get_buffer(-1)) < STRANGER_BYTES
+    assert broker.acceptor.budget.used_bytes == 0
+    assert until(machine, lambda: not broker.acceptor.connections) <= LOGIN_MS
+    assert broker.acceptor.sasl["PLAINTEXT"].budget.used_bytes == 0
+
+
+def test_a_client_that_does_not_renew_its_session_is_cut_off(machine: Machine) -> None:
+    broker = machine.start(**ALONE, connections_max_reauth_ms="20000")
+    client, outcomes = client_of(machine, None), list[Outcome]()
+    client.submit(SaslHandshakeRequest(mechanism="PLAIN"), 1000, outcomes.append)
+    client.submit(SaslAuthenticateRequest(auth_bytes=b"\0bob\0b-s3cret"), 1000, outcomes.append)
+    for wait_ms in (19_000, 2000):
+        machine.run(wait_ms)
+        assert str(only_connection(machine, broker).principal) == "User:bob"
+        client.submit(MetadataRequest(), 1000, outcomes.append)
+    machine.run()
+    assert [type(one).__name__ for one in outcomes[2:]] == ["MetadataResponse", "ConnectionFailed"]
+    assert broker.acceptor.sasl["PLAINTEXT"].counts["expired_connections_killed"] == 1
+
+
+def test_a_crowd_logs_in_a_few_at_a_time(machine: Machine) -> None:
+    """However many tokens arrive together, a turn of the loop checks few, and then reads the requests of others."""
+    broker = machine.start(**ALONE)
+    clients = [client_of(machine, None) for _ in range(500)]
+    outcomes: list[Outcome] = []
+    for client in clients:
+        client.submit(SaslHandshakeRequest(mechanism="PLAIN"), 30_000, outcomes.append)
+    until(machine, lambda: len(outcomes) == len(clients))
+    machine.run(10)
+    # API key 36, version 0, correlation id 9, no client id, and the token.
+    frame = b"\0\x24\0\0\0\0\0\x09\xff\xff\0\0\0\x0d\0bob\0b-s3cret"
+    for connection in list(broker.acceptor.connections):
+        connection.get_buffer(-1)[: 4 + len(frame)] = len(frame).to_bytes(4) + frame
+        connection.buffer_updated(4 + len(frame))
+    counts = broker.acceptor.sasl["PLAINTEXT"].counts
+    assert 0 < counts["successful_authentication"] <= STEPS_PER_TURN
+    until(machine, lambda: counts["successful_authentication"] == len(clients))

@@ -1,0 +1,103 @@
+"""Which tokens are accepted, and when the keys are read."""
+
+import base64
+from pathlib import Path
+
+import jwt
+import pytest
+from identity_provider import AUDIENCE, ISSUER, IdentityProvider
+from tinykraft.clock.simulated import SimulatedClock
+from tinykraft.sasl.mechanisms import Proven, Rejected
+from tinykraft.sasl.oauthbearer import INVALID_TOKEN, READ_EVERY_MS, WAIT_MS, BearerMechanism, Expectations, KeySet
+from waiting import wait_until
+
+REFRESH_MS = 3_600_000
+REFUSED = INVALID_TOKEN.encode()
+
+
+class Listener:
+    def __init__(self, url: str, user_claim: str = "sub") -> None:
+        self.clock = SimulatedClock()
+        self.expected = Expectations(KeySet(url, REFRESH_MS, self.clock), (AUDIENCE,), ISSUER, 30, user_claim)
+
+    def begin(self) -> BearerMechanism:
+        return BearerMechanism(self.expected, self.clock)
+
+    def pass_time(self, duration_ms: int) -> None:
+        self.clock.run_until(self.clock.now_ms + duration_ms)
+
+    def outcome(self, token: str) -> bytes | Proven | None:
+        """No time passes while it waits for the keys."""
+        login = self.begin()
+        outcomes = []
+        wait_until(lambda: outcomes.append(login.evaluate(message(token))) or outcomes[-1] is not None, "the keys")
+        return outcomes[-1]
+
+    def user(self, token: str) -> str | None:
+        outcome = self.outcome(token)
+        return outcome.user if isinstance(outcome, Proven) else None
+
+
+def message(token: str, acts_as: str = "") -> bytes:
+    return f"n,{acts_as},\x01host=h\x01auth=Bearer {token}\x01\x01".encode()
+
+
+@pytest.fixture
+def provider(tmp_path: Path) -> IdentityProvider:
+    return IdentityProvider(tmp_path)
+
+
+def test_the_claim_names_the_user_and_the_token_ends_the_session(provider: IdentityProvider) -> None:
+    listener = Listener(provider.jwks_file.as_uri(), "name")
+    assert listener.outcome(provider.token(name="민지", exp=4_000_000_000)) == Proven("민지", b"", 4_000_000_000_000)
+    with pytest.raises(Rejected, match="act as another"):
+        listener.begin().evaluate(message(provider.token(name="alice"), "a=bob"))
+    assert [listener.outcome(provider.token(name=name)) for name in (None, 7, " ", "a\nb")] == [REFUSED] * 4
+
+
+def test_a_token_without_the_providers_signature_is_refused_in_two_steps(provider: IdentityProvider, tmp_path: Path) -> None:
+    listener = Listener(provider.jwks_file.as_uri())
+    head, body, signature = provider.token().split(".")
+    claims = jwt.decode(provider.token("admin"), options={"verify_signature": False})
+    (tmp_path / "other").mkdir()
+    for token in (
+        jwt.encode(claims, None, "none", {"kid": "key-1"}),  # type: ignore[arg-type]
+        jwt.encode(claims, "k" * 32, "HS256", {"kid": "key-1"}),
+        IdentityProvider(tmp_path / "other").token(),
+        f"{head}.{provider.token('admin').split('.')[1]}.{signature}",
+        f"{base64.urlsafe_b64encode(b'[' * 3000).decode()}.{body}.{signature}",
+    ):
+        login = listener.begin()
+        assert login.evaluate(message(token)) == REFUSED
+        with pytest.raises(Rejected):
+            login.evaluate(message(provider.token()))
+
+
+def test_a_new_key_is_fetched_for_the_login_that_needs_it_and_the_old_one_ends(provider: IdentityProvider) -> None:
+    with provider.served() as url:
+        listener, old = Listener(url), provider.token()
+        assert [listener.user(old) for _ in range(3)] == ["alice"] * 3
+        provider.rotate()
+        assert listener.begin().evaluate(message(provider.token())) is None
+        assert provider.requests == ["GET"], "not more often than once a second"
+        listener.pass_time(READ_EVERY_MS)
+        assert listener.user(provider.token("bob")) == "bob"
+        listener.pass_time(READ_EVERY_MS + 1)
+        assert listener.user(old) is None
+        assert provider.requests == ["GET"] * 3
+
+
+def test_a_provider_that_hangs_or_fails_leaves_the_keys_in_use(provider: IdentityProvider) -> None:
+    with provider.served() as url:
+        listener, token = Listener(url), provider.token()
+        assert listener.user(token) == "alice"
+        provider.answers.clear()
+        provider.jwks_file.write_text("<html>")
+        listener.pass_time(REFRESH_MS)
+        wait_until(lambda: listener.begin().evaluate(message(token)) is None and len(provider.requests) == 2, "the request")
+        login = listener.begin()
+        assert login.evaluate(message(token)) is None
+        listener.pass_time(WAIT_MS)
+        assert isinstance(login.evaluate(message(token)), Proven)
+        provider.answers.set()
+        assert listener.user(token) == "alice"

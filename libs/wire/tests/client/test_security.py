@@ -1,0 +1,92 @@
+"""A client's properties in both spellings."""
+
+from pathlib import Path
+
+import pytest
+from identity_provider import CLIENT_ID, CLIENT_SECRET, IdentityProvider
+from tinykraft.testing.certificates import CertificateAuthority
+from tinykraft_wire.client.exchange import ConnectionFailed, LoginFailed
+from tinykraft_wire.client.login import PlainLogin
+from tinykraft_wire.client.security import ClientSecurity, SecurityError, for_librdkafka, read_properties
+
+SASL = {"security.protocol": "SASL_PLAINTEXT"}
+LIBRDKAFKA = SASL | {"sasl.mechanism": "PLAIN", "sasl.username": "민지", "sasl.password": "s3cret"}
+ENTRY = 'org.apache.kafka.common.security.plain.PlainLoginModule required \\\r\n username="민지" \\\r\n password="s3cret";'
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize(
+    "text",
+    [
+        f"security.protocol = SASL_PLAINTEXT \r\nsasl.jaas.config={ENTRY}\r\nacks=all\r\nssl.truststore.location=unused",
+        "security.protocol=sasl_plaintext\nsasl.mechanisms=plain\nsasl.username=민지\nsasl.password=s3cret\n",
+    ],
+    ids=["java", "librdkafka"],
+)
+def test_a_file_in_either_spelling(tmp_path: Path, text: str, encoding: str) -> None:
+    file = tmp_path / "client.properties"
+    file.write_bytes(text.encode(encoding))
+    security = ClientSecurity.from_file(file)
+    assert (security.login, security.tls) == (PlainLogin("민지", "s3cret"), None)
+    assert "s3cret" not in repr(security)
+    assert for_librdkafka(read_properties(file)) == LIBRDKAFKA
+
+
+def test_the_jaas_file_of_kafka_opts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "jaas.conf").write_text(f"KafkaClient {{ {ENTRY} }};")
+    monkeypatch.setenv("KAFKA_OPTS", f"-Djava.security.auth.login.config={tmp_path}/jaas.conf")
+    assert for_librdkafka(SASL) == LIBRDKAFKA
+
+
+@pytest.mark.parametrize(
+    ("properties", "words"),
+    [
+        ({"security.protocol": "TLS"}, "is not one of PLAINTEXT, SSL"),
+        ({"sasl.password": "s3cret"}, "no security.protocol"),
+        (SASL | {"sasl.username": "u", "sasl.password": "s3cret"}, "sasl.mechanism is missing"),
+        (LIBRDKAFKA | {"sasl.username": ""}, "the username is missing"),
+        (SASL | {"sasl.jaas.config": 'a.B required password="s3cret'}, "sasl.jaas.config: the quote"),
+        ({"security.protocol": "SSL", "ssl.truststore.location": "/no/such/file"}, "/no/such/file"),
+    ],
+)
+def test_a_mistake_is_found_before_anything_connects(properties: dict[str, str], words: str) -> None:
+    for read in (ClientSecurity.of, for_librdkafka):
+        with pytest.raises(SecurityError, match=words) as raised:
+            read(properties)
+        assert "s3cret" not in str(raised.value)
+
+
+def test_stores_in_both_directions(tmp_path: Path) -> None:
+    alice = CertificateAuthority(tmp_path).issue("alice", password="s3cret")
+    common = {"security.protocol": "SSL", "ssl.key.password": "s3cret"}
+    translated = for_librdkafka(alice.settings | common | {"ssl.endpoint.identification.algorithm": ""})
+    assert translated == common | {
+        "ssl.ca.pem": alice.authority_path.read_text(),
+        "ssl.certificate.pem": alice.certificate_path.read_text(),
+        "ssl.key.pem": alice.key_path.read_text(),
+        "ssl.endpoint.identification.algorithm": "none",
+    }
+    paths = {"ca": alice.authority_path, "certificate": alice.certificate_path, "key": alice.key_path}
+    by_file = common | {f"ssl.{part}.location": str(path) for part, path in paths.items()}
+    assert for_librdkafka(by_file) == by_file
+    for properties, checks_host in ((translated, False), (by_file, True)):
+        context = ClientSecurity.of(properties).tls
+        assert context is not None
+        assert (len(context.get_ca_certs()), context.check_hostname) == (1, checks_host)
+
+
+def test_an_access_token_is_fetched_once_and_a_wrong_secret_is_final(tmp_path: Path) -> None:
+    provider = IdentityProvider(tmp_path)
+    with provider.served() as url:
+        entry = f'x.OAuthBearerLoginModule required clientId="{CLIENT_ID}" clientSecret="{CLIENT_SECRET}" extension_a="b";'
+        properties = SASL | {"sasl.jaas.config": entry, "sasl.oauthbearer.token.endpoint.url": url}
+        security = ClientSecurity.of(properties)
+        assert security.login is not None
+        with pytest.raises(ConnectionFailed, match="no access token yet"):
+            next(security.login.tokens())
+        security.refresh()
+        security.refresh()
+        assert (provider.requests, security.needs_refresh) == (["POST"], False)
+        assert next(security.login.tokens()).endswith(b"\x01a=b\x01\x01")
+        with pytest.raises(LoginFailed, match="check the client id"):
+            ClientSecurity.of(for_librdkafka(properties) | {"sasl.oauthbearer.client.secret": "wrong"}).refresh()

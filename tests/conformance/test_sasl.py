@@ -1,0 +1,410 @@
+"""SASL on our broker and on Apache Kafka: real clients with every mechanism, and the answers to what they would not send."""
+
+import asyncio
+import socket
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import pytest
+from aiokafka import AIOKafkaProducer
+from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from identity_provider import AUDIENCE, ISSUER, IdentityProvider
+from kafka import KafkaProducer
+from peers.apache_kafka import ApacheKafka, tool
+from repeats import soak_after
+from tinykraft.cli import main as cli
+from tinykraft.cli.scram_options import upsertion
+from tinykraft.testing import BrokerProcess
+from tinykraft.testing.certificates import CertificateAuthority
+from tinykraft.testing.ports import free_ports
+from tinykraft_wire.client.blocking import BlockingConnection
+from tinykraft_wire.client.exchange import LoginFailed
+from tinykraft_wire.client.properties import render_properties
+from tinykraft_wire.client.security import ClientSecurity, for_librdkafka
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.alter_user_scram_credentials import (
+    AlterUserScramCredentialsRequest,
+    ScramCredentialDeletion,
+    ScramCredentialUpsertion,
+)
+from tinykraft_wire.protocol.messages.api_versions import ApiVersionsRequest
+from tinykraft_wire.protocol.messages.describe_user_scram_credentials import DescribeUserScramCredentialsRequest, UserName
+from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataResponse
+from tinykraft_wire.protocol.messages.sasl_authenticate import SaslAuthenticateRequest
+from tinykraft_wire.protocol.messages.sasl_handshake import SaslHandshakeRequest
+from waiting import wait_until
+
+from .conftest import OVERRIDES, Target
+from .raw import TIMEOUT_SECONDS, Raw
+
+pytestmark = pytest.mark.timeout(300)
+KAFKA = "org.apache.kafka.common.security"
+PLAIN_MODULE, SCRAM_MODULE = f"{KAFKA}.plain.PlainLoginModule", f"{KAFKA}.scram.ScramLoginModule"
+BY_PASSWORD = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"]
+PASSWORD = "alice s3cret,=;"
+USERS = f'{PLAIN_MODULE} required user_alice="{PASSWORD}" user_bob="bob-s3cret";'
+# Sessions on the listener BRIEF.
+SESSION_MS = 2000
+INVALID = "Authentication failed during authentication due to invalid credentials with SASL mechanism"
+
+
+@dataclass
+class Secured:
+    """A broker with the listeners OPEN, LOGIN (SASL_PLAINTEXT), SECURE (SASL_SSL) and BRIEF (short sessions)."""
+
+    listeners: dict[str, Target]
+    ca: str
+    provider: IdentityProvider
+
+    def raw(self, listener: str = "LOGIN") -> Raw:
+        return Raw(self.listeners[listener])
+
+    def address(self, listener: str) -> str:
+        return self.listeners[listener].bootstrap_servers
+
+    def properties(
+        self, mechanism: str, listener: str = "LOGIN", password: str = PASSWORD, user: str = "alice"
+    ) -> dict[str, str]:
+        """In Java's spelling."""
+        module = PLAIN_MODULE if mechanism == "PLAIN" else SCRAM_MODULE
+        login = {"sasl.mechanism": mechanism, "sasl.jaas.config": f'{module} required username="{user}" password="{password}";'}
+        trust = {"security.protocol": "SASL_SSL", "ssl.truststore.type": "PEM", "ssl.truststore.location": self.ca}
+        return login | (trust if listener == "SECURE" else {"security.protocol": "SASL_PLAINTEXT"})
+
+    def connect(self, properties: dict[str, str], listener: str = "LOGIN") -> BlockingConnection:
+        host, port = self.address(listener).split(":")
+        return BlockingConnection(host, int(port), "test", security=ClientSecurity.of(properties))
+
+    def accepts(self, properties: dict[str, str]) -> bool:
+        try:
+            self.connect(properties).close()
+        except LoginFailed:
+            return False
+        return True
+
+    def alter(self, **changes: Any) -> dict[str, tuple[int, str | None]]:
+        with self.raw("OPEN") as raw:
+            return {
+                one.user: (one.error_code, one.error_message)
+                for one in raw.ask(AlterUserScramCredentialsRequest(**changes)).results
+            }
+
+
+def settings_of(ports: dict[str, int], provider: IdentityProvider, ca: CertificateAuthority) -> dict[str, str]:
+    protocols = {"OPEN": "PLAINTEXT", "LOGIN": "SASL_PLAINTEXT", "SECURE": "SASL_SSL", "BRIEF": "SASL_PLAINTEXT"}
+    addresses = [f"{name}://127.0.0.1:{port}" for name, port in ports.items()]
+    settings = OVERRIDES | ca.issue("broker").settings
+    for listener in ("login", "secure", "brief"):
+        settings[f"listener.name.{listener}.plain.sasl.jaas.config"] = USERS
+        for scram in ("scram-sha-256", "scram-sha-512"):
+            settings[f"listener.name.{listener}.{scram}.sasl.jaas.config"] = f"{SCRAM_MODULE} required;"
+    oauth = "listener.name.login.oauthbearer.sasl"
+    return settings | {
+        "listeners": ",".join(addresses),
+        "advertised.listeners": ",".join(addresses[:-1]),
+        "listener.security.protocol.map": ",".join(f"{name}:{protocols.get(name, 'PLAINTEXT')}" for name in ports),
+        "inter.broker.listener.name": "OPEN",
+        "sasl.enabled.mechanisms": ",".join(BY_PASSWORD),
+        "listener.name.login.sasl.enabled.mechanisms": ",".join([*BY_PASSWORD, "OAUTHBEARER"]),
+        "listener.name.brief.plain.connections.max.reauth.ms": str(SESSION_MS),
+        "listener.name.brief.scram-sha-256.connections.max.reauth.ms": str(SESSION_MS),
+        f"{oauth}.jaas.config": f"{KAFKA}.oauthbearer.OAuthBearerLoginModule required;",
+        f"{oauth}.server.callback.handler.class": f"{KAFKA}.oauthbearer.OAuthBearerValidatorCallbackHandler",
+        "sasl.oauthbearer.jwks.endpoint.url": provider.jwks_file.as_uri(),
+        "sasl.oauthbearer.expected.audience": AUDIENCE,
+        "sasl.oauthbearer.expected.issuer": ISSUER,
+    }
+
+
+@pytest.fixture(scope="module", params=soak_after(1, ["ours", "apache_kafka"]))
+def secured(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
+    directory = tmp_path_factory.mktemp("sasl")
+    provider, ca = IdentityProvider(directory), CertificateAuthority(directory)
+    ports = dict(zip(("OPEN", "LOGIN", "SECURE", "BRIEF", "CONTROLLER"), free_ports(5), strict=True))
+    with ExitStack() as stack:
+        if request.param == "ours":
+            stack.enter_context(BrokerProcess(settings_of(ports, provider, ca), port=ports["OPEN"]))
+        else:
+            request.getfixturevalue("kafka_jars")
+            kafka = ApacheKafka()
+            kafka.ports, kafka.controller_ports = [ports["OPEN"]], [ports["CONTROLLER"]]
+            kafka.overrides = settings_of(ports, provider, ca)
+            with pytest.MonkeyPatch.context() as patch:
+                patch.setenv(
+                    "JAVA_TOOL_OPTIONS", f"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={provider.jwks_file.as_uri()}"
+                )
+                stack.enter_context(kafka)
+        made = Secured({name: Target(request.param, f"127.0.0.1:{port}") for name, port in ports.items()}, str(ca.path), provider)
+        for mechanism in BY_PASSWORD[1:]:
+            assert made.alter(upsertions=[upsertion(mechanism, f'password="{PASSWORD}"', "alice")])["alice"][0] == 0
+        wait_until(lambda: made.accepts(made.properties("SCRAM-SHA-512")), "the broker to know alice")
+        yield made
+
+
+def log_in(raw: Raw, token: bytes, mechanism: str = "PLAIN") -> Any:
+    assert raw.ask(SaslHandshakeRequest(mechanism=mechanism)).error_code == ErrorCode.NONE
+    return raw.ask(SaslAuthenticateRequest(auth_bytes=token))
+
+
+ALICE = f"\0alice\0{PASSWORD}".encode()
+
+
+# Real clients.
+
+
+def round_trip(settings: dict[str, Any], topic: str) -> None:
+    delivered: list[Any] = []
+    producer = Producer(settings)
+    producer.produce(topic, b"record", partition=0, on_delivery=lambda error, _: delivered.append(error))
+    producer.flush(60)
+    assert delivered == [None]
+    consumer = Consumer(settings | {"group.id": topic, "fetch.wait.max.ms": 20})
+    consumer.assign([TopicPartition(topic, 0, 0)])
+    message = consumer.poll(60)
+    consumer.close()
+    assert message is not None
+    assert message.value() == b"record"
+
+
+@pytest.mark.parametrize(
+    ("mechanism", "listener"), [("PLAIN", "SECURE"), ("SCRAM-SHA-256", "LOGIN"), ("SCRAM-SHA-512", "SECURE")]
+)
+def test_librdkafka_with_the_properties_of_java(secured: Secured, mechanism: str, listener: str) -> None:
+    settings = for_librdkafka(secured.properties(mechanism, listener))
+    round_trip(settings | {"bootstrap.servers": secured.address(listener)}, f"librdkafka-{mechanism}")
+
+
+def test_librdkafka_with_a_token(secured: Secured) -> None:
+    settings = {
+        "security.protocol": "SASL_PLAINTEXT",
+        "sasl.mechanism": "OAUTHBEARER",
+        "bootstrap.servers": secured.address("LOGIN"),
+    }
+    round_trip(settings | {"oauth_cb": lambda _: (secured.provider.token(), time.time() + 3600)}, "librdkafka-token")
+
+
+def test_librdkafka_hears_of_a_wrong_password(secured: Secured) -> None:
+    errors: list[KafkaError] = []
+    settings = for_librdkafka(secured.properties("PLAIN", password="wrong"))
+    producer = Producer(settings | {"bootstrap.servers": secured.address("LOGIN"), "error_cb": errors.append, "log_level": 0})
+    wait_until(
+        lambda: producer.poll(0.05) >= 0 and any(one.code() == KafkaError._AUTHENTICATION for one in errors), "the refusal"
+    )
+    assert any("Authentication failed: Invalid username or password" in one.str() for one in errors)
+
+
+@pytest.mark.parametrize("mechanism", BY_PASSWORD)
+def test_kafka_python_and_aiokafka(secured: Secured, mechanism: str) -> None:
+    settings: dict[str, Any] = {
+        "bootstrap_servers": secured.address("LOGIN"),
+        "security_protocol": "SASL_PLAINTEXT",
+        "sasl_mechanism": mechanism,
+        "sasl_plain_username": "alice",
+        "sasl_plain_password": PASSWORD,
+    }
+
+    async def send() -> int:
+        async with AIOKafkaProducer(**settings) as second:
+            return int((await second.send_and_wait(f"python-{mechanism}", b"second")).offset)
+
+    first = KafkaProducer(**settings)
+    try:
+        assert first.send(f"python-{mechanism}", b"first").get(60).offset == 0
+    finally:
+        first.close()
+    assert asyncio.run(send()) == 1
+
+
+@pytest.mark.usefixtures("kafka_jars")
+@pytest.mark.parametrize("mechanism", soak_after(1, reversed(BY_PASSWORD)))
+def test_kafka_configs_makes_a_user_over_sasl_ssl(secured: Secured, tmp_path: Path, mechanism: str) -> None:
+    file, user = tmp_path / "admin.properties", f"java-{mechanism}"
+    file.write_text(render_properties(secured.properties(mechanism, "SECURE")))
+    common = ("--bootstrap-server", secured.address("SECURE"), "--command-config", str(file), "--user", user)
+    done = tool("configs", *common, "--alter", "--add-config", "SCRAM-SHA-256=[iterations=8192,password=made]")
+    assert done.stdout == f"Completed updating config for user {user}.\n", done.stderr
+    wait_until(lambda: secured.accepts(secured.properties("SCRAM-SHA-256", password="made", user=user)), "the new user")
+
+
+@pytest.mark.soak
+@pytest.mark.usefixtures("kafka_jars")
+def test_both_commands_describe_in_the_same_words(secured: Secured, capsys: pytest.CaptureFixture[str]) -> None:
+    common = ("--bootstrap-server", secured.address("OPEN"), "--user", "alice")
+    assert cli.main(["configs", *common, "--alter", "--add-config", "producer_byte_rate=104857600"]) == 0
+    wait_until(lambda: cli.main(["configs", *common, "--describe"]) == 0 and "1.048576E8" in capsys.readouterr().out, "the quota")
+    assert cli.main(["configs", *common, "--describe"]) == 0
+    theirs = tool("configs", *common, "--describe").stdout
+    assert sorted(capsys.readouterr().out.replace(",", "").split()) == sorted(theirs.replace(",", "").split())
+
+
+@pytest.mark.soak
+@pytest.mark.usefixtures("kafka_jars")
+def test_java_and_librdkafka_renew_their_sessions(secured: Secured, tmp_path: Path) -> None:
+    file, properties = tmp_path / "client.properties", secured.properties("SCRAM-SHA-256")
+    file.write_text(render_properties(properties | {"retries": "0", "enable.idempotence": "false"}))
+    errors: list[Any] = []
+    producer = Producer(for_librdkafka(properties) | {"bootstrap.servers": secured.address("BRIEF"), "retries": 0})
+    for _ in range(50):
+        producer.produce("renewing", b"x", on_delivery=lambda error, _: errors.append(error))
+        time.sleep(0.1)
+    producer.flush(60)
+    assert errors == [None] * 50
+    arguments = ("--topic", "renewing", "--max-messages", "50", "--throughput", "10", "--command-config", str(file))
+    done = tool("verifiable-producer", "--bootstrap-server", secured.address("BRIEF"), *arguments)
+    assert done.stdout.count("producer_send_success") == 50, done.stdout + done.stderr
+
+
+# Our client.
+
+
+@pytest.mark.parametrize(
+    ("mechanism", "user", "told"),
+    [
+        ("PLAIN", "alice", "Authentication failed: Invalid username or password"),
+        ("PLAIN", "nobody", "Authentication failed: Invalid username or password"),
+        ("SCRAM-SHA-256", "alice", f"{INVALID} SCRAM-SHA-256"),
+        ("SCRAM-SHA-512", "nobody", f"{INVALID} SCRAM-SHA-512"),
+    ],
+)
+def test_a_wrong_password_and_an_unknown_user_sound_alike(secured: Secured, mechanism: str, user: str, told: str) -> None:
+    with pytest.raises(LoginFailed) as raised:
+        secured.connect(secured.properties(mechanism, "SECURE", "wrong", user), "SECURE")
+    assert str(raised.value) == told
+
+
+@pytest.mark.parametrize(
+    "claims", [{}, {"seconds": -120}, {"aud": "other"}, {"iss": "other"}, {"sub": None}, {"iat": None}], ids=str
+)
+def test_only_a_valid_token_logs_in(secured: Secured, tmp_path: Path, claims: dict[str, Any]) -> None:
+    file = tmp_path / "token"
+    file.write_text(secured.provider.token(**claims) + "\r\n")
+    properties = {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "OAUTHBEARER"}
+    properties["sasl.oauthbearer.token.endpoint.url"] = file.as_uri()
+    if claims:
+        with pytest.raises(LoginFailed, match=r'^\{"status":"invalid_token"\}$'):
+            secured.connect(properties)
+    else:
+        assert secured.accepts(properties)
+
+
+@pytest.mark.soak
+def test_a_session_that_has_ended_is_renewed_or_closed(secured: Secured) -> None:
+    ours = secured.connect(secured.properties("SCRAM-SHA-256"), "BRIEF")
+    with secured.raw("BRIEF") as late, secured.raw("BRIEF") as renewing, secured.raw("BRIEF") as other:
+        assert all(0 < log_in(raw, ALICE).session_lifetime_ms <= SESSION_MS for raw in (late, renewing, other))
+        time.sleep(SESSION_MS / 1000 + 0.05)
+        assert ours.ask(MetadataRequest(topics=[]), MetadataResponse).brokers
+        ours.close()
+        assert log_in(renewing, ALICE).error_code == ErrorCode.NONE
+        assert renewing.ask(MetadataRequest(topics=[])).brokers
+        refusal = log_in(other, b"\0bob\0bob-s3cret")
+        assert refusal.error_message == "Cannot change principals during re-authentication from User.alice: User.bob"
+        late.send(MetadataRequest(topics=[]))
+        assert late.is_closed()
+
+
+# What clients would not send.
+
+
+@pytest.mark.parametrize(
+    ("token", "told"),
+    [
+        (b"", "Invalid SASL/PLAIN response: expected 3 tokens, got 1"),
+        (b"a\0b\0c\0d\0e\0f", "Invalid SASL/PLAIN response: expected 3 tokens, got 4"),
+        (b"\0\0x", "Authentication failed: username not specified"),
+        (b"\0alice\0", "Authentication failed: password not specified"),
+        (b"bob" + ALICE, "Authentication failed: Client requested an authorization id that is different from username"),
+    ],
+)
+def test_a_malformed_token_ends_the_connection(secured: Secured, token: bytes, told: str) -> None:
+    with secured.raw() as raw:
+        response = log_in(raw, token)
+        assert (response.error_code, response.error_message) == (ErrorCode.SASL_AUTHENTICATION_FAILED, told)
+        assert raw.is_closed()
+
+
+def test_another_mechanism_is_answered_with_those_there_are(secured: Secured) -> None:
+    with secured.raw("BRIEF") as raw:
+        response = raw.ask(SaslHandshakeRequest(mechanism="GSSAPI"))
+        assert (response.error_code, sorted(response.mechanisms)) == (ErrorCode.UNSUPPORTED_SASL_MECHANISM, BY_PASSWORD)
+        assert raw.is_closed()
+
+
+@pytest.mark.parametrize(
+    "request_",
+    [MetadataRequest(), SaslAuthenticateRequest(auth_bytes=ALICE), ApiVersionsRequest()],
+    ids=lambda one: type(one).__name__,
+)
+def test_only_a_handshake_may_follow_the_versions(secured: Secured, request_: Any) -> None:
+    with secured.raw() as raw:
+        assert raw.ask(ApiVersionsRequest(), 0).error_code == ErrorCode.NONE
+        raw.send(request_, 1)
+        assert raw.is_closed()
+
+
+def test_a_session_without_an_end_has_no_second_login(secured: Secured) -> None:
+    with secured.raw() as raw:
+        assert log_in(raw, ALICE).session_lifetime_ms == 0
+        assert raw.ask(SaslHandshakeRequest(mechanism="PLAIN")).error_code == ErrorCode.ILLEGAL_SASL_STATE
+        assert raw.ask(SaslAuthenticateRequest(auth_bytes=ALICE)).error_code == ErrorCode.ILLEGAL_SASL_STATE
+        assert raw.ask(MetadataRequest(topics=[])).brokers
+
+
+@pytest.mark.parametrize("token", [ALICE, b"\0a\0b"])
+def test_after_handshake_version_0_tokens_have_no_header(secured: Secured, token: bytes) -> None:
+    with secured.raw() as raw:
+        assert raw.ask(SaslHandshakeRequest(mechanism="PLAIN"), 0).error_code == ErrorCode.NONE
+        raw._socket.sendall(len(token).to_bytes(4) + token)
+        if token == ALICE:
+            assert raw._read(4) == bytes(4)
+            assert raw.ask(MetadataRequest(topics=[])).brokers
+        else:
+            assert raw.is_closed()
+
+
+def test_a_large_frame_before_the_login_ends_the_connection(secured: Secured) -> None:
+    host, port = secured.address("LOGIN").split(":")
+    with socket.create_connection((host, int(port)), TIMEOUT_SECONDS) as client:
+        client.sendall((512 * 1024 + 1).to_bytes(4))
+        assert client.recv(1) == b""
+
+
+def test_each_users_change_succeeds_or_fails_alone(secured: Secured) -> None:
+    def change(name: str, mechanism: int = 1, iterations: int = 4096) -> ScramCredentialUpsertion:
+        return ScramCredentialUpsertion(
+            name=name, mechanism=mechanism, iterations=iterations, salt=b"s", salted_password=b"p" * 32
+        )
+
+    upsertions = [change("good"), change(""), change("odd", 3), change("few", 1, 4095), change("many", 1, 16385)]
+    assert secured.alter(
+        deletions=[ScramCredentialDeletion(name="absent", mechanism=1)],
+        upsertions=[*upsertions, change("twice"), change("twice", 2)],
+    ) == {
+        "good": (ErrorCode.NONE, None),
+        "": (ErrorCode.UNACCEPTABLE_CREDENTIAL, "Username must not be empty"),
+        "odd": (ErrorCode.UNSUPPORTED_SASL_MECHANISM, "Unknown SCRAM mechanism"),
+        "few": (ErrorCode.UNACCEPTABLE_CREDENTIAL, "Too few iterations"),
+        "many": (ErrorCode.UNACCEPTABLE_CREDENTIAL, "Too many iterations"),
+        "twice": (ErrorCode.DUPLICATE_RESOURCE, "A user credential cannot be altered twice in the same request"),
+        "absent": (ErrorCode.RESOURCE_NOT_FOUND, "Attempt to delete a user credential that does not exist"),
+    }
+    with secured.raw("OPEN") as raw:
+        users = [UserName(name=name) for name in ("alice", "twice", "good", "good")]
+        results = {one.user: one for one in raw.ask(DescribeUserScramCredentialsRequest(users=users)).results}
+    assert sorted((one.mechanism, one.iterations) for one in results["alice"].credential_infos) == [(1, 4096), (2, 4096)]
+    assert (results["twice"].error_code, results["good"].error_code) == (
+        ErrorCode.RESOURCE_NOT_FOUND,
+        ErrorCode.DUPLICATE_RESOURCE,
+    )
+
+
+def test_a_deleted_user_cannot_log_in(secured: Secured) -> None:
+    properties = secured.properties("SCRAM-SHA-256", password="leaving", user="a=b,c")
+    secured.alter(upsertions=[upsertion("SCRAM-SHA-256", "password=leaving", "a=b,c")])
+    wait_until(lambda: secured.accepts(properties), "the user to be known")
+    secured.alter(deletions=[ScramCredentialDeletion(name="a=b,c", mechanism=1)])
+    wait_until(lambda: not secured.accepts(properties), "the user to be gone")
