@@ -173,7 +173,7 @@ def _write_animation(image: Image.Image, whole: IO[bytes]) -> dict[str, Any]:
 
 def _restrain() -> None:
     """Pages get the processor first; and when the machine runs out of memory, Linux ends this process and no other."""
-    os.nice(10)
+    os.nice(5)
     with suppress(OSError):
         Path("/proc/self/oom_score_adj").write_text("1000", encoding="ascii")
     for name, most in ((resource.RLIMIT_AS, MEMORY_BYTES), (resource.RLIMIT_CPU, CPU_SECONDS), (resource.RLIMIT_CORE, 0)):
