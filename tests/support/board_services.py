@@ -312,7 +312,9 @@ class BoardServices:
         alive = [one for one in state.comments.get(article["id"], []) if not one["deleted"]]
         version = state.comment_versions.get(article["id"], 0)
         event = None if article["id"] in state.asked_for else {"topic": "article-topic", "partition": 1, "offset": 4211}
-        return article | {"writer_name": None, "comment_count": len(alive), "comment_version": version, "event": event}
+        last = max((one["created_at"] for one in state.comments.get(article["id"], [])), default=None)
+        thread = {"comment_count": len(alive), "comment_version": version, "last_comment_at": last}
+        return article | thread | {"writer_name": None, "event": event}
 
     def _read(self, asked: Question) -> Json:
         state = self.projected
@@ -469,6 +471,8 @@ class BoardServices:
     def _comments(self, asked: Question) -> Any:
         if asked.method != "DELETE" and not asked.path.startswith("/v1/writers/"):
             self._require_article(asked)
+        if asked.path.endswith("/first-comment"):
+            return self._first_comment(asked.path.split("/")[3], asked)
         if asked.path.endswith("/last-comment"):
             thread = self.now.comments.get(asked.path.split("/")[3])
             return {"comment_id": thread[-1]["id"] if thread else None}
@@ -520,6 +524,13 @@ class BoardServices:
         first, size = int(query.get("cursor", 0)), int(query["page_size"])
         next_cursor = str(first + size) if len(found) > first + size else None
         return {"items": found[first : first + size], "next_cursor": next_cursor}
+
+    def _first_comment(self, article_id: str, asked: Question) -> Json:
+        since = format_time(datetime.fromtimestamp(int(asked.query["since"]) / 1000, UTC))
+        for one in self.now.comments.get(article_id, [])[int(asked.query.get("cursor", 0)) :]:
+            if one["created_at"] > since and one["writer_id"] != str(asked.caller.id) and not one["deleted"]:
+                return self._place(one["id"], int(asked.query["page_size"])) | {"comment_id": one["id"]}
+        return {"article_id": article_id, "comment_id": None, "cursor": None}
 
     def _place(self, comment_id: str, size: int) -> Json:
         for article_id, thread in self.now.comments.items():

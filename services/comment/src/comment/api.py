@@ -1,6 +1,7 @@
 """The REST API: shapes in, shapes out. No business rules."""
 
 import hashlib
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
 from django.http import HttpResponseBase, HttpResponseNotModified
@@ -85,6 +86,15 @@ class PlaceOutput(serializers.Serializer[Any]):
 class LastOutput(serializers.Serializer[Any]):
     article_id = IdField()
     comment_id = IdField(allow_null=True, help_text="Null when the article has no comments.")
+
+
+class FirstOutput(PlaceOutput):
+    comment_id = IdField(allow_null=True, help_text="Null when there is none.")
+
+
+class FirstQuery(PageQuery):
+    since = serializers.IntegerField(min_value=0, max_value=10**14, default=0, help_text="Milliseconds since 1970.")
+    cursor = CursorField(PATH)
 
 
 class CountListOutput(serializers.Serializer[Any]):
@@ -223,6 +233,20 @@ class PlaceView(APIView):
         comment = _comment(request, comment_id)
         path = selectors.path_before_page_of(comment, query_of(request, PageQuery)["page_size"])
         return Response(PlaceOutput({"article_id": comment.article_id, "cursor": path}).data)
+
+
+class FirstView(APIView):
+    """Where a reader who comes back goes on."""
+
+    @extend_schema(parameters=[FirstQuery], responses=FirstOutput)
+    def get(self, request: Request, article_id: int) -> Response:
+        """The first comment in thread order, from `cursor` on, that another than the caller wrote after `since`."""
+        query = query_of(request, FirstQuery)
+        articles.require(article_id, token_of(request))
+        since = datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=query["since"])
+        found = selectors.first_comment_since(article_id, since, after_path=query["cursor"], reader=reader_of(request))
+        path = selectors.path_before_page_of(found, query["page_size"]) if found is not None else None
+        return Response(FirstOutput({"article_id": article_id, "comment_id": found and found.id, "cursor": path}).data)
 
 
 class LastView(APIView):

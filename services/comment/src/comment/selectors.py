@@ -1,6 +1,7 @@
 """Reading."""
 
 from collections.abc import Callable, Iterable, Sequence
+from datetime import datetime
 
 from django.core.exceptions import PermissionDenied
 from servicekit.identity import Caller
@@ -78,6 +79,14 @@ def readable_comments_by(
 def last_comment_id(article_id: int) -> int | None:
     """Of the last one in thread order."""
     return Comment.objects.filter(article_id=article_id).order_by("-path").values_list("id", flat=True).first()
+
+
+def first_comment_since(article_id: int, since: datetime, *, after_path: str | None, reader: Caller | None) -> Comment | None:
+    """The first in thread order, behind `after_path`, that everybody can read and another than the reader wrote after `since`."""
+    found = Comment.objects.filter(article_id=article_id, created_at__gt=since, deleted=False, hidden_reason="")
+    if after_path is not None:
+        found = found.filter(path__gt=after_path)
+    return (found if reader is None else found.exclude(writer_id=reader.id)).order_by("path").first()
 
 
 def path_before_page_of(comment: Comment, page_size: int) -> str | None:

@@ -17,6 +17,7 @@ urlpatterns = [
     path("v1/comments/<id:comment_id>/place", api.PlaceView.as_view()),
     path("v1/writers/<id:writer_id>/comments", writers_api.CommentsView.as_view()),
     path("v1/articles/<id:article_id>/comment-count", api.CountView.as_view()),
+    path("v1/articles/<id:article_id>/first-comment", api.FirstView.as_view()),
     path("v1/articles/<id:article_id>/last-comment", api.LastView.as_view()),
     path("v1/comment-counts", api.CountsView.as_view()),
     path("v1/decisions", DecisionsView.as_view()),

@@ -51,6 +51,7 @@ class SummaryOutput(serializers.Serializer[Any]):
     like_version = serializers.IntegerField()
     comment_count = serializers.IntegerField()
     comment_version = serializers.IntegerField()
+    last_comment_at = serializers.CharField(allow_null=True, help_text="The time of the newest comment, even if it is deleted.")
     event = EventOutput(allow_null=True, help_text="The last event about the article; null if there was none.")
 
 

@@ -5,7 +5,7 @@ repetition and an origin's answer in between do no harm. A deletion leaves its v
 article back. People have documents of their own, and names are joined when an article is read.
 """
 
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import Any
 
 from events import article as article_types
@@ -14,7 +14,7 @@ from events import user as user_types
 from servicekit.consuming.comparing import Answers
 from servicekit.consuming.projecting import DocumentProjection, Handler
 from servicekit.consuming.store import Change, Document
-from servicekit.envelope import Envelope
+from servicekit.envelope import Envelope, format_time
 from servicekit.excerpts import excerpt
 
 # What is in a document has changed when this has: see `DocumentProjection`.
@@ -260,7 +260,7 @@ def moderation(document: Document) -> dict[str, Any]:
 
 def summary(article_id: str, document: Document, writer: Document | None) -> dict[str, Any]:
     """The article as lists show it."""
-    content = document["content"]
+    content, last = document["content"], version(document.get(LAST_COMMENT))
     return {
         "id": article_id,
         **{name: content[name] for name in CONTENT_FIELDS},
@@ -270,6 +270,7 @@ def summary(article_id: str, document: Document, writer: Document | None) -> dic
         "version": content["version"],
         **moderation(document),
         **counts(document),
+        "last_comment_at": format_time(datetime.fromtimestamp(last / 1000, UTC)) if last else None,
     }
 
 

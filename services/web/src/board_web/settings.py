@@ -24,6 +24,8 @@ INSTALLED_APPS = [
     "board_web.site",
     "board_web.moderation",
     "board_web.personal",
+    "board_web.notifications",
+    "board_web.visits",
     "board_web.saved",
     "board_web.pictures",
     "django.contrib.auth",

@@ -1,7 +1,8 @@
 """One subscription to the news for all viewers of this process.
 
 It owns who looks right now, and what they are told: at most one message every INTERVAL_SECONDS, the same for all, and none when
-nothing has changed. News is published in Valkey, by read-view after each event that it has taken and by this service's worker.
+nothing has changed. A member's also has their own count of notifications. News is published in Valkey, by read-view after each
+event that it has taken, by this service's worker, and by the notification service.
 What is missed while Valkey is away is not repeated, so all viewers are sent away then: they come back and fetch their page.
 """
 
@@ -19,6 +20,8 @@ from redis.asyncio import Redis
 from redis.exceptions import RedisError
 
 from board_web.counting.valkey import NEWS as COUNTING_NEWS
+from board_web.live.badges import CHANNEL as BADGE_NEWS
+from board_web.live.badges import badges
 from board_web.live.changes import Changes
 from board_web.live.heard import heard
 
@@ -42,9 +45,11 @@ class TooMany(Exception):
 
 
 class Viewer:
-    """What is to be sent to one open page."""
+    """What is to be sent to one open page. `badge_changed` is set when its member has another count."""
 
-    def __init__(self) -> None:
+    def __init__(self, member_id: int | None = None) -> None:
+        self.member_id = member_id
+        self.badge_changed = asyncio.Event()
         self._messages: asyncio.Queue[bytes | None] = asyncio.Queue(MESSAGES_MAX)
 
     async def next(self) -> bytes | None:
@@ -76,6 +81,8 @@ class Feed:
         self._forgetting: asyncio.TimerHandle | None = None
         # What has changed since the last message, in this order.
         self._untold: dict[str, None] = {}
+        self._has_news_for_all = False
+        self._untold_badges: set[Viewer] = set()
         self._told_at = 0.0
         self._timer: asyncio.TimerHandle | None = None
 
@@ -84,13 +91,15 @@ class Feed:
         while True:
             try:
                 async with Redis.from_url(settings.VALKEY_URL, socket_keepalive=True) as client, client.pubsub() as subscription:
-                    await subscription.subscribe(*CHANNELS)
+                    await subscription.subscribe(BADGE_NEWS, *CHANNELS)
                     async for message in subscription.listen():
                         if message["channel"] == CHANNELS[0].encode():
                             heard.more()
                         if message["type"] == "message":
-                            self._hear(message["data"])
+                            (self._hear_badge if message["channel"] == BADGE_NEWS.encode() else self._hear)(message["data"])
                         elif message["channel"] == CHANNELS[-1].encode():
+                            # After subscribing, so that no change falls between the two.
+                            await badges.load()
                             self._begin()
             except (RedisError, OSError, ValueError, LookupError, TypeError) as error:
                 # No Valkey, or news that another release has written.
@@ -123,13 +132,25 @@ class Feed:
             self._untold[article_id] = None
             self._tell_soon()
 
+    def _hear_badge(self, data: bytes) -> None:
+        member_id = badges.hear(data)
+        for viewer in self._viewers:
+            if viewer.member_id == member_id and viewer not in self._untold_badges:
+                viewer.badge_changed.set()
+
+    def tell_badge(self, viewer: Viewer) -> None:
+        """Its member is still logged in, and gets their count with the next message."""
+        self._untold_badges.add(viewer)
+        self._tell_soon(to_all=False)
+
     def _take_brokers(self, brokers: Json) -> None:
         # The stream is the same for everybody. Staff have the console.
         if brokers != self._brokers and not settings.KAFKA_IS_FOR_STAFF:
             self._brokers = brokers
             self._tell_soon()
 
-    def _tell_soon(self) -> None:
+    def _tell_soon(self, *, to_all: bool = True) -> None:
+        self._has_news_for_all |= to_all
         if self._timer is None:
             wait = max(0.0, self._told_at + INTERVAL_SECONDS - time.monotonic())
             self._timer = asyncio.get_running_loop().call_later(wait, self._tell)
@@ -139,26 +160,32 @@ class Feed:
         self._timer = None
         self._told_at = time.monotonic()
         told = list(islice(self._untold, ARTICLES_MAX))
-        message = self._message(self._changes.of(told))
+        articles = self._changes.of(told)
+        message = self._message(articles)
         for article_id in told:
             del self._untold[article_id]
         for viewer in self._viewers:
-            viewer.tell(message)
+            if viewer in self._untold_badges:
+                viewer.tell(self._message(articles, viewer.member_id))
+            elif self._has_news_for_all:
+                viewer.tell(message)
+        self._has_news_for_all, self._untold_badges = False, set()
         if self._untold:
             self._tell_soon()
 
-    def _message(self, articles: dict[str, Json] | None) -> bytes:
+    def _message(self, articles: dict[str, Json] | None, member_id: int | None = None) -> bytes:
         """`articles` is null when the page has to be reloaded."""
-        text = json.dumps({"brokers": self._brokers, "articles": articles}, separators=(",", ":"))
+        own = {} if member_id is None else {"member": str(member_id), "unseen": badges.of(member_id)}
+        text = json.dumps({"brokers": self._brokers, "articles": articles, **own}, separators=(",", ":"))
         return f"data: {text}\n\n".encode()
 
     @contextmanager
-    def viewer(self, age_seconds: float) -> Iterator[Viewer]:
+    def viewer(self, age_seconds: float, member_id: int | None = None) -> Iterator[Viewer]:
         """Somebody with a page of this age; the first message is what it lacks. TooMany."""
         if len(self._viewers) >= self._viewers_max:
             raise TooMany
-        viewer = Viewer()
-        viewer.tell(self._message(self._changes.since(time.monotonic() - age_seconds)))
+        viewer = Viewer(member_id)
+        viewer.tell(self._message(self._changes.since(time.monotonic() - age_seconds), member_id))
         self._viewers.add(viewer)
         self.has_viewers.set()
         try:

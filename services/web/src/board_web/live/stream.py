@@ -1,16 +1,18 @@
 """Answers that stay open (server-sent events). They stand before Django, because they need no thread while they are open.
 
-- `GET /live?age=MS` tells a page of this age what has changed on the board: the same for everybody.
+- `GET /live?age=MS` tells a page of this age what has changed on the board, the same for everybody; and a member how many
+  notifications they have not seen.
 - `GET /live/page?of=PATH` tells a page that follows the cluster which of its parts are new (`board_web.live.pages`).
 """
 
 import asyncio
 from collections.abc import AsyncIterator
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from http import HTTPStatus
 from urllib.parse import parse_qs
 
 from board_web.asgi import Application, Receive, Scope, Send, refuse
+from board_web.live.badges import NotKnown, member_of
 from board_web.live.feed import Feed, TooMany, Viewer
 from board_web.live.pages import NoPage, Pages
 from board_web.request_threads import environ_of
@@ -39,21 +41,36 @@ class Streams:
             return
         query = parse_qs(scope["query_string"].decode("latin-1"))
         try:
-            await _stream(self._news(query) if scope["path"] == NEWS_PATH else self._page(scope, query), receive, send)
+            await _stream(self._news(scope, query) if scope["path"] == NEWS_PATH else self._page(scope, query), receive, send)
         except ValueError as error:
             await refuse(send, HTTPStatus.BAD_REQUEST, str(error))
         except NoPage as error:
             await refuse(send, error.status, "there is no page for you that follows the cluster")
         except TooMany:
             await refuse(send, HTTPStatus.SERVICE_UNAVAILABLE, "too many open pages")
+        except NotKnown:
+            await refuse(send, HTTPStatus.SERVICE_UNAVAILABLE, "the sessions cannot be read right now")
 
     @asynccontextmanager
-    async def _news(self, query: dict[str, list[str]]) -> AsyncIterator[Viewer]:
+    async def _news(self, scope: Scope, query: dict[str, list[str]]) -> AsyncIterator[Viewer]:
         age = query.get("age", ["0"])[0]
         if not (age.isascii() and age.isdigit()):
             raise ValueError("age: milliseconds are needed, as in /live?age=0")
-        with self._feed.viewer(int(age[:15]) / 1000 + ALLOWANCE_SECONDS) as viewer:
-            yield viewer
+        member_id = await member_of(scope)
+        with self._feed.viewer(int(age[:15]) / 1000 + ALLOWANCE_SECONDS, member_id) as viewer:
+            following = asyncio.create_task(self._follow_badge(scope, viewer))
+            try:
+                yield viewer
+            finally:
+                following.cancel()
+
+    async def _follow_badge(self, scope: Scope, viewer: Viewer) -> None:
+        """A stream outlives its session, so that is looked at before each new count."""
+        with suppress(NotKnown):
+            while await viewer.badge_changed.wait() and await member_of(scope) == viewer.member_id:
+                viewer.badge_changed.clear()
+                self._feed.tell_badge(viewer)
+        viewer.end()
 
     def _page(self, scope: Scope, query: dict[str, list[str]]) -> AbstractAsyncContextManager[Viewer]:
         """The request for the page itself, by the same reader."""

@@ -9,7 +9,7 @@ import threading
 import time
 import uuid
 from collections.abc import Callable
-from datetime import date
+from datetime import date, datetime
 from http import HTTPStatus
 from typing import Any
 
@@ -216,6 +216,13 @@ def comments_by(writer_id: int, *, page_size: int, cursor: str | None) -> Json:
 
 def last_comment_id(article_id: int, user: User | None) -> str | None:
     found: str | None = ask("GET", f"{settings.COMMENT_URL}/v1/articles/{article_id}/last-comment", user=user).body["comment_id"]
+    return found
+
+
+def first_comment_since(article_id: int, user: User, *, since: str, cursor: str | None, page_size: int) -> Json:
+    """`{article_id, comment_id, cursor}` of the first in thread order, behind `cursor`, that another wrote after `since`."""
+    query = {"since": round(datetime.fromisoformat(since).timestamp() * 1000), "cursor": cursor, "page_size": page_size}
+    found: Json = ask("GET", f"{settings.COMMENT_URL}/v1/articles/{article_id}/first-comment", user=user, query=query).body
     return found
 
 

@@ -6,6 +6,7 @@ from django.conf import settings
 from django.http import HttpRequest
 from django.utils.translation import get_language
 
+from board_web.live.badges import badges
 from board_web.live.parts import PARTS_ALONE
 from board_web.pages.board import boards
 
@@ -28,6 +29,7 @@ def page(request: HttpRequest) -> dict[str, Any]:
     return {
         "request": request,
         "user": request.user,
+        "unseen": lambda: badges.of(request.user.pk or 0),
         "boards": boards.for_people(),
         # What surrounds a page that people may keep open.
         "frame": "pages/parts.html" if request.META.get(PARTS_ALONE) else "pages/base.html",

@@ -1,12 +1,37 @@
-"""Numbers of readers beside articles, from this service's own rows: one query however many there are."""
+"""Who has read articles, from this service's own rows: one query however many there are."""
 
 from typing import Any
 
+from servicekit.plain_sql import places, rows
+
+from board_web.accounts.models import User
 from board_web.counting import selectors
+from board_web.pages import new_comments
+from board_web.visits.noting import Seen, visits
 
 
-def add_views(articles: list[dict[str, Any]]) -> None:
-    """Put `view_count` into each."""
-    views = selectors.views_of(int(article["id"]) for article in articles) if articles else {}
+def add_views(articles: list[dict[str, Any]], reader: User | None = None) -> None:
+    """Put `view_count` into each; and into those that the reader has opened, what they have `seen` and the `new_comments`."""
+    if not articles:
+        return
+    ids = {int(article["id"]) for article in articles}
+    views, seen = (selectors.views_of(ids), {}) if reader is None else _with_visits(ids, reader.id)
     for article in articles:
         article["view_count"] = views.get(int(article["id"]), 0)
+        if (visit := seen.get(int(article["id"]))) is not None:
+            article["seen"], article["new_comments"] = visit, new_comments.count(article, visit)
+
+
+def _with_visits(ids: set[int], user_id: int) -> tuple[dict[int, int], dict[int, Seen]]:
+    waiting, among = visits.waiting(user_id, ids), f"article_id IN ({places(ids)})"
+    found = rows(
+        f"SELECT article_id, view_count, NULL FROM article_views WHERE {among} UNION ALL "
+        f"SELECT article_id, comment_count, until FROM visit WHERE user_id = %s AND {among}",
+        *(*ids, user_id, *ids),
+    )
+    views = {article_id: count for article_id, count, until in found if until is None}
+    return views, {article_id: Seen(count, until) for article_id, count, until in found if until is not None} | waiting
+
+
+def seen_by(reader: User, article_id: int) -> Seen | None:
+    return _with_visits({article_id}, reader.id)[1].get(article_id)

@@ -18,6 +18,7 @@ urlpatterns = [
     path("a/<id:article_id>/delete", articles.delete),
     path("a/<id:article_id>/like", articles.like),
     path("a/<id:article_id>/comments", comments.write),
+    path("a/<id:article_id>/comments/new", comments.show_new),
     path("a/<id:article_id>/comments/latest", comments.show_latest),
     path("c/<id:comment_id>", comments.show),
     path("c/<id:comment_id>/before", comments.show_before),

@@ -11,6 +11,7 @@ from contextlib import ExitStack
 from itertools import chain
 from typing import IO
 
+from django.conf import settings
 from django.core.files.storage import default_storage
 from django.http import FileResponse
 from django.utils import timezone
@@ -23,15 +24,18 @@ from board_web.accounts.models import User
 from board_web.moderation.models import Block, Report
 from board_web.pages import board
 from board_web.pages.board import Json
-from board_web.pages.upstream import Refused
+from board_web.pages.upstream import Refused, pages_of
 from board_web.personal import writings
 from board_web.pictures.addresses import MEDIA_TYPES
 from board_web.pictures.models import Picture
 from board_web.saved.models import SavedPost
+from board_web.visits.models import Visit
+from board_web.visits.noting import visits
 
 POST = ("id", "board_id", "title", "content", "created_at", "modified_at", "like_count", "hidden_reason")
 COMMENT = ("id", "article_id", "parent_id", "content", "created_at", "modified_at", "hidden_reason")
 LIKE = ("article_id", "created_at")
+NOTIFICATION = ("kind", "created_at", "article_id", "comment_id", "actor_id", "action", "reason", "seen", "read")
 PIECE_BYTES = 1 << 16
 
 
@@ -60,6 +64,8 @@ def _write(user: User, file: IO[bytes]) -> None:
         "saved": _saved(user),
         "blocks": _blocks(user),
         "reports": _reports(user),
+        "visits": _visits(user),
+        **_of_notifications(user),
     }
     file.write(f'{{\n  "exported_at": "{format_time(now())}",\n  "account": {_json(_account(user), depth=1)}'.encode())
     for name, items in lists.items():
@@ -135,6 +141,25 @@ def _saved(user: User) -> Iterator[Json]:
 def _blocks(user: User) -> Iterator[Json]:
     for block in Block.objects.filter(user=user).select_related("blocked").order_by("id").iterator():
         yield {"name": block.blocked.name, "created_at": format_time(block.created_at)}
+
+
+def _visits(user: User) -> Iterator[Json]:
+    """The threads that the person has opened, and the time of the newest comment that they saw."""
+    visits.write()
+    for visit in Visit.objects.filter(user=user).order_by("article_id").iterator():
+        yield {"article_id": str(visit.article_id), "comment_count": visit.comment_count, "seen_until": visit.until}
+
+
+def _of_notifications(user: User) -> dict[str, Iterable[Json]]:
+    """Without the texts of others. While their service is stopped the file has the rest, and says what it lacks."""
+    lists: dict[str, Iterable[Json]] = {}
+    for name, path, fields in (("notifications", "notifications/all", NOTIFICATION), ("mutes", "mutes", ("article_id",))):
+        pages = pages_of(user, f"{settings.NOTIFICATION_URL}/v1/{path}", {"page_size": writings.PAGE})
+        try:
+            lists[name] = _fields(chain([next(pages)], pages), fields)
+        except Unavailable:
+            return {"missing": [{"what": "notifications, mutes", "why": "their service does not answer; download again later"}]}
+    return lists
 
 
 def _reports(user: User) -> Iterator[Json]:

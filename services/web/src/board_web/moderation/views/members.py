@@ -13,6 +13,7 @@ from board_web.accounts.selectors import user_by_name
 from board_web.moderation import blocks, reports, subjects
 from board_web.moderation.forms import ReportForm
 from board_web.moderation.models import Kind
+from board_web.notifications.blocks import changing
 from board_web.pages.views.answers import form_page, see_other
 from board_web.pages.views.errors import nobody
 from board_web.pages.views.signed_in import signed_in
@@ -52,10 +53,12 @@ def block(request: HttpRequest, user: User, name: str) -> HttpResponse:
     if person is None:
         return nobody(request)
     if request.method == "POST" and request.POST.get("blocked") == "0":
-        blocks.unblock(user, person)
+        with changing(user):
+            blocks.unblock(user, person)
     elif request.method == "POST" and person != user:
         try:
-            blocks.block(user, person)
+            with changing(user):
+                blocks.block(user, person)
         except blocks.TooManyBlocks:
             return _list(request, user, HTTPStatus.CONFLICT)
     return see_other(BLOCKS if request.POST.get("next") == BLOCKS else f"/u/{person.name}")

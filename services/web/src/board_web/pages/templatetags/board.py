@@ -33,8 +33,19 @@ THREADS_BYTES = 4 << 20
 MINUTE, HOUR = 60, 3600
 DAY = 24 * HOUR
 # What is shown of an article in a list, and of a comment. What a template shows besides has to be added here.
-ROW = ("id", "title", "comment_count", "like_count", "view_count", "writer", "has_page", "on_its_way", "is_on_top")
-COMMENT = ("id", "content", "writer", "has_page", "modified_at", "deleted", "hidden_reason", "is_blocked")
+ROW = (
+    "id",
+    "title",
+    "comment_count",
+    "like_count",
+    "view_count",
+    "writer",
+    "has_page",
+    "on_its_way",
+    "is_on_top",
+    "new_comments",
+)
+COMMENT = ("id", "content", "writer", "has_page", "modified_at", "deleted", "hidden_reason", "is_blocked", "is_new")
 # What else decides how a comment looks in its thread.
 IN_THREAD = (*COMMENT, "parent_id", "writer_id", "created_at")
 Shown = tuple[tuple[str, Any], ...]

@@ -13,7 +13,7 @@ from board_web.accounts.models import User
 from board_web.counting.reading import readers
 from board_web.moderation import reports
 from board_web.moderation.models import Kind
-from board_web.pages import board, crowds, people
+from board_web.pages import board, crowds, new_comments, people
 from board_web.pages.forms import ArticleForm, CommentForm, EditForm, Form, ReasonForm
 from board_web.pages.own_writes import OwnWrites
 from board_web.pages.read_counts import add_views
@@ -40,7 +40,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     if cursor and comments is not None and not comments["items"]:
         # They were deleted.
         return see_other(f"/a/{article_id}/comments/latest")
-    add_views([article])
+    add_views([article], user)
     written = [article, *(comments["items"] if comments is not None else [])]
     is_saved, blocked = saved_and_blocked(user, article_id)
     people.add_names(written)
@@ -51,6 +51,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
         "board": board.boards.by_id(article["board_id"]),
         "comments": comments,
         "is_saved": is_saved,
+        "new": new_comments.visit(request, user, article, comments) if user is not None and comments is not None else {},
         "is_later_page": cursor is not None,
         "is_mine": user is not None and str(user.id) == article["writer_id"],
         "is_closed": bool(article.get("hidden_reason") or (article.get("locked") and not (user and user.is_staff))),

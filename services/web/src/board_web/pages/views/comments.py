@@ -1,5 +1,6 @@
 """Pages about one comment: its place in the thread, replying, editing, deleting."""
 
+from contextlib import suppress
 from http import HTTPStatus
 from itertools import dropwhile, takewhile
 from typing import Any
@@ -14,9 +15,10 @@ from servicekit.problems import Unavailable
 from board_web.accounts.models import User
 from board_web.moderation import reports
 from board_web.moderation.models import Kind
-from board_web.pages import board, people
+from board_web.pages import board, new_comments, people
 from board_web.pages.forms import CommentEditForm, CommentForm, ReasonForm
 from board_web.pages.own_writes import OwnWrites
+from board_web.pages.read_counts import seen_by
 from board_web.pages.upstream import Refused
 from board_web.pages.views.answers import form_page, see_other
 from board_web.pages.views.articles import COMMENTS, PREVIEW, preview_of
@@ -64,6 +66,21 @@ def show_latest(request: HttpRequest, article_id: int) -> HttpResponse:
     """The last comment of a thread."""
     last_id = board.last_comment_id(article_id, user_of(request))
     return see_other(f"/c/{last_id}" if last_id else f"/a/{article_id}#comments")
+
+
+@require_safe
+def show_new(request: HttpRequest, article_id: int) -> HttpResponse:
+    """The first comment that is new to this member; with `after`, the first on the pages from there on."""
+    user, since, after = user_of(request), new_comments.since_of(request), request.GET.get("after")
+    if user is not None and since is None and (seen := seen_by(user, article_id)) is not None:
+        since = seen.until
+    # Without the comment service there is still the post.
+    with suppress(Unavailable):
+        if user is not None and since is not None:
+            place = board.first_comment_since(article_id, user, since=since, cursor=after, page_size=COMMENTS)
+            if place["comment_id"] is not None:
+                return see_other(_address(place, f"c{place['comment_id']}", since=since))
+    return see_other(f"/a/{article_id}/comments/latest" if after else f"/a/{article_id}#comments")
 
 
 def _around(request: HttpRequest, comment_id: int) -> tuple[dict[str, Any], list[dict[str, Any]]]:

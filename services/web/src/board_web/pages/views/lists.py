@@ -59,7 +59,7 @@ def home(request: HttpRequest) -> HttpResponse:
         items, older = _page_of_home(newest, cursor, below, blocked)
         items = _with_own(own, items, None) if is_first else own.complete_items(items)
     _complete([*(popular or []), *(items or [])])
-    add_views(items or [])
+    add_views(items or [], user_of(request))
     context = {
         "is_first": is_first,
         "older": older,
@@ -142,7 +142,7 @@ def show_board(request: HttpRequest, slug: str) -> HttpResponse:
     blocked = ids_blocked_by(user_of(request))
     items = _without(blocked, items)
     people.add_names(items)
-    add_views(items)
+    add_views(items, user_of(request))
     context = {
         "board": shown,
         "may_write": board.may_write(user_of(request), shown),
@@ -191,7 +191,7 @@ def show_person(request: HttpRequest, person: User, cursor: str | None) -> HttpR
     # The session also has what staff decided about the posts of others, and does not know what others decided.
     items = [item for item in items if item["writer_id"] == str(person.id) and item["id"] not in hidden]
     _complete(items)
-    add_views(items)
+    add_views(items, user_of(request))
     context = {
         "person": person,
         "posts": posts,

@@ -7,7 +7,9 @@ from servicekit import revocations
 from servicekit.processes import CannotListen, port_number
 
 from board_web.accounts import keys
+from board_web.notifications import blocks
 from board_web.pages.server import serve
+from board_web.visits.noting import visits
 
 
 class Command(BaseCommand):
@@ -21,7 +23,11 @@ class Command(BaseCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         keys.require()
         revocations.known.follow()
+        blocks.follow()
+        visits.follow()
         try:
             serve(options["host"], options["port"])
         except CannotListen as error:
             raise CommandError(str(error)) from error
+        finally:
+            visits.write()

@@ -6,7 +6,7 @@ const open = (selector) => document.querySelector(selector)?.click();
 
 // The rows of a list, or the comments of an article.
 function move(step) {
-  const stops = [...document.querySelectorAll(":is(.posts, .found) .t a:first-child, .thread .by > a[href^='/c/']:first-of-type:not(.reply)")];
+  const stops = [...document.querySelectorAll("a.note, :is(.posts, .found) .t a:first-child, .thread .by > a[href^='/c/']:first-of-type:not(.reply)")];
   const visible = stops.filter((stop) => stop.checkVisibility());
   const at = visible.indexOf(document.activeElement);
   const next = visible[at < 0 ? (step > 0 ? 0 : visible.length - 1) : at + step];
@@ -33,11 +33,12 @@ function toggleLook(name, value) {
 const KEYS = {
   KeyJ: () => move(1),
   KeyK: () => move(-1),
-  KeyO: () => document.activeElement.matches(".t a") && document.activeElement.click(),
+  KeyO: () => document.activeElement.matches("a.note, .t a") && document.activeElement.click(),
   KeyC: () => open("[data-key=write]"),
   KeyR: () => (comment()?.querySelector("a.reply") ?? document.querySelector("#composer textarea"))?.[comment() ? "click" : "focus"](),
   KeyL: () => open("[data-key=like]"),
   KeyF: () => comment()?.querySelector("details")?.toggleAttribute("open"),
+  KeyN: nextNew,
   KeyU: () => open("[data-key=up]"),
   Slash: search,
   BracketLeft: () => open("[rel=prev]"),

@@ -16,7 +16,10 @@ let current = performance.getEntriesByType("navigation")[0]?.type === "back_forw
 
 // A browser has six connections to a server, for all of its windows. So the page that has the lock keeps its stream and tells the
 // others, which use theirs only to hear what they have missed. Browsers have locks over HTTPS, and for their own machine.
-const others = new BroadcastChannel("live");
+// A stream has its member's notifications, so only the pages of one member share it.
+const member = document.documentElement.dataset.user;
+const SHARED = member ? `live ${member}` : "live";
+const others = new BroadcastChannel(SHARED);
 let watching = null;
 let hasLock = false;
 
@@ -32,7 +35,7 @@ function listen() {
     return new Promise((release) => signal.addEventListener("abort", release));
   };
   // It is granted when the page that has it goes. Aborted before that, the request is refused.
-  navigator.locks?.request("live", { signal }, keep).catch(() => {});
+  navigator.locks?.request(SHARED, { signal }, keep).catch(() => {});
 }
 
 function connect() {
@@ -55,7 +58,9 @@ others.addEventListener("message", ({ data }) => watching && hear(data));
 
 function hear(data) {
   current = Date.now();
-  const { brokers, articles } = JSON.parse(data);
+  const { brokers, articles, ...own } = JSON.parse(data);
+  // Somebody else may have logged in since this page was made.
+  if (member && own.member === member) showBadge(own.unseen);
   showBrokers(brokers);
   if (!articles) return look();
   attention.worked();
@@ -67,6 +72,13 @@ function rest() {
   watching = null;
   hasLock = false;
   disconnect();
+}
+
+// As in base.html.
+function showBadge(unseen) {
+  const badge = document.querySelector("[data-unseen]");
+  const text = unseen > 99 ? "99+" : String(unseen || "");
+  if (badge && badge.textContent !== text) badge.textContent = text;
 }
 
 function showBrokers(brokers) {

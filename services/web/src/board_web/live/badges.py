@@ -1,0 +1,81 @@
+"""How many unseen notifications each member has, as this process has heard it: no page asks anybody for the number in its header.
+
+The notification service keeps the counts in Valkey and publishes each change; the feed follows both.
+"""
+
+import asyncio
+import logging
+from concurrent.futures import ThreadPoolExecutor
+
+from django.conf import settings
+from django.contrib.auth import get_user
+from django.contrib.sessions.backends.db import SessionStore
+from django.db import Error, close_old_connections
+from django.http import HttpRequest, parse_cookie
+from redis.asyncio import Redis
+
+from board_web.asgi import Scope
+
+log = logging.getLogger(__name__)
+# A hash, member id -> count above 0; and the channel that says "MEMBER COUNT" (`notification.badges`).
+COUNTS = CHANNEL = "notification:unseen"
+SESSION_SECONDS = LOAD_SECONDS = 3.0
+_threads = ThreadPoolExecutor(1, thread_name_prefix="sessions of streams")
+
+
+class NotKnown(Exception):
+    """The database does not say whose session it is."""
+
+
+class Badges:
+    """Written by the feed, read by all threads. While Valkey is away the last counts stay."""
+
+    def __init__(self) -> None:
+        self._counts: dict[int, int] = {}
+
+    def of(self, member_id: int) -> int:
+        return self._counts.get(member_id, 0)
+
+    async def load(self) -> None:
+        """All counts. RedisError."""
+        async with Redis.from_url(settings.VALKEY_URL, socket_timeout=LOAD_SECONDS) as client:
+            self.replace({member_id: count async for member_id, count in client.hscan_iter(COUNTS, count=1000)})
+
+    def replace(self, counts: dict[bytes, bytes]) -> None:
+        self._counts = {int(member_id): int(count) for member_id, count in counts.items()}
+
+    def hear(self, news: bytes) -> int:
+        """Whose count it is. ValueError."""
+        member_id, count = map(int, news.split())
+        if count:
+            self._counts[member_id] = count
+        else:
+            self._counts.pop(member_id, None)
+        return member_id
+
+
+badges = Badges()
+
+
+async def member_of(scope: Scope) -> int | None:
+    """Who is logged in with the cookie of this request, right now; None for a guest. NotKnown."""
+    cookies = b"; ".join(value for name, value in scope["headers"] if name == b"cookie")
+    key = parse_cookie(cookies.decode("latin-1")).get(settings.SESSION_COOKIE_NAME)
+    if not key:
+        return None
+    try:
+        async with asyncio.timeout(SESSION_SECONDS):
+            return await asyncio.get_running_loop().run_in_executor(_threads, _member_of, key)
+    except (TimeoutError, Error) as error:
+        log.warning("the member of a stream is not known: %r", error)
+        raise NotKnown from error
+
+
+def _member_of(session_key: str) -> int | None:
+    request = HttpRequest()
+    request.session = SessionStore(session_key)
+    try:
+        member_id: int | None = get_user(request).pk
+        return member_id
+    finally:
+        close_old_connections()

@@ -1,0 +1,1 @@
+"""The pages of notifications, which the notification service keeps."""

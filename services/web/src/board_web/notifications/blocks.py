@@ -1,0 +1,81 @@
+"""Tells the notification service whom members have blocked. Blocks are private, so no event says it.
+
+A change and the note of it are one transaction. The request tells it at once; while the service is away, a thread of the web
+process tries again. Each time the whole list is sent, so twice does no harm.
+"""
+
+import logging
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from django.db import Error, connection, transaction
+from servicekit.problems import Unavailable
+
+from board_web.accounts.models import User
+from board_web.moderation.blocks import ids_blocked_by
+from board_web.notifications import service
+from board_web.notifications.models import ChangedBlocks
+from board_web.pages.upstream import Refused
+
+log = logging.getLogger(__name__)
+RETRY_SECONDS = 2.0
+# One list at a time, or an older one could arrive last.
+_telling = threading.Lock()
+_has_failed = threading.Event()
+
+
+@contextmanager
+def changing(user: User) -> Iterator[None]:
+    """Use it around a change of this member's blocks."""
+    with transaction.atomic():
+        yield
+        ChangedBlocks.objects.filter(user=user).delete()
+        ChangedBlocks.objects.create(user=user)
+    try:
+        tell(user)
+    except (Refused, Unavailable):
+        _has_failed.set()
+
+
+def tell(user: User) -> None:
+    """Refused, Unavailable."""
+    if not _telling.acquire(timeout=RETRY_SECONDS):
+        raise Unavailable("the notification service is slow to take blocks")
+    try:
+        noted = list(ChangedBlocks.objects.filter(user=user).values_list("id", flat=True))
+        service.blocks_set(user, sorted(ids_blocked_by(user)))
+        ChangedBlocks.objects.filter(id__in=noted).delete()
+    finally:
+        _telling.release()
+
+
+def tell_all() -> bool:
+    """Whether nothing is left."""
+    is_done = True
+    try:
+        for changed in ChangedBlocks.objects.select_related("user").order_by("id"):
+            try:
+                tell(changed.user)
+            except Refused as refusal:
+                log.warning("the blocks of user %d were refused, will retry: %s", changed.user_id, refusal)
+                is_done = False
+    except (Unavailable, Error):
+        return False
+    return is_done
+
+
+def follow() -> None:
+    """Tell what an earlier process has left, and whatever fails from now on."""
+
+    def run() -> None:
+        while _has_failed.wait():
+            _has_failed.clear()
+            if not tell_all():
+                _has_failed.set()
+            connection.close()
+            time.sleep(RETRY_SECONDS)
+
+    _has_failed.set()
+    threading.Thread(target=run, name="blocks", daemon=True).start()

@@ -1,0 +1,38 @@
+"""The table of changed blocks; the notification service has yet to hear of all that there are."""
+
+from typing import Any
+
+import django.db.models.deletion
+from django.conf import settings
+from django.db import migrations, models
+
+
+def note_all_blocks(apps: Any, schema_editor: Any) -> None:
+    changed, blocks = apps.get_model("notifications", "ChangedBlocks"), apps.get_model("moderation", "Block").objects
+    changed.objects.bulk_create(changed(user_id=one) for one in blocks.values_list("user_id", flat=True).distinct())
+
+
+class Migration(migrations.Migration):
+    initial = True
+
+    dependencies = [
+        ("moderation", "0001_initial"),
+        migrations.swappable_dependency(settings.AUTH_USER_MODEL),
+    ]
+
+    operations = [
+        migrations.CreateModel(
+            name="ChangedBlocks",
+            fields=[
+                ("id", models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name="ID")),
+                (
+                    "user",
+                    models.ForeignKey(on_delete=django.db.models.deletion.CASCADE, related_name="+", to=settings.AUTH_USER_MODEL),
+                ),
+            ],
+            options={
+                "db_table": "changed_blocks",
+            },
+        ),
+        migrations.RunPython(note_all_blocks, migrations.RunPython.noop),
+    ]

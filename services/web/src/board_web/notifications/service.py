@@ -1,0 +1,45 @@
+"""What pages ask of the notification service, for one member. Each function is one request. Refused, Unavailable."""
+
+from django.conf import settings
+
+from board_web.accounts.models import User
+from board_web.pages.board import Json
+from board_web.pages.upstream import ask
+
+
+def _ask(user: User, method: str, path: str, *, query: Json | None = None, body: Json | None = None) -> Json:
+    found: Json = ask(method, f"{settings.NOTIFICATION_URL}/v1/{path}", user=user, query=query, body=body).body
+    return found
+
+
+def entries(user: User, *, page_size: int, cursor: str | None) -> Json:
+    """`{items, next_cursor, unseen, unread, up_to, delayed}`."""
+    return _ask(user, "GET", "notifications", query={"page_size": page_size, "cursor": cursor})
+
+
+def mark(user: User, state: str, up_to: str) -> Json:
+    """`state`: "seen" or "read". The counts afterwards."""
+    return _ask(user, "POST", f"notifications/{state}", body={"up_to": up_to})
+
+
+def read(user: User, notification_id: int) -> Json:
+    """Its entry."""
+    return _ask(user, "PUT", f"notifications/{notification_id}/read")
+
+
+def mutes(user: User, *, page_size: int, cursor: str | None) -> Json:
+    return _ask(user, "GET", "mutes", query={"page_size": page_size, "cursor": cursor})
+
+
+def mute(user: User, article_id: int) -> Json:
+    """`{article_id, title, article_shown, muted}`."""
+    return _ask(user, "GET", f"mutes/{article_id}")
+
+
+def mute_set(user: User, article_id: int, *, muted: bool) -> None:
+    """Refused with 409 when too many are muted."""
+    _ask(user, "PUT" if muted else "DELETE", f"mutes/{article_id}")
+
+
+def blocks_set(user: User, blocked_ids: list[str]) -> None:
+    _ask(user, "PUT", "blocks", body={"user_ids": blocked_ids})

@@ -1,0 +1,138 @@
+"""A member's notifications: opening the list makes them seen, following one makes it read. Muting a post."""
+
+from collections.abc import Callable
+from contextlib import suppress
+from functools import wraps
+from http import HTTPStatus
+from typing import Any
+
+from django.http import Http404, HttpRequest, HttpResponse
+from django.shortcuts import render
+from django.utils.translation import gettext as _
+from django.utils.translation import ngettext
+from django.views.decorators.http import require_GET, require_http_methods, require_safe
+from servicekit.decisions import log
+from servicekit.fields import parse_id
+from servicekit.problems import Unavailable
+
+from board_web.accounts.models import User
+from board_web.moderation.blocks import ids_blocked_by
+from board_web.moderation.views.modlog import ACTIONS
+from board_web.notifications import blocks, service
+from board_web.pages import people
+from board_web.pages.board import Json
+from board_web.pages.upstream import Refused
+from board_web.pages.views.answers import see_other
+from board_web.pages.views.signed_in import signed_in
+
+LIST, MUTES = "/notifications", "/notifications/muted"
+ROWS = 30
+
+
+def _of_the_service(view: Callable[..., HttpResponse]) -> Callable[..., HttpResponse]:
+    """For a member. While the service is down the page says what waits."""
+
+    @wraps(view)
+    def guarded(request: HttpRequest, user: User, /, **arguments: Any) -> HttpResponse:
+        try:
+            return view(request, user, **arguments)
+        except Unavailable:
+            response = render(request, "notifications/waiting.html", status=HTTPStatus.SERVICE_UNAVAILABLE)
+            response["Retry-After"] = "5"
+            return response
+
+    return signed_in(guarded)
+
+
+def _is_ahead(request: HttpRequest) -> bool:
+    """Whether nobody looks at the answer yet."""
+    return request.method == "HEAD" or "prefetch" in request.headers.get("Sec-Purpose", "")
+
+
+@require_safe
+@_of_the_service
+def show(request: HttpRequest, user: User) -> HttpResponse:
+    cursor = request.GET.get("before") or None
+    found = service.entries(user, page_size=ROWS, cursor=cursor)
+    if ids_blocked_by(user) & {item["actor_id"] for item in found["items"]}:
+        # The service has just come back, or has lost its database.
+        blocks.tell(user)
+        found = service.entries(user, page_size=ROWS, cursor=cursor)
+    if found["unseen"] and cursor is None and not _is_ahead(request):
+        with suppress(Unavailable):
+            found["unseen"] = service.mark(user, "seen", found["up_to"])["unseen"]
+    items = [item | {"what": _what(item), "actor": {"writer_id": item["actor_id"]}} for item in found["items"]]
+    people.add_names(item["actor"] for item in items)
+    # The service may not have heard yet that somebody has left.
+    items = [item | {"address": _address(item, item["comment_id"])} for item in items if not item["actor"].get("deleted")]
+    return render(request, "notifications/list.html", found | {"items": items, "is_later_page": cursor is not None})
+
+
+def _what(item: Json) -> str:
+    """A kind or an action of a later release is shown by its name."""
+    count = item["count"]
+    match item["kind"]:
+        case "comment":
+            return ngettext("%(count)d comment on your post", "%(count)d comments on your post", count) % {"count": count}
+        case "reply":
+            return ngettext("%(count)d reply to you", "%(count)d replies to you", count) % {"count": count}
+        case "mention":
+            return ngettext("%(count)d mention of you", "%(count)d mentions of you", count) % {"count": count}
+    about = log.COMMENT if item["comment_id"] else log.ARTICLE if item["article_id"] else log.USER
+    return _("Staff: %(decision)s") % {"decision": ACTIONS.get((about, item["action"]), item["action"] or item["kind"])}
+
+
+def _address(item: Json, comment_id: str | None) -> str | None:
+    """None for a decision that has left nothing to look at."""
+    if item["action"] == "delete" or item["article_id"] is None:
+        return None
+    return f"/c/{comment_id}" if comment_id else f"/a/{item['article_id']}"
+
+
+@require_GET
+@_of_the_service
+def follow(request: HttpRequest, user: User, notification_id: int) -> HttpResponse:
+    """On to the first of the comments that are folded into it."""
+    if _is_ahead(request):
+        # After an error a browser asks again when the link is followed.
+        return HttpResponse(status=HTTPStatus.SERVICE_UNAVAILABLE)
+    try:
+        item = service.read(user, notification_id)
+    except Refused as refusal:
+        if refusal.status != HTTPStatus.NOT_FOUND:
+            raise
+        return see_other(f"{LIST}?gone=1")
+    return see_other(_address(item, item["first_comment_id"]) or LIST)
+
+
+@require_http_methods(["GET", "HEAD", "POST"])
+@_of_the_service
+def read_all(request: HttpRequest, user: User) -> HttpResponse:
+    """Those that there were when the page was made."""
+    if request.method == "POST":
+        if parse_id(request.POST.get("up_to")) is None:
+            raise Http404
+        service.mark(user, "read", request.POST["up_to"])
+    return see_other(LIST)
+
+
+@require_safe
+@_of_the_service
+def show_mutes(request: HttpRequest, user: User) -> HttpResponse:
+    return render(request, "notifications/mutes.html", service.mutes(user, page_size=ROWS, cursor=request.GET.get("before")))
+
+
+@require_http_methods(["GET", "HEAD", "POST"])
+@_of_the_service
+def mute(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
+    """Mutes, or with `muted=0` unmutes. It has a page of its own: that of the post does not ask the service."""
+    if request.method != "POST":
+        return render(request, "notifications/mute.html", {"item": service.mute(user, article_id)})
+    try:
+        service.mute_set(user, article_id, muted=request.POST.get("muted") != "0")
+    except Refused as refusal:
+        if refusal.status != HTTPStatus.CONFLICT:
+            raise
+        context = {"item": service.mute(user, article_id), "is_full": True}
+        return render(request, "notifications/mute.html", context, status=HTTPStatus.CONFLICT)
+    return see_other(request.POST["next"] if request.POST.get("next") in (LIST, MUTES) else request.path)

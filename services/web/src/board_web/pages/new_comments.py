@@ -1,0 +1,52 @@
+"""Which comments are new to a member: those that others have written since the last visit. A thread never opened has none."""
+
+import re
+from datetime import datetime
+from typing import Any
+
+from django.http import HttpRequest
+
+from board_web.accounts.models import User
+from board_web.visits.noting import Seen, visits
+
+Json = dict[str, Any]
+# In an address: the visit goes on, on another page of its thread, and what was new at its beginning still is.
+SINCE = "since"
+_TIME = re.compile(r"2\d{3}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z", re.ASCII)
+
+
+def count(article: Json, seen: Seen) -> int:
+    """For a list, which knows only totals: when some were deleted as well, it says too few."""
+    has_newer = (article.get("last_comment_at") or "") > seen.until and article["comment_count"] > 0
+    return max(1, article["comment_count"] - seen.comment_count) if has_newer else 0
+
+
+def since_of(request: HttpRequest) -> str | None:
+    found = request.GET.get(SINCE, "")
+    try:
+        return found if _TIME.fullmatch(found) and datetime.fromisoformat(found) else None
+    except ValueError:
+        return None
+
+
+def visit(request: HttpRequest, user: User, article: Json, comments: Json) -> Json:
+    """Put `is_new` into the comments of a page, and note the visit. The article has passed `read_counts.add_views`.
+
+    Returns `since` when they are new, those that are `here`, and whether `more` may be on later pages; nothing without any.
+    """
+    seen: Seen | None = article.get("seen")
+    since, reader_id = since_of(request) or (seen.until if seen is not None else None), str(user.id)
+    times = [one["created_at"] for one in comments["items"]]
+    until = max(article["created_at"], article.get("last_comment_at") or "", seen.until if seen is not None else "", *times)
+    if request.method == "GET" and "prefetch" not in request.headers.get("Sec-Purpose", ""):
+        now = Seen(comments["comment_count"], until)
+        if now != seen:
+            visits.note(user.id, int(article["id"]), now)
+    if since is None or since >= until:
+        return {}
+    new = [one for one in comments["items"] if one["created_at"] > since and one["writer_id"] != reader_id]
+    shown = [one for one in new if not (one["deleted"] or one["is_blocked"] or one.get("hidden_reason"))]
+    for one in shown:
+        one["is_new"] = True
+    has_more = comments["next_cursor"] and (SINCE in request.GET or article.get("new_comments", 0) > len(new))
+    return {"since": since, "here": shown, "more": bool(has_more)}

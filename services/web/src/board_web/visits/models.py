@@ -1,0 +1,20 @@
+"""Rows of visits."""
+
+from django.db import models
+
+from board_web.accounts.models import User
+
+
+class Visit(models.Model):
+    """A thread as a member last saw it."""
+
+    user = models.ForeignKey(User, on_delete=models.CASCADE, db_index=False, related_name="+")
+    article_id = models.BigIntegerField()
+    comment_count = models.PositiveBigIntegerField()
+    # The time of its newest comment, as the services write times: such texts are in the order of their times.
+    until = models.CharField(max_length=24)
+    noted_at = models.DateTimeField(db_index=True)
+
+    class Meta:
+        db_table = "visit"
+        constraints = (models.UniqueConstraint(fields=("user", "article_id"), name="visit_once"),)

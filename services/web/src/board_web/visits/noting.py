@@ -1,0 +1,96 @@
+"""Takes from pages what a member has seen of a thread. No page waits for the database: a thread of the web process writes it.
+
+Until then pages find it here. A process that is killed loses the visits of its last second, and their comments are new once more.
+"""
+
+import logging
+import threading
+import time
+from datetime import timedelta
+from typing import NamedTuple
+
+from django.db import Error, connection, transaction
+from django.utils import timezone
+from servicekit.pruning import Pruning
+from servicekit.sqlite_turns import turn
+
+from board_web.accounts.models import User
+from board_web.visits.models import Visit
+
+log = logging.getLogger(__name__)
+# After so long without news a thread counts as never opened.
+KEEP = timedelta(days=180)
+WAITING_MAX = 10_000
+# Visits that follow each other are written together.
+PAUSE_SECONDS = 1.0
+
+
+class Seen(NamedTuple):
+    """See `Visit`."""
+
+    comment_count: int
+    until: str
+
+
+class Visits:
+    """See the module."""
+
+    def __init__(self) -> None:
+        self._changed = threading.Condition()
+        self._writing = threading.Lock()
+        # By user id and article id.
+        self._waiting: dict[tuple[int, int], Seen] = {}
+        self._pruning = Pruning(KEEP, {Visit: "noted_at"})
+
+    def note(self, user_id: int, article_id: int, seen: Seen) -> None:
+        with self._changed:
+            if len(self._waiting) < WAITING_MAX:
+                self._waiting[user_id, article_id] = seen
+                self._changed.notify()
+
+    def waiting(self, user_id: int, article_ids: set[int]) -> dict[int, Seen]:
+        """Ask before reading the rows: a visit leaves here only when it is there."""
+        with self._changed:
+            return {one: self._waiting[user_id, one] for one in article_ids if (user_id, one) in self._waiting}
+
+    def write(self) -> None:
+        """Those that wait. After a failure they still do."""
+        with self._writing:
+            with self._changed:
+                taken = dict(self._waiting)
+            try:
+                if taken:
+                    _write(taken)
+                    self._pruning.turn()
+            except Error as error:
+                log.warning("visits are not stored, will retry: %s", error)
+                connection.close()
+                return
+            with self._changed:
+                self._waiting = dict(self._waiting.items() - taken.items())
+
+    def follow(self) -> None:
+        """Write them as they come, until the process ends."""
+        threading.Thread(target=self._run, name="visits", daemon=True).start()
+
+    def _run(self) -> None:
+        while True:
+            with self._changed:
+                self._changed.wait_for(lambda: self._waiting)
+            self.write()
+            time.sleep(PAUSE_SECONDS)
+
+
+def _write(taken: dict[tuple[int, int], Seen]) -> None:
+    with turn(), transaction.atomic():
+        present = set(User.objects.filter(id__in={user_id for user_id, _ in taken}).values_list("id", flat=True))
+        rows = [
+            Visit(user_id=user_id, article_id=article_id, noted_at=timezone.now(), **seen._asdict())
+            for (user_id, article_id), seen in taken.items()
+            if user_id in present
+        ]
+        changed = [*Seen._fields, "noted_at"]
+        Visit.objects.bulk_create(rows, update_conflicts=True, unique_fields=["user", "article_id"], update_fields=changed)
+
+
+visits = Visits()

@@ -1,0 +1,91 @@
+"""The count in the header: from memory, and over the stream to its member alone."""
+
+import asyncio
+import json
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import pytest
+from board_services import BoardServices
+from board_web.live import badges as module
+from board_web.live import feed as feeds
+from board_web.live.badges import badges
+from board_web.live.feed import Feed
+from board_web.live.stream import NEWS_PATH, Streams
+from django.db import connections
+from page_visitor import Visitor
+from peers.valkey import ValkeyServer
+from redis import Redis
+
+Join = Callable[..., Visitor]
+
+
+@pytest.fixture(autouse=True)
+def _forgotten() -> Iterator[None]:
+    yield
+    badges.replace({})
+    module._threads.submit(connections.close_all).result()
+
+
+def test_a_page_has_the_count_of_its_member_and_asks_nobody(join: Join, guest: Visitor, services: BoardServices) -> None:
+    minji, jun, many = join("minji"), join("jun"), join("many")
+    badges.replace({minji.id.encode(): b"3", many.id.encode(): b"100"})
+    services.asked.clear()
+    for one, shown in ((minji, "3"), (jun, ""), (many, "99+")):
+        assert f"<span data-unseen>{shown}</span>" in one.get("/rules").html
+    assert "data-unseen" not in guest.get("/rules").html and not services.asked
+
+
+class Stream:
+    """`GET /live` with a visitor's cookies."""
+
+    def __init__(self, feed: Feed, visitor: Visitor) -> None:
+        cookies = "; ".join(f"{name}={cookie.value}" for name, cookie in visitor.client.cookies.items())
+        scope = {"path": NEWS_PATH, "method": "GET", "query_string": b"age=0", "headers": [(b"cookie", cookies.encode())]}
+        self._sent: asyncio.Queue[Any] = asyncio.Queue()
+        nothing: Any = None
+        self.task = asyncio.create_task(Streams(nothing, feed, nothing)(scope, asyncio.Queue[Any]().get, self._sent.put))
+
+    async def next(self) -> Any:
+        """What it says of a member; None at its end."""
+        while (sent := await self._sent.get())["type"] != "http.response.body":
+            pass
+        said = json.loads(sent["body"][6:]) if "body" in sent else None
+        return said and {name: said[name] for name in said.keys() - {"brokers", "articles"}}
+
+
+def test_a_stream_tells_a_count_to_its_member_alone_while_they_are_logged_in(
+    join: Join, guest: Visitor, server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    settings.VALKEY_URL = server.url
+    monkeypatch.setattr(feeds, "INTERVAL_SECONDS", 0)
+    minji, jun = join("minji"), join("jun")
+
+    def log_out() -> None:
+        minji.post("/logout", "/rules")
+        connections.close_all()
+
+    async def scenario(valkey: Redis) -> None:
+        valkey.hset(module.COUNTS, minji.id, "2")
+        feed = Feed(5)
+        with feed.viewer(0) as early:
+            following = asyncio.create_task(feed.run())
+            while await early.next() is not None:
+                pass
+        hers, his, guests = streams = [Stream(feed, one) for one in (minji, jun, guest)]
+        assert [await one.next() for one in streams] == [{"member": minji.id, "unseen": 2}, {"member": jun.id, "unseen": 0}, {}]
+        valkey.publish(module.CHANNEL, f"{minji.id} 3")
+        assert await hers.next() == {"member": minji.id, "unseen": 3}
+        await asyncio.to_thread(log_out)
+        valkey.publish(module.CHANNEL, f"{minji.id} 4")
+        assert await hers.next() is None
+        # The next messages of the others: they have had none meanwhile.
+        valkey.publish(module.CHANNEL, f"{jun.id} 1")
+        assert await his.next() == {"member": jun.id, "unseen": 1}
+        feed.end()
+        assert await guests.next() is None
+        following.cancel()
+        await asyncio.gather(following, *(one.task for one in streams), return_exceptions=True)
+
+    with Redis.from_url(server.url) as valkey:
+        asyncio.run(asyncio.wait_for(scenario(valkey), 60))

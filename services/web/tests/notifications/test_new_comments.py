@@ -1,0 +1,125 @@
+"""Lists mark threads with comments since the last visit, and a thread leads to the first of them."""
+
+import re
+from collections.abc import Callable
+from datetime import UTC, datetime, timedelta
+from itertools import count
+from typing import Any
+
+import pytest
+from board_services import BoardServices
+from board_web.accounts.models import User
+from board_web.personal.leaving import account_delete
+from board_web.visits.models import Visit
+from board_web.visits.noting import visits
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
+from page_visitor import Visitor
+from servicekit.envelope import format_time
+
+Join = Callable[..., Visitor]
+Write = Callable[..., str]
+
+
+@pytest.fixture
+def post(services: BoardServices) -> str:
+    return str(services.article()["id"])
+
+
+@pytest.fixture
+def write(services: BoardServices, post: str) -> Write:
+    """A comment, later than all before."""
+    seconds, began = count(1), datetime.now(UTC)
+    return lambda **given: services.comment(post, created_at=format_time(began + timedelta(seconds=next(seconds))), **given)["id"]
+
+
+def marks(visitor: Visitor, path: str = "/b/free") -> list[str]:
+    return re.findall(r'class="plus">\+(\d+)', visitor.get(path).html)
+
+
+def new_ones(html: str) -> list[str]:
+    return re.findall(r'<li id="c(\d+)" class="new"', html)
+
+
+@pytest.mark.parametrize("is_stored", [False, True])
+def test_comments_since_my_last_visit_are_marked_for_me_alone(
+    join: Join, guest: Visitor, services: BoardServices, post: str, write: Write, is_stored: bool
+) -> None:
+    minji, jun = join("minji"), join("jun")
+    old = write()
+    assert marks(minji) == [] and new_ones(minji.get(f"/a/{post}").html) == []
+    if is_stored:
+        visits.write()
+        assert Visit.objects.get().comment_count == 1 and not visits.waiting(int(minji.id), {int(post)})
+    last, reply = write(), write(parent_id=old)
+    services.asked.clear()
+    with CaptureQueriesContext(connection) as queries:
+        assert marks(minji) == ["2"]
+    assert len(queries) <= 5 and len(services.asked) <= 2
+    assert (marks(minji, "/"), marks(jun), marks(guest)) == (["2"], [], [])
+    assert f'href="/a/{post}/comments/new"' in minji.get("/b/free").html
+    address = minji.get(f"/a/{post}/comments/new").location
+    assert address.endswith(f"#c{reply}")
+    assert new_ones(minji.get(address).html) == [reply, last]
+    assert new_ones(jun.get(f"/a/{post}").html) == new_ones(guest.get(address).html) == []
+    assert marks(minji) == [] and new_ones(minji.get(f"/a/{post}").html) == []
+
+
+def test_my_own_comments_and_those_of_people_i_blocked_are_not_new(join: Join, post: str, write: Write) -> None:
+    minji, jun = join("minji"), join("jun")
+    minji.post("/u/jun/block", "/u/jun")
+    minji.get(f"/a/{post}")
+    write(writer_id=minji.id), write(writer_id=jun.id)
+    other = write()
+    assert new_ones(minji.get(f"/a/{post}").html) == [other]
+
+
+def test_a_new_comment_is_marked_although_another_was_deleted(
+    join: Join, services: BoardServices, post: str, write: Write
+) -> None:
+    minji = join("minji")
+    write(), write()
+    minji.get(f"/a/{post}")
+    services.now.comments[post][0]["deleted"] = True
+    assert marks(minji) == []
+    write()
+    assert marks(minji) == ["1"]
+
+
+def test_new_comments_on_a_later_page_stay_new_on_the_way_there(join: Join, post: str, write: Write) -> None:
+    minji, first = join("minji"), write()
+    for _ in range(120):
+        write()
+    minji.get(f"/a/{post}")
+    reply, last = write(parent_id=first), write()
+    html = minji.get(f"/a/{post}").html
+    assert new_ones(html) == [reply]
+    onwards = re.findall(r'data-key="new" href="([^"]+)"', html)[0].replace("&amp;", "&")
+    address = minji.get(onwards).location
+    assert address.endswith(f"#c{last}") and new_ones(minji.get(address).html) == [last]
+
+
+@pytest.mark.parametrize("since", ["x", "2026-13-45T00:00:00.000Z", "\x00"])
+def test_a_changed_address_shows_the_thread(join: Join, guest: Visitor, post: str, since: str) -> None:
+    for one in (join("minji"), guest):
+        assert one.client.get(f"/a/{post}", {"since": since}).status_code == 200
+        assert one.client.get(f"/a/{post}/comments/new", {"since": since})["Location"] == f"/a/{post}#comments"
+
+
+def test_a_prefetch_is_no_visit(join: Join, post: str, write: Write) -> None:
+    minji = join("minji")
+    minji.get(f"/a/{post}")
+    write()
+    minji.client.get(f"/a/{post}", headers={"Sec-Purpose": "prefetch"})
+    assert marks(minji) == ["1"]
+
+
+def test_visits_go_with_their_account_also_those_that_wait(join: Join, services: BoardServices, post: str) -> None:
+    minji, other = join("minji"), services.article()["id"]
+    minji.get(f"/a/{post}")
+    visits.write()
+    minji.get(f"/a/{other}")
+    user: Any = User.objects.get(id=minji.id)
+    account_delete(user, by=user)
+    visits.write()
+    assert not Visit.objects.exists() and not visits.waiting(int(minji.id), {int(other)})

@@ -1,0 +1,42 @@
+"""The pages of notifications while their service is away. tests/e2e/test_notifications.py has them with the real one."""
+
+import json
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+from board_services import BoardServices
+from board_web.notifications import blocks, service
+from board_web.notifications.models import ChangedBlocks
+from django.conf import settings
+from page_visitor import Visitor
+
+Join = Callable[..., Visitor]
+
+
+@pytest.mark.parametrize("path", ["/notifications", "/notifications/7", "/notifications/muted", "/a/7/notifications"])
+def test_a_page_says_what_waits_and_is_for_members(join: Join, guest: Visitor, path: str) -> None:
+    page = join("minji", language="en").get(path)
+    assert page.status == 503 and "New ones are waiting, and none are lost." in page.text
+    assert guest.get(path).location.startswith("/login?next=")
+
+
+def test_a_block_takes_effect_at_once_and_the_service_is_told_later(join: Join, monkeypatch: pytest.MonkeyPatch) -> None:
+    minji, jun, _ = join("minji"), join("jun"), join("olga")
+    for name, blocked in (("jun", "1"), ("olga", "1"), ("olga", "0")):
+        assert minji.post(f"/u/{name}/block", f"/u/{name}", blocked=blocked).status == 303
+    assert "jun" in minji.get("/settings/blocks").text
+    assert not blocks.tell_all() and ChangedBlocks.objects.count() == 1
+    told: list[Any] = []
+    monkeypatch.setattr(service, "blocks_set", lambda user, ids: told.append((str(user.id), ids)))
+    assert blocks.tell_all() and blocks.tell_all()
+    assert told == [(minji.id, [jun.id])]
+
+
+def test_the_download_has_my_visits_and_says_what_it_lacks(join: Join, services: BoardServices) -> None:
+    minji, post = join("minji"), services.article()["id"]
+    minji.get(f"/a/{post}")
+    answer = minji.client.post("/settings/data", {"csrfmiddlewaretoken": minji.client.cookies[settings.CSRF_COOKIE_NAME].value})
+    found = json.loads(b"".join(answer.streaming_content))
+    assert [one["article_id"] for one in found["visits"]] == [post]
+    assert "notifications" in found["missing"][0]["what"] and "notifications" not in found
