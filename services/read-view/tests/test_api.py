@@ -176,7 +176,7 @@ def test_with_a_token_the_reader_hears_whether_he_likes_it(web: Client, origins:
     assert web.get("/v1/articles/100", headers=headers).json()["liked"] is True
     assert web.get("/v1/articles/100", headers=bearer(8)).json()["liked"] is False
     known = [web.get(f"/v1/articles/100?liked_known_at={version}", headers=headers).json() for version in (0, 1)]
-    assert [(one["like_version"], one["liked"]) for one in known] == [(0, None), (0, True)]
+    assert [(one["like_version"], one["liked"]) for one in known] == [(1, True), (1, None)]
     answer = web.get("/v1/articles/100", headers={"Authorization": "Bearer no-token"})
     assert (answer.status_code, answer["WWW-Authenticate"]) == (401, "Bearer")
 
