@@ -6,7 +6,7 @@ import shutil
 import tempfile
 from pathlib import Path
 
-from service_suite import database, postgresql_url, prepare, sqlite_url
+from service_suite import NOBODY, database, postgresql_url, prepare, sqlite_url
 
 __all__ = ["database", "postgresql_url", "sqlite_url"]
 
@@ -17,4 +17,5 @@ os.environ["DJANGO_SECRET_KEY_FILE"] = str(_directory / "secret")
 os.environ["BOARD_UPLOADS"] = str(_directory / "uploads")
 # As on the embedded board.
 os.environ["BOARD_CONSOLE"] = "everybody"
+os.environ["NOTIFICATION_URL"] = f"http://{NOBODY}"
 prepare("board_web.settings")

@@ -1,16 +1,20 @@
 """`./board verify`: compare the projections with the origins, the event log and the load's ledger; exit 1 on any difference.
 
-Five checks, all without the projections' own code:
+Six checks, all without the projections' own code:
 1. the origins have every acknowledged write of the ledger
 2. read-view shows the origins' data from the projection, article by article and list by list
 3. the log is complete, and the counts in its newest events equal those of the origins
 4. the popular lists equal those computed from the log, read again from its beginning
 5. the search index has the origins' articles and comments, and finds them
+6. each member has one notification for every cause in the log, and no others
 """
 
 import argparse
 import time
+from contextlib import closing
 from dataclasses import dataclass
+
+from rich.progress import Progress
 
 from demo.api import Board, NoAnswer, Refused
 from demo.errors import DemoError
@@ -31,12 +35,15 @@ from demo.verification import (
     compare_views,
     read_log,
 )
+from demo.verification.notifications import compare_notifications, people_in
 
 # Events that a relay has not sent yet look like differences. Differences count once the log has not grown for this long: longer
 # than a relay waits for the lease of a killed one (8 s).
 QUIET_SECONDS = 12.0
 POLL_SECONDS = 0.5
 DIFFERENCES_SHOWN_MAX = 50
+# Their ids are the arguments of one command.
+TOKENS_AT_ONCE = 5000
 
 
 @dataclass
@@ -105,8 +112,23 @@ def _compare(layout: Layout, terminal: Terminal, deadline: float) -> Findings:
         compare_views(board, origins, log, differences, progress)
         compare_popular(board, log, differences)
         compare_search(board, origins, differences, progress)
+        _compare_notifications(layout, log, differences, progress)
     board.close()
     return Findings(differences, origins, log, len(ledger), listed.headers.get("X-Source") == "projection")
+
+
+def _compare_notifications(layout: Layout, log: LogView, differences: Differences, progress: Progress) -> None:
+    """Only the members themselves can request theirs."""
+    people, tokens = people_in(log.causes), dict[str, str]()
+    for first in range(0, len(people), TOKENS_AT_ONCE):
+        some = frozenset(people[first : first + TOKENS_AT_ONCE])
+        left = who_has_left(layout, some)
+        tokens |= {person: token for person, token in tokens_of(layout, some).items() if person not in left}
+    with closing(Board.of(layout, tokens)) as board:
+        asked = progress.track(tokens, description="comparing the notifications")
+        compare_notifications(
+            log.causes, asked, lambda one: board.pages("notification", "notifications/all", by=one), differences
+        )
 
 
 def _print(terminal: Terminal, findings: Findings) -> None:

@@ -13,6 +13,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Topic
 from demo.errors import DemoError
 from demo.installation import PROGRAM
 from demo.services import TOPICS
+from demo.verification.causes import Causes
 from demo.verification.completeness import MARKS, Completeness
 
 TIMEOUT_SECONDS = 30.0
@@ -87,6 +88,7 @@ class LogView:
     # Records that are not events.
     unreadable: int = 0
     partitions: dict[tuple[str, int], Completeness] = field(default_factory=dict)
+    causes: Causes = field(default_factory=Causes)
 
     def lacks(self) -> list[str]:
         """A sentence for each partition that does not have the whole state."""
@@ -102,6 +104,7 @@ class LogView:
                 self.partitions[partition].take(event)
             else:
                 self._apply(event)
+                self.causes.take(event)
         except (ValueError, KeyError, TypeError, AttributeError):
             self.unreadable += 1
 

@@ -1,0 +1,71 @@
+"""What the log says that members are to be told of: texts, accounts and decisions, each in its newest state."""
+
+import re
+import unicodedata
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any
+
+TEXT_TYPES = (
+    *("article.created", "article.updated", "article.hidden", "article.deleted"),
+    *("comment.created", "comment.updated", "comment.deleted"),
+)
+BEGINNING = 100
+# "article" or "comment", and an id.
+Key = tuple[str, str]
+
+
+def fold(text: str) -> str:
+    return unicodedata.normalize("NFKC", text).casefold()
+
+
+@dataclass(slots=True)
+class Text:
+    """`beginning`: a title, or the first words of a comment; None when it is deleted or hidden. `content`: only with an `@`."""
+
+    article_id: str
+    version: int = 0
+    writer_id: str | None = None
+    parent_id: str | None = None
+    created_at: datetime | None = None
+    beginning: str | None = None
+    content: str = ""
+
+
+@dataclass
+class Causes:
+    """`members`: by id, the name as it is compared, and since when. `left`: the version in which an account was deleted."""
+
+    texts: dict[Key, Text] = field(default_factory=dict)
+    members: dict[str, tuple[str, datetime]] = field(default_factory=dict)
+    left: dict[str, int] = field(default_factory=dict)
+    decisions: dict[tuple[str, str], dict[str, Any]] = field(default_factory=dict)
+
+    def take(self, event: dict[str, Any]) -> None:
+        """Events of other types are ignored, and so are those that lack something: they are dead letters."""
+        try:
+            kind, data = event["type"], event["data"]
+            if kind in TEXT_TYPES:
+                self._take_text(kind.partition(".")[0], int(event["aggregateversion"]), data)
+            elif kind in ("article.decided", "comment.decided"):
+                self.decisions[kind, data["decision_id"]] = data
+            elif kind == "user.created" and data["version"] > self.left.get(data["user_id"], 0):
+                self.members[data["user_id"]] = fold(data["name"]), datetime.fromisoformat(data["created_at"])
+                self.left.pop(data["user_id"], None)
+            elif kind == "user.deleted":
+                self.left[data["user_id"]] = data["version"]
+                self.members.pop(data["user_id"], None)
+        except (ValueError, KeyError, TypeError, AttributeError):
+            return
+
+    def _take_text(self, kind: str, version: int, data: dict[str, Any]) -> None:
+        text = self.texts.setdefault((kind, data[f"{kind}_id"]), Text(data["article_id"]))
+        if "writer_id" in data:
+            text.created_at = datetime.fromisoformat(data["created_at"])
+            text.writer_id, text.parent_id = data["writer_id"], data.get("parent_id")
+        if version >= text.version:
+            content = data.get("content")
+            text.version = version
+            text.beginning = None if content is None else data.get("title") or " ".join(content[:BEGINNING].split())
+            whole = f"{data.get('title', '')}\n{content or ''}"
+            text.content = whole if re.search("[@＠]", whole) else ""
