@@ -54,7 +54,7 @@ def test_a_photo_is_chosen_pasted_and_dropped(visitor: NewVisitor, board: Embedd
 
     text.fill("남는 글")
     text.evaluate(GIVE, ["paste", list(b"<svg/>")])
-    expect(page.get_by_role("alert")).to_contain_text("image.png: 게시판에 올릴 수 있는 사진이 아닙니다.")
+    expect(page.locator(".attach .wrong")).to_contain_text("image.png: 게시판에 올릴 수 있는 사진이 아닙니다.")
     expect(text).to_have_value("남는 글")
     assert ["400" in line for line in one.complaints] == [True]
     one.complaints.clear()

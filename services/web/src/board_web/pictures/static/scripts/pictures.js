@@ -5,7 +5,7 @@
 document.querySelectorAll(".attach").forEach((box) => {
   const form = box.closest("form");
   const { content, pictures, picture_alt: alt } = form.elements;
-  const [status, problems] = box.querySelectorAll("[role]");
+  const [status, problems] = box.querySelectorAll("[aria-live]");
   let queue = Promise.resolve();
   let waiting = 0;
   // The submit event that waits for the pictures; the address of the last one; the end of a syllable that is being typed.
@@ -30,7 +30,8 @@ document.querySelectorAll(".attach").forEach((box) => {
       alt.value = "";
       box.classList.add("added");
     } else {
-      problems.append(Object.assign(document.createElement("p"), { textContent: `${file.name}: ${answer.problem ?? box.dataset.failed}` }));
+      const textContent = `${file.name}: ${answer.problem ?? box.dataset.failed}`;
+      problems.append(Object.assign(document.createElement("p"), { className: "wrong", textContent }));
     }
     if (--waiting) return;
     require();
