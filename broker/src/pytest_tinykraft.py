@@ -1,5 +1,5 @@
-"""The pytest plugin: `kafka_broker`, `kafka_cluster`, `kafka_topic` and `kafka_settings`, in every session of an environment that
-has this distribution (entry point `pytest11`).
+"""The pytest plugin: the fixtures `kafka_…`, in every session of an environment that has this distribution
+(entry point `pytest11`).
 
 Owns: which brokers a session has and how long they live. A broker and a cluster start when a test first asks for one, with ports
 and directories of their own, so that sessions and the workers of pytest-xdist do not meet; pytest keeps the directories, with the
@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 if TYPE_CHECKING:
-    from tinykraft.testing import BrokerProcess, Cluster
+    from tinykraft.testing import BrokerProcess, Cluster, Faults
 
 SETTINGS = "tinykraft_settings"
 SETTINGS_ALIAS, OPTION_ALIAS = "kafka_settings", "--kafka-setting"
@@ -104,29 +104,54 @@ def kafka_cluster(_kafka_cluster_of_the_session: Cluster) -> Iterator[Cluster]:
     _kafka_cluster_of_the_session.mend()
 
 
+def _brokers_of(request: pytest.FixtureRequest) -> BrokerProcess | Cluster:
+    """`kafka_cluster` in a test that uses that; otherwise `kafka_broker`, which is started again if a test has ended it."""
+    from tinykraft.testing import BrokerProcess  # noqa: PLC0415 - as above
+
+    target: BrokerProcess | Cluster = request.getfixturevalue(
+        "kafka_cluster" if "kafka_cluster" in request.fixturenames else "kafka_broker"
+    )
+    if isinstance(target, BrokerProcess):  # a conftest.py may have put something else there
+        target.mend()
+    return target
+
+
 @pytest.fixture
-def kafka_topic(request: pytest.FixtureRequest) -> MakeTopic:
+def kafka_topic(request: pytest.FixtureRequest) -> Iterator[MakeTopic]:
     """`kafka_topic(partitions=1, **settings)` makes a topic of the test's own and gives its name.
 
-    It is made on `kafka_cluster` in a test that uses that, on `kafka_broker` otherwise, which is started again first if an
-    earlier test has ended it. Settings are Kafka's, with `_` for `.`: `retention_ms=1000`.
+    With `name="orders"` it has that name, is empty, and is deleted after the test. It is made on `kafka_cluster` in a test that
+    uses that, on `kafka_broker` otherwise. Settings are Kafka's, with `_` for `.`: `retention_ms=1000`.
     """
-    from tinykraft.testing import BrokerProcess  # noqa: PLC0415 - as above
-    from tinykraft.testing.topics import create_topic  # noqa: PLC0415 - as above
+    from tinykraft.testing import BrokerProcess, Cluster, topics  # noqa: PLC0415 - as above
 
-    target = request.getfixturevalue("kafka_cluster" if "kafka_cluster" in request.fixturenames else "kafka_broker")
-    if isinstance(target, BrokerProcess):  # a conftest.py may have put something else there
-        target.free_disk()
-        if not target.running:
-            target.start()
+    target = _brokers_of(request)
     prefix = re.sub(r"[^a-zA-Z0-9._-]+", "-", request.node.name)[:NAME_CHARACTERS]
+    named: list[str] = []
 
-    def make(partitions: int = 1, **settings: object) -> str:
+    def make(partitions: int = 1, *, name: str | None = None, **settings: object) -> str:
         if not isinstance(partitions, int):
             raise TypeError(
                 f"kafka_topic(partitions=1, **settings) takes a number of partitions, not {partitions!r}; "
-                "it chooses the topic's name itself and returns it"
+                f"it chooses the topic's name itself and returns it, unless you write kafka_topic(name={partitions!r})"
             )
-        return create_topic(target.bootstrap_servers, prefix, partitions, settings)
+        if name is None:
+            return topics.create_topic(target.bootstrap_servers, prefix, partitions, settings)
+        if name in named:
+            raise ValueError(f"this test has made the topic {name!r} already; making it again would delete its records")
+        topics.replace_topic(target.bootstrap_servers, name, partitions, settings)
+        named.append(name)
+        return name
 
-    return make
+    yield make
+    if named and isinstance(target, BrokerProcess | Cluster):
+        target.mend()
+    for name in named:
+        topics.delete_topic(target.bootstrap_servers, name)
+
+
+@pytest.fixture
+def kafka_faults(request: pytest.FixtureRequest) -> Iterator[Faults]:
+    """Makes the brokers of `kafka_topic` refuse, delay or drop requests, and lists those that arrive; until the test ends."""
+    with _brokers_of(request).faults() as faults:
+        yield faults

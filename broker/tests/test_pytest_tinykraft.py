@@ -119,6 +119,37 @@ def test_a_broker_that_a_test_has_killed_is_there_for_the_next_topic(pytester: p
     run(pytester).assert_outcomes(passed=2)
 
 
+def test_a_named_topic_and_faults_end_with_their_test(pytester: pytest.Pytester) -> None:
+    pytester.makepyfile(
+        """
+        import pytest
+        from confluent_kafka import Producer
+
+        def offset_of_a_new_record(broker):
+            producer, offsets = Producer({"bootstrap.servers": broker.bootstrap_servers}), []
+            producer.produce("orders", b"x", on_delivery=lambda error, message: offsets.append(error or message.offset()))
+            producer.flush(60)
+            return offsets[0]
+
+        def test_a_client_has_made_it(kafka_broker):
+            assert offset_of_a_new_record(kafka_broker) == 0
+
+        def test_it_is_empty(kafka_broker, kafka_topic, kafka_faults):
+            assert kafka_topic(name="orders") == "orders"
+            assert offset_of_a_new_record(kafka_broker) == 0
+            with pytest.raises(ValueError, match="already"):
+                kafka_topic(name="orders")
+            kafka_faults.fail("Produce", "INVALID_RECORD", None)
+            kafka_broker.kill()
+
+        def test_it_is_gone(kafka_broker):
+            assert not Producer({"bootstrap.servers": kafka_broker.bootstrap_servers}).list_topics(timeout=60).topics
+            assert offset_of_a_new_record(kafka_broker) == 0
+        """
+    )
+    run(pytester).assert_outcomes(passed=3)
+
+
 def test_a_name_instead_of_a_number_of_partitions_is_refused(pytester: pytest.Pytester) -> None:
     pytester.makepyfile("def test_topic(kafka_topic):\n    kafka_topic('orders')")
     result = run(pytester)
@@ -178,7 +209,8 @@ def test_the_examples_of_the_manual_run_as_they_stand(pytester: pytest.Pytester)
     assert len(examples) == MANUAL.read_text().count("```") // 2
     for name, text in examples.items():
         (pytester.path / name).write_text(text)
-    run(pytester).assert_outcomes(passed=sum(name.startswith("test_") for name in examples))
+    with_two_cases = sum("parametrize" in text for text in examples.values())
+    run(pytester).assert_outcomes(passed=sum(name.startswith("test_") for name in examples) + with_two_cases)
     for name in examples:
         if name.endswith(".py") and not name.startswith("test_"):
             command = [sys.executable, name]

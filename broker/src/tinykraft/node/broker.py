@@ -54,7 +54,7 @@ from tinykraft.server.api_table import BROKER, CONTROLLER
 from tinykraft.server.fetch_sessions import FetchSessions
 from tinykraft.server.local import run_locally
 from tinykraft.server.producer_ids import ProducerIds
-from tinykraft.server.services import BrokerServices
+from tinykraft.server.services import BrokerServices, Intercept
 from tinykraft.server.verifier import Verifier
 from tinykraft.storage.port import Storage
 from tinykraft.transaction.coordinator import TransactionCoordinator
@@ -79,6 +79,8 @@ class World:
     randomness: Randomness
     storage: Storage
     network: Network
+    # A test's hand on the requests that arrive.
+    intercept: Intercept | None = None
 
 
 @dataclass
@@ -245,6 +247,7 @@ class Broker:
             in_doubt=self.doors.in_doubt,
             authorizer=self.authorizer,
             check_stores=self._check_stores,
+            intercept=world.intercept,
         )
         self.metadata.subscribe(self.services.lately_fenced.follow)
         self._make_transactions(replicas)

@@ -271,7 +271,8 @@ class Connection(asyncio.BufferedProtocol):
             self._is_node = self._acceptor.services.authorizer.allows(context, CLUSTER_ACTION, quiet=True)
         slot = Slot(api.key, self._acceptor.requests[counted_as], len(frame), arrived_ms, queued_ms)
         self._slots.append(slot)
-        self._handle(api.handler, request, context, slot)
+        intercept = self._acceptor.services.intercept
+        self._handle(api.handler if intercept is None else intercept(api, self.abort), request, context, slot)
 
     def _peer_found(self, node_id: int) -> None:
         self._peer_id = node_id

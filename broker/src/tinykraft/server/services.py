@@ -36,6 +36,10 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("tinykraft.connection")
 OnDone = Callable[[Any], None]
+# Called with a request, its `RequestContext` and the `BrokerServices`.
+Handler = Callable[..., Any]
+# Gives the handler for one request; it gets the request's row of the API table, and what closes the connection with a reason.
+Intercept = Callable[[Any, Callable[[str], None]], Handler]
 # A request that has more partitions is handled in steps of so many, where each may cost a system call.
 PARTITIONS_AT_ONCE, PARTITIONS_PER_STEP = 100, 10
 
@@ -89,6 +93,8 @@ class BrokerServices:
     authorizer: Authorizer = field(default_factory=Authorizer)
     # Since the start, by the name of the quota.
     throttled_ms: dict[str, int] = field(default_factory=lambda: {PRODUCER_BYTE_RATE: 0, CONSUMER_BYTE_RATE: 0})
+    # Only `tinykraft.testing` has one.
+    intercept: Intercept | None = None
     verifier: Verifier = field(init=False)
     transactions: TransactionCoordinator = field(init=False)
 

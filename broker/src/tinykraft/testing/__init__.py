@@ -1,4 +1,5 @@
 """Brokers for tests: `BrokerThread` (in this process), `BrokerProcess` (of its own), `Cluster` (several, to be broken).
+All three have `faults()`, which gives `Faults`.
 
 Each is loaded when it is first asked for. The fixtures for pytest are in `pytest_tinykraft`.
 """
@@ -8,11 +9,12 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from tinykraft.testing.cluster import Cluster
+    from tinykraft.testing.faults.control import Faults
     from tinykraft.testing.process import BrokerProcess
     from tinykraft.testing.thread import BrokerThread
 
-__all__ = ["BrokerProcess", "BrokerThread", "Cluster"]
-_MODULES = {"BrokerProcess": "process", "BrokerThread": "thread", "Cluster": "cluster"}
+__all__ = ["BrokerProcess", "BrokerThread", "Cluster", "Faults"]
+_MODULES = {"BrokerProcess": "process", "BrokerThread": "thread", "Cluster": "cluster", "Faults": "faults.control"}
 
 
 def __getattr__(name: str) -> object:

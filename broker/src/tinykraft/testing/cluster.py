@@ -27,10 +27,11 @@ from tinykraft.cli.cluster import Cluster as Connections
 from tinykraft.cli.failures import Failure
 from tinykraft.clock.randomness import Randomness
 from tinykraft.metadata.topic_names import CLUSTER_METADATA
+from tinykraft.testing.faults.control import Faults
 from tinykraft.testing.ports import free_ports
 from tinykraft.testing.process import BrokerProcess
 from tinykraft.testing.proxies import Proxies
-from tinykraft.testing.settings import HOST
+from tinykraft.testing.settings import CLIENT_ID, HOST
 
 WAIT_TIMEOUT_S = 60.0
 POLL_S = 0.05
@@ -76,7 +77,11 @@ class Cluster:
         self.brokers = _Brokers()
         for one in self.ids:
             self.brokers[one] = BrokerProcess(
-                self._settings[one], self.directory / str(one), port=self._client_ports[one], cluster_id=self._cluster_id
+                self._settings[one],
+                self.directory / str(one),
+                port=self._client_ports[one],
+                cluster_id=self._cluster_id,
+                faults_directory=self.directory / "faults",
             )
 
     # Making it.
@@ -157,6 +162,10 @@ class Cluster:
 
     # Breaking it.
 
+    def faults(self) -> Faults:
+        """For a `with` block in which the brokers refuse, delay or drop requests on demand."""
+        return self.brokers[self.ids[0]].faults()
+
     def kill(self, *node_ids: int) -> None:
         """kill -9, all of them at the same moment as far as that goes."""
         for node_id in node_ids:
@@ -230,7 +239,7 @@ class Cluster:
 
     def metadata(self, *topics: str) -> MetadataResponse:
         """As any broker that answers has it."""
-        with Connections(self.bootstrap_servers, "testing") as connections:
+        with Connections(self.bootstrap_servers, CLIENT_ID) as connections:
             return connections.metadata(list(topics) if topics else None)
 
     def leader_of(self, topic: str, partition: int, timeout_s: float = WAIT_TIMEOUT_S) -> int:
@@ -283,7 +292,7 @@ class Cluster:
 
         def look() -> bool:
             nonlocal found
-            with Connections(self.bootstrap_servers, "testing") as connections:
+            with Connections(self.bootstrap_servers, CLIENT_ID) as connections:
                 found = connections.transaction_coordinator(transactional_id).node_id
             # For a moment after a kill, the others still name the dead one.
             return self.brokers[found].running
@@ -294,7 +303,7 @@ class Cluster:
     def controller_seen_by(self, bootstrap_servers: str) -> int:
         """Whom the first of these brokers that answers takes for the active controller; -1 for nobody."""
         topic = TopicData(topic_name=CLUSTER_METADATA, partitions=[PartitionData(partition_index=0)])
-        with Connections(bootstrap_servers, "testing") as connections:
+        with Connections(bootstrap_servers, CLIENT_ID) as connections:
             response = connections.any().ask(DescribeQuorumRequest(topics=[topic]), DescribeQuorumResponse)
         states = [state for one in response.topics for state in one.partitions if state.error_code == ErrorCode.NONE]
         return states[0].leader_id if states else -1

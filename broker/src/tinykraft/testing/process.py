@@ -11,6 +11,7 @@ from pathlib import Path
 from types import TracebackType
 
 from tinykraft.testing.disk import throw_switch
+from tinykraft.testing.faults.control import Faults
 from tinykraft.testing.ports import free_ports
 from tinykraft.testing.settings import HOST, test_settings
 
@@ -28,7 +29,7 @@ class BrokerProcess:
     ...     print(broker.bootstrap_servers)
 
     `directory`: kept, and found again by the next start; without one a temporary directory is used and removed. `port` 0 is any
-    free one. `cluster_id`: of a directory that is formatted now.
+    free one. `cluster_id`: of a directory that is formatted now. `faults_directory`: the same for all brokers of a cluster.
     """
 
     def __init__(
@@ -38,6 +39,7 @@ class BrokerProcess:
         *,
         port: int = 0,
         cluster_id: str | None = None,
+        faults_directory: Path | None = None,
     ) -> None:
         self._temporary: tempfile.TemporaryDirectory[str] | None = None
         if directory is None:
@@ -47,6 +49,7 @@ class BrokerProcess:
         self.data = self.directory / "data"
         self.log_path = self.directory / "broker.log"
         self._disk_switch = self.directory / "disk-is-full"
+        self._faults_directory = faults_directory or self.directory / "faults"
         self._overrides = overrides
         self._cluster_id = cluster_id
         self._process: subprocess.Popen[str] | None = None
@@ -83,6 +86,7 @@ class BrokerProcess:
         if not self._disk_switch.exists():
             self.free_disk()
         command = [sys.executable, "-m", "tinykraft.testing.start", str(self._disk_switch), str(os.getpid())]
+        command.append(str(self._faults_directory))
         for name, value in self.settings.items():
             command += ["--override", f"{name}={value}"]
         environment = {name: value for name, value in os.environ.items() if not name.startswith(MEANT_FOR_OTHERS)}
@@ -120,6 +124,10 @@ class BrokerProcess:
         """kill -9: nothing is closed."""
         self._end(signal.SIGKILL)
 
+    def faults(self) -> Faults:
+        """For a `with` block in which the broker refuses, delays or drops requests on demand."""
+        return Faults(self._faults_directory)
+
     def fill_disk(self) -> None:
         """From now on the broker's disk has no room (`testing.disk`), also after a start, until `free_disk`."""
         throw_switch(self._disk_switch, full=True)
@@ -127,6 +135,12 @@ class BrokerProcess:
     def free_disk(self) -> None:
         """There is room again; harmless when there was."""
         throw_switch(self._disk_switch, full=False)
+
+    def mend(self) -> None:
+        """Put back what a test has broken: free its disk, and start it if it has ended."""
+        self.free_disk()
+        if not self.running:
+            self.start()
 
     def _end(self, number: signal.Signals) -> None:
         process, self._process = self._process, None

@@ -4,6 +4,8 @@ from collections.abc import Mapping
 from pathlib import Path
 
 HOST = "127.0.0.1"
+# Of the requests that this package sends.
+CLIENT_ID = "tinykraft.testing"
 
 
 def test_settings(directory: Path, port: int, overrides: Mapping[str, str] | None) -> dict[str, str]:

@@ -1,6 +1,7 @@
 """`tinykraft start` for a test: what `BrokerProcess` runs. Its disk can be filled, and it ends with the process that started it.
 
-Arguments: the file of the disk's switch, the id of the process that started it, then those of `tinykraft start`.
+Arguments: the file of the disk's switch, the id of the process that started it, the directory of its faults, then those of
+`tinykraft start`.
 """
 
 import asyncio
@@ -9,6 +10,7 @@ import os
 import sys
 import threading
 import time
+from pathlib import Path
 
 from tinykraft.cli import start
 from tinykraft.clock.randomness import Randomness
@@ -16,6 +18,7 @@ from tinykraft.clock.real import RealClock
 from tinykraft.network.real import RealNetwork
 from tinykraft.node.broker import World
 from tinykraft.testing.disk import FillableStorage, Switch
+from tinykraft.testing.faults.interceptor import Interceptor
 
 PARENT_POLL_S = 0.2
 log = logging.getLogger("tinykraft.testing")
@@ -26,9 +29,10 @@ def main(argv: list[str]) -> int:
     threading.Thread(target=_end_with, args=(parent,), name="parent", daemon=True).start()
 
     def world(loop: asyncio.AbstractEventLoop) -> World:
-        return World(RealClock(loop), Randomness(), FillableStorage(loop.call_soon_threadsafe, switch), RealNetwork(loop))
+        storage = FillableStorage(loop.call_soon_threadsafe, switch)
+        return World(RealClock(loop), Randomness(), storage, RealNetwork(loop), Interceptor(Path(argv[2])))
 
-    return start.main(argv[2:], world)
+    return start.main(argv[3:], world)
 
 
 def _end_with(parent: int) -> None:

@@ -4,13 +4,16 @@ import asyncio
 import tempfile
 import threading
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 from types import TracebackType
 
 from tinykraft.config import BrokerConfig
 from tinykraft.config.sources import SHIPPED
-from tinykraft.node.broker import Broker
-from tinykraft.node.runtime import run_loop, serve
+from tinykraft.node.broker import Broker, World
+from tinykraft.node.runtime import real_world, run_loop, serve
+from tinykraft.testing.faults.control import Faults
+from tinykraft.testing.faults.interceptor import Interceptor
 from tinykraft.testing.settings import test_settings
 
 START_TIMEOUT_S = 60.0
@@ -30,6 +33,7 @@ class BrokerThread:
             self._temporary = tempfile.TemporaryDirectory(prefix="broker-")
             directory = self._temporary.name
         self._config = BrokerConfig(SHIPPED | test_settings(Path(directory) / "data", 0, overrides))
+        self._faults_directory = Path(directory) / "faults"
         self._thread = threading.Thread(target=self._run, name="broker", daemon=True)
         self._ready = threading.Event()
         self._error: Exception | None = None
@@ -56,6 +60,13 @@ class BrokerThread:
         if self._error is not None and error is None:
             raise self._error
 
+    def faults(self) -> Faults:
+        """For a `with` block in which the broker refuses, delays or drops requests on demand."""
+        return Faults(self._faults_directory)
+
+    def _world(self, loop: asyncio.AbstractEventLoop) -> World:
+        return replace(real_world(loop), intercept=Interceptor(self._faults_directory))
+
     def _run(self) -> None:
         try:
             run_loop(self._serve())
@@ -65,7 +76,7 @@ class BrokerThread:
 
     async def _serve(self) -> None:
         self._loop, self._stop = asyncio.get_running_loop(), asyncio.Event()
-        await serve(self._config, None, self._on_ready, self._stop)
+        await serve(self._config, None, self._on_ready, self._stop, self._world)
 
     def _on_ready(self, broker: Broker) -> None:
         self.bootstrap_servers = broker.bootstrap_servers

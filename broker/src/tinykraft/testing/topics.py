@@ -1,22 +1,27 @@
-"""A topic for one test: its name is its own, so that tests can share a broker."""
+"""A topic for one test: with a name of its own, so that tests can share a broker, or with the name that an application needs."""
 
 import secrets
 from collections.abc import Mapping
 
+from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.create_topics import (
     CreatableTopic,
     CreatableTopicConfig,
     CreateTopicsRequest,
     CreateTopicsResponse,
 )
+from tinykraft_wire.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse, DeleteTopicState
 
 from tinykraft.cli.cluster import Cluster as Connections
 from tinykraft.cli.failures import check
+from tinykraft.testing.settings import CLIENT_ID
 
 TIMEOUT_MS = 30_000
 BY_DEFAULT = -1
 # So many random bytes keep the topics of one test apart that runs again and again on one broker.
 SUFFIX_BYTES = 4
+# A client that is still running may create a topic between its deletion and our creation.
+TRIES = 5
 
 
 def create_topic(bootstrap_servers: str, prefix: str, partitions: int, settings: Mapping[str, object]) -> str:
@@ -25,11 +30,41 @@ def create_topic(bootstrap_servers: str, prefix: str, partitions: int, settings:
     `settings` are Kafka's, with `_` for `.`. A refusal is a `tinykraft.cli.failures.Failure` that says why.
     """
     name = f"{prefix}-{secrets.token_hex(SUFFIX_BYTES)}"
+    with Connections(bootstrap_servers, CLIENT_ID) as connections:
+        _create(connections, name, partitions, settings)
+    return name
+
+
+def replace_topic(bootstrap_servers: str, name: str, partitions: int, settings: Mapping[str, object]) -> None:
+    """As `create_topic`, with exactly this name. A topic that has it is deleted: a client may have made it by asking for it."""
+    with Connections(bootstrap_servers, CLIENT_ID) as connections:
+        for tries_left in reversed(range(TRIES)):
+            _delete(connections, name)
+            if _create(connections, name, partitions, settings, may_exist=tries_left > 0):
+                return
+
+
+def delete_topic(bootstrap_servers: str, name: str) -> None:
+    """Delete it if it exists, with the offsets that groups have in it."""
+    with Connections(bootstrap_servers, CLIENT_ID) as connections:
+        _delete(connections, name)
+
+
+def _create(
+    connections: Connections, name: str, partitions: int, settings: Mapping[str, object], *, may_exist: bool = False
+) -> bool:
     configs = [CreatableTopicConfig(name=key.replace("_", "."), value=str(value)) for key, value in settings.items()]
     topic = CreatableTopic(name=name, num_partitions=partitions, replication_factor=BY_DEFAULT, configs=configs)
-    with Connections(bootstrap_servers, "testing") as connections:
-        request = CreateTopicsRequest(topics=[topic], timeout_ms=TIMEOUT_MS)
-        result = connections.any().ask(request, CreateTopicsResponse).topics[0]
-        check(result.error_code, f"cannot create topic '{name}'", result.error_message)
-        connections.metadata([name])
-    return name
+    result = connections.any().ask(CreateTopicsRequest(topics=[topic], timeout_ms=TIMEOUT_MS), CreateTopicsResponse).topics[0]
+    if may_exist and result.error_code == ErrorCode.TOPIC_ALREADY_EXISTS:
+        return False
+    check(result.error_code, f"cannot create topic '{name}'", result.error_message)
+    connections.metadata([name])
+    return True
+
+
+def _delete(connections: Connections, name: str) -> None:
+    request = DeleteTopicsRequest(topics=[DeleteTopicState(name=name)], timeout_ms=TIMEOUT_MS)
+    result = connections.any().ask(request, DeleteTopicsResponse).responses[0]
+    if result.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+        check(result.error_code, f"cannot delete topic '{name}'", result.error_message)

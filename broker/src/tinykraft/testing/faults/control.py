@@ -1,0 +1,193 @@
+"""The test's side of faults on demand: `Faults`, which `faults()` of a broker or a cluster gives. It checks what it is told."""
+
+import difflib
+import secrets
+import time
+from collections.abc import Iterable
+from pathlib import Path
+from types import TracebackType
+from typing import Literal, Self
+
+from tinykraft_wire.protocol.errors import ErrorCode
+
+from tinykraft.server.api_table import BROKER, served_on
+from tinykraft.testing.faults.table import (
+    DELAY,
+    DISCONNECT_AFTER,
+    DISCONNECT_BEFORE,
+    FAIL,
+    REBALANCE,
+    FaultTable,
+    Rule,
+    SeenRequest,
+    Selector,
+)
+
+WAIT_TIMEOUT_S = 60.0
+POLL_S = 0.01
+DELAY_MAX_S = 3600
+# They prove who the client is, before a request reaches the place where faults happen.
+LOGIN_APIS = ("SaslHandshake", "SaslAuthenticate")
+_in_use: set[Path] = set()
+
+
+class Fault:
+    """One fault that was asked for."""
+
+    def __init__(self, table: FaultTable, rule: Rule) -> None:
+        self._table = table
+        self._rule = rule
+
+    @property
+    def hits(self) -> int:
+        """How many requests it has happened to."""
+        with self._table.rules() as rules:
+            self._rule = next((rule for rule in rules if rule.id == self._rule.id), self._rule)
+        return self._rule.hits
+
+    def wait(self, timeout_s: float = WAIT_TIMEOUT_S) -> None:
+        """Until it has happened as often as was asked, or once if that has no end. TimeoutError says what arrived instead."""
+        deadline, wanted = time.monotonic() + timeout_s, self._rule.times or 1
+        while (hits := self.hits) < wanted:
+            if time.monotonic() > deadline:
+                others = [one for one in self._table.requests() if one.api == self._rule.api]
+                seen = sorted({f"client_id={one.client_id!r} topics={one.topics} groups={one.groups}" for one in others})
+                raise TimeoutError(
+                    f"after {timeout_s} s, '{self._rule.action}' has happened to {hits} of {wanted} {self._rule.api} requests; "
+                    f"those that arrived had: {'; '.join(seen[:10]) or 'none arrived'}"
+                )
+            time.sleep(POLL_S)
+
+
+class Faults:
+    """A context manager: from entering on, the requests of clients are listed; leaving ends all faults.
+
+    >>> with broker.faults() as faults:
+    ...     faults.fail("Produce", "NOT_ENOUGH_REPLICAS", times=2, topic="orders")
+
+    A fault happens to the next `times` requests of its API (None: to all) that name the `topic` and the `group`, and come from
+    the `client_id`, as far as these are given. Of several faults the oldest comes first. Requests of brokers are left alone.
+    """
+
+    def __init__(self, directory: Path) -> None:
+        self._table = FaultTable(directory)
+        self._is_open = False
+
+    def __enter__(self) -> Self:
+        if self._table.directory in _in_use:
+            raise RuntimeError("faults() is in use for these brokers already; use that one, or leave its `with` first")
+        _in_use.add(self._table.directory)
+        self._table.switch(on=True)
+        self._is_open = True
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
+        if self._table.directory.exists():
+            self.clear()
+            self._table.switch(on=False)
+        _in_use.discard(self._table.directory)
+        self._is_open = False
+
+    def fail(
+        self,
+        api: str,
+        error: str | int,
+        times: int | None = 1,
+        *,
+        topic: str | None = None,
+        client_id: str | None = None,
+        group: str | None = None,
+    ) -> Fault:
+        """Answer with an error, by Kafka's name or number for it; the request has no effect. Its other topics are served."""
+        return self._add(Rule(_api(api), topic, client_id, group, action=FAIL, argument=_error(error), times=times))
+
+    def delay(
+        self,
+        api: str,
+        seconds: float,
+        times: int | None = 1,
+        *,
+        topic: str | None = None,
+        client_id: str | None = None,
+        group: str | None = None,
+    ) -> Fault:
+        """The request takes effect, and its response is this much late; so are the later ones of its connection."""
+        if not isinstance(seconds, int | float) or not 0 <= seconds <= DELAY_MAX_S:
+            raise ValueError(f"a delay is 0 to {DELAY_MAX_S} seconds, not {seconds!r}")
+        return self._add(Rule(_api(api), topic, client_id, group, action=DELAY, argument=round(seconds * 1000), times=times))
+
+    def disconnect(
+        self,
+        api: str,
+        when: Literal["before", "after"],
+        times: int | None = 1,
+        *,
+        topic: str | None = None,
+        client_id: str | None = None,
+        group: str | None = None,
+    ) -> Fault:
+        """Drop the connection "before" the request takes effect, or "after" it, in place of the response."""
+        if when not in ("before", "after"):
+            raise ValueError(f"disconnect 'before' or 'after' the request takes effect, not {when!r}")
+        action = DISCONNECT_BEFORE if when == "before" else DISCONNECT_AFTER
+        return self._add(Rule(_api(api), topic, client_id, group, action=action, times=times))
+
+    def rebalance(self, group: str) -> Fault:
+        """Make a consumer group rebalance, with the next heartbeat of one of its members."""
+        if not isinstance(group, str):
+            raise TypeError(f"rebalance takes the group.id, not {group!r}")
+        return self._add(Rule("Heartbeat", group=group, action=REBALANCE))
+
+    def clear(self) -> None:
+        """End all faults; delayed responses are sent. Requests are still listed."""
+        with self._table.rules() as rules:
+            for rule in rules:
+                rule.is_cleared = True
+
+    def requests(
+        self, api: str | None = None, *, topic: str | None = None, client_id: str | None = None, group: str | None = None
+    ) -> list[SeenRequest]:
+        """The requests that have arrived, oldest first."""
+        selector = Selector(None if api is None else _api(api), topic, client_id, group)
+        return [request for request in self._table.requests() if selector.selects(request)]
+
+    def _add(self, rule: Rule) -> Fault:
+        if not self._is_open:
+            raise RuntimeError("faults last for a block: use `with broker.faults() as faults:`, or the fixture kafka_faults")
+        if rule.times is not None and (not isinstance(rule.times, int) or rule.times < 1):
+            raise ValueError(f"times is a number from 1 on, or None for every request; not {rule.times!r}")
+        for name in ("topic", "client_id", "group"):
+            if not isinstance(value := getattr(rule, name), str | None):
+                raise TypeError(f"{name} is one name, not {value!r}; ask for a fault for each")
+        rule.id = secrets.token_hex(8)
+        with self._table.rules() as rules:
+            rules.append(rule)
+        return Fault(self._table, rule)
+
+
+def _api(name: str) -> str:
+    return _spelled(name, [api.title for api in served_on(BROKER) if api.title not in LOGIN_APIS], "API of clients")
+
+
+def _error(error: str | int) -> int:
+    errors = {code.name: code.value for code in ErrorCode if code is not ErrorCode.NONE}
+    if isinstance(error, str):
+        return errors[_spelled(error, errors, "error of Kafka's protocol")]
+    if not isinstance(error, int) or error not in errors.values():
+        raise ValueError(
+            f"{error!r} is no error that a broker sends; give Kafka's name or number, such as 'REQUEST_TIMED_OUT' or 7"
+        )
+    return int(error)
+
+
+def _spelled(name: str, known: Iterable[str], what: str) -> str:
+    """`name` as it is among the `known`, whatever its case and underscores."""
+    names = {one.replace("_", "").lower(): one for one in known}
+    key = str(name).replace("_", "").lower()
+    if key not in names:
+        close = [names[one] for one in difflib.get_close_matches(key, names)]
+        raise ValueError(
+            f"{name!r} is no {what}; "
+            + (f"did you mean {' or '.join(close)}?" if close else f"there are {', '.join(names.values())}")
+        )
+    return names[key]

@@ -1,0 +1,179 @@
+"""The broker's side of faults on demand: it stands before every handler of a broker that `tinykraft.testing` has started."""
+
+import copy
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+from tinykraft_wire.protocol.api_keys import ApiKey
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.message import Response
+
+from tinykraft.server.api_table import Api
+from tinykraft.server.services import BrokerServices, CloseConnection, Handler, RequestContext
+from tinykraft.testing.faults.errors import error_response, has_error
+from tinykraft.testing.faults.table import DELAY, DISCONNECT_AFTER, DISCONNECT_BEFORE, FAIL, FaultTable, Rule, SeenRequest
+from tinykraft.testing.settings import CLIENT_ID
+
+REASON = "the test has asked for it"
+# How soon a delayed response is sent after its fault was cleared.
+POLL_MS = 50
+TOPIC_ARRAYS = ("topic_data", "topics", "topic_names", "v3_and_below_topics")
+RESPONSE_TOPIC_ARRAYS = ("responses", "topics", "results")
+# They answer each topic by itself. Of other requests all topics are refused, if any is.
+BY_TOPIC = (
+    *(ApiKey.PRODUCE, ApiKey.FETCH, ApiKey.LIST_OFFSETS, ApiKey.METADATA, ApiKey.OFFSET_COMMIT, ApiKey.TXN_OFFSET_COMMIT),
+    *(ApiKey.CREATE_TOPICS, ApiKey.DELETE_TOPICS, ApiKey.CREATE_PARTITIONS, ApiKey.DELETE_RECORDS),
+)
+NO_FETCH_SESSION = -1
+
+
+class Interceptor:
+    """A `World.intercept`, for the faults in `directory`."""
+
+    def __init__(self, directory: Path) -> None:
+        self._table = FaultTable(directory)
+
+    def __call__(self, api: Api, close: Callable[[str], None]) -> Handler:
+        if not self._table.is_on:
+            return api.handler
+        return lambda request, context, broker: _Call(request, context, broker, table=self._table, api=api, close=close).run()
+
+
+class _Call:
+    """One request, while a test watches."""
+
+    def __init__(
+        self,
+        request: Any,
+        context: RequestContext,
+        broker: BrokerServices,
+        *,
+        table: FaultTable,
+        api: Api,
+        close: Callable[[str], None],
+    ) -> None:
+        self._table = table
+        self._api = api
+        self._handle = lambda: api.handler(request, context, broker)
+        self._close = lambda: close(REASON)
+        self._request, self._context, self._broker = request, context, broker
+        self._respond = self._context.respond
+        # With acks=0.
+        self._is_unanswered = api.key == ApiKey.PRODUCE and self._request.acks == 0
+
+    def run(self) -> Any:
+        if not self._is_of_client():
+            return self._handle()
+        if self._api.key == ApiKey.FETCH and self._needs_whole_fetches():
+            if self._request.session_epoch > 0:
+                return error_response(type(self._request)(), self._context.api_version, ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
+            self._request.session_epoch = NO_FETCH_SESSION
+        rule = self._table.arrived(self._seen(), self._applies)
+        if rule is None:
+            return self._handle()
+        if rule.action == DISCONNECT_BEFORE or (rule.action == FAIL and self._is_unanswered):
+            raise CloseConnection(REASON)
+        if rule.action == FAIL:
+            return self._fail(rule)
+        if rule.action == DISCONNECT_AFTER and self._is_unanswered:
+            self._broker.clock.call_soon(self._close)
+        elif rule.action == DISCONNECT_AFTER:
+            self._context.respond = lambda response: self._close()
+        elif rule.action == DELAY:
+            self._context.respond = lambda response: self._delay(
+                response, rule, self._broker.clock.monotonic_ms() + rule.argument
+            )
+        else:
+            self._rebalance()
+        return self._handle()
+
+    # Which request it is.
+
+    def _is_of_client(self) -> bool:
+        """Brokers, and what `tinykraft.testing` asks for itself, are left alone."""
+        client_id, name = self._context.client_id, self._context.listener_name
+        brokers = self._broker.metadata.image.brokers
+        is_broker = any(f"{client_id}-".startswith(f"broker-{node_id}-") for node_id in brokers)
+        return not (is_broker or client_id == CLIENT_ID or name in self._broker.config.controller_listener_names)
+
+    def _needs_whole_fetches(self) -> bool:
+        """A fetch in a session leaves its topics out. So while a fault waits for one, no session is granted."""
+        with self._table.rules() as rules:
+            return any(
+                rule.is_due and rule.api == self._api.title and rule.client_id in (None, self._context.client_id)
+                for rule in rules
+            )
+
+    def _seen(self) -> SeenRequest:
+        request, context, broker = self._request, self._context, self._broker
+        groups = [*(getattr(request, "groups", None) or ()), *getattr(request, "groups_names", ()), request]
+        if self._api.key == ApiKey.FIND_COORDINATOR and request.key_type == 0:
+            groups += [request.key, *request.coordinator_keys]
+        topics = [topic for part in groups for array in TOPIC_ARRAYS for topic in getattr(part, array, None) or ()]
+        return SeenRequest(
+            api=self._api.title,
+            version=context.api_version,
+            client_id=context.client_id,
+            principal=str(context.principal),
+            node_id=broker.node_id,
+            topics=_distinct(map(self._name_of, topics)),
+            groups=_distinct(one if isinstance(one, str) else getattr(one, "group_id", None) for one in groups),
+            time=broker.clock.wall_ms() / 1000,
+        )
+
+    def _name_of(self, topic: Any) -> str | None:
+        name = topic if isinstance(topic, str) else getattr(topic, "name", None) or getattr(topic, "topic", None)
+        if not name and (known := self._broker.metadata.image.topic_by_id(getattr(topic, "topic_id", None))) is not None:  # type: ignore[arg-type]
+            return known.name
+        return name
+
+    def _applies(self, rule: Rule) -> bool:
+        """Whether the client would notice."""
+        if rule.action == FAIL:
+            return has_error(error_response(self._request, self._context.api_version, ErrorCode(rule.argument)))
+        return not (rule.action == DELAY and self._is_unanswered)
+
+    # What is done to it.
+
+    def _fail(self, rule: Rule) -> Any:
+        refused, served = copy.copy(self._request), False
+        for array in TOPIC_ARRAYS if self._api.key in BY_TOPIC else ():
+            if topics := getattr(self._request, array, None):
+                others = [topic for topic in topics if rule.topic not in (None, self._name_of(topic))]
+                setattr(refused, array, [topic for topic in topics if rule.topic in (None, self._name_of(topic))])
+                setattr(self._request, array, others)
+                served |= bool(others)
+        refusal = error_response(refused, self._context.api_version, ErrorCode(rule.argument))
+        # A response to Metadata must still name the brokers.
+        if getattr(refusal, "error_code", 0) or not (served or self._api.key == ApiKey.METADATA):
+            return refusal
+        array = next(name for name in RESPONSE_TOPIC_ARRAYS if hasattr(refusal, name))
+
+        def respond(response: Response) -> None:
+            setattr(response, array, [*getattr(response, array), *getattr(refusal, array)])
+            self._respond(response)
+
+        self._context.respond = respond
+        return self._handle()
+
+    def _delay(self, response: Response, rule: Rule, until_ms: int) -> None:
+        now_ms = self._broker.clock.monotonic_ms()
+        with self._table.rules() as rules:
+            lasts = any(one.id == rule.id and not one.is_cleared for one in rules)
+        if lasts and now_ms < until_ms:
+            self._broker.clock.call_at(min(until_ms, now_ms + POLL_MS), lambda: self._delay(response, rule, until_ms))
+        else:
+            self._respond(response)
+
+    def _rebalance(self) -> None:
+        try:
+            coordinator = self._broker.groups.runtime.find(self._request.group_id)
+        except KafkaError:
+            return
+        if (group := coordinator.shard.group(self._request.group_id)) is not None and group.members:
+            coordinator.membership.rebalance.prepare_or_complete(group, REASON)
+
+
+def _distinct(names: Iterator[str | None]) -> list[str]:
+    return [name for name in dict.fromkeys(names) if name]

@@ -1,0 +1,173 @@
+"""Faults on demand, as real clients meet them."""
+
+import secrets
+from contextlib import closing
+
+import pytest
+from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from tinykraft.cli.wire import Connection
+from tinykraft.testing import BrokerThread, Cluster
+from tinykraft.testing.topics import create_topic
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
+from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
+from tinykraft_wire.protocol.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
+from tinykraft_wire.record.builder import build_batch
+from tinykraft_wire.record.records import Record
+from waiting import wait_until
+
+TIMEOUT_S = 60
+
+
+@pytest.fixture(scope="module")
+def broker():
+    with BrokerThread({"offsets.topic.num.partitions": "1"}) as made:
+        yield made
+
+
+@pytest.fixture
+def faults(broker):
+    with broker.faults() as made:
+        yield made
+
+
+@pytest.fixture
+def topic(broker) -> str:
+    return create_topic(broker.bootstrap_servers, "t", 1, {})
+
+
+@pytest.fixture
+def connection(broker):
+    host, _, port = broker.bootstrap_servers.rpartition(":")
+    with closing(Connection(host, int(port), "by-hand", TIMEOUT_S)) as made:
+        yield made
+
+
+def producer_of(brokers, **settings) -> Producer:
+    named = {name.replace("_", "."): value for name, value in settings.items()}
+    return Producer({"bootstrap.servers": brokers.bootstrap_servers, "retry.backoff.ms": 10, **named})
+
+
+def send(producer: Producer, topic: str) -> int | None:
+    """The offset of a new record, or the code of its error."""
+    outcomes = []
+    producer.produce(topic, b"x", on_delivery=lambda error, message: outcomes.append(error.name() if error else message.offset()))
+    assert producer.flush(TIMEOUT_S) == 0
+    return outcomes[0]
+
+
+def test_the_next_requests_fail_and_have_no_effect(broker, faults, topic) -> None:
+    fault = faults.fail("produce", "not_enough_replicas", times=2)
+    assert send(producer_of(broker), topic) == 0
+    assert fault.hits == 2
+    assert [one.fault for one in faults.requests("Produce", topic=topic)] == ["fail", "fail", None]
+
+
+def test_a_fault_is_for_one_client(broker, faults, topic) -> None:
+    faults.fail("Produce", KafkaError.TOPIC_AUTHORIZATION_FAILED, None, client_id="unlucky")
+    assert send(producer_of(broker, client_id="lucky"), topic) == 0
+    assert send(producer_of(broker, client_id="unlucky"), topic) == "TOPIC_AUTHORIZATION_FAILED"
+    seen = faults.requests("Produce", client_id="unlucky")[0]
+    assert (seen.topics, seen.principal, seen.node_id) == ([topic], "User:ANONYMOUS", 1)
+
+
+def test_the_other_topics_of_a_request_are_served(broker, faults, topic, connection) -> None:
+    other = create_topic(broker.bootstrap_servers, "other", 1, {})
+    faults.fail("Produce", "KAFKA_STORAGE_ERROR", topic=topic)
+    faults.fail("Metadata", "LEADER_NOT_AVAILABLE", topic=topic, client_id="by-hand")
+    data = [PartitionProduceData(index=0, records=build_batch([Record(0, 1, None, b"x")]))]
+    request = ProduceRequest(
+        acks=-1, timeout_ms=1000, topic_data=[TopicProduceData(name=one, partition_data=data) for one in (topic, other)]
+    )
+    answers = connection.ask(request, ProduceResponse, version_max=12).responses
+    assert {one.name: one.partition_responses[0].error_code for one in answers} == {
+        topic: ErrorCode.KAFKA_STORAGE_ERROR,
+        other: 0,
+    }
+    metadata = connection.ask(MetadataRequest(topics=[MetadataRequestTopic(name=topic)]), MetadataResponse)
+    assert (len(metadata.brokers), [one.error_code for one in metadata.topics]) == (1, [ErrorCode.LEADER_NOT_AVAILABLE])
+
+
+@pytest.mark.parametrize(("when", "offset"), [("before", 0), ("after", 1)])
+def test_a_connection_is_dropped(broker, faults, topic, when, offset) -> None:
+    faults.disconnect("Produce", when, topic=topic)
+    assert send(producer_of(broker), topic) == offset
+
+
+def test_a_delayed_response_comes_when_the_faults_end(broker, topic) -> None:
+    producer = producer_of(broker)
+    with broker.faults() as faults:
+        fault = faults.delay("Produce", 3600, None, topic=topic)
+        producer.produce(topic, b"x")
+        producer.poll(0)
+        fault.wait()
+        assert producer.flush(0.2) == 1
+    assert producer.flush(TIMEOUT_S) == 0
+    assert send(producer, topic) == 1
+
+
+def test_a_delayed_response_comes_by_itself(broker, faults, topic) -> None:
+    fault = faults.delay("Produce", 0.12)
+    assert (send(producer_of(broker), topic), fault.hits) == (0, 1)
+
+
+def test_a_fetch_in_a_session_is_made_to_name_its_topic(faults, topic, connection) -> None:
+    whole = FetchRequest(session_epoch=0, topics=[FetchTopic(topic=topic, partitions=[FetchPartition(partition=0)])])
+    session_id = connection.ask(whole, FetchResponse, version_max=12).session_id
+    faults.fail("Fetch", "OFFSET_OUT_OF_RANGE", topic=topic)
+    incremental = connection.ask(FetchRequest(session_id=session_id, session_epoch=1), FetchResponse, version_max=12)
+    assert incremental.error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
+    [answer] = connection.ask(whole, FetchResponse, version_max=12).responses
+    assert answer.partitions[0].error_code == ErrorCode.OFFSET_OUT_OF_RANGE
+
+
+def test_a_group_rebalances(broker, faults, topic) -> None:
+    group, events = secrets.token_hex(4), []
+    settings = {"bootstrap.servers": broker.bootstrap_servers, "group.id": group, "heartbeat.interval.ms": 50}
+    with closing(Consumer(settings)) as consumer:
+        consumer.subscribe([topic], on_assign=lambda *_: events.append("assign"), on_revoke=lambda *_: events.append("revoke"))
+        wait_until(lambda: consumer.poll(0.05) or events, "the first assignment")
+        faults.rebalance(group)
+        wait_until(lambda: consumer.poll(0.05) or len(events) == 3, "the second assignment")
+        assert events == ["assign", "revoke", "assign"]
+        assert consumer.assignment() == [TopicPartition(topic, 0)]
+
+
+@pytest.mark.parametrize(
+    ("call", "message"),
+    [
+        (lambda faults: faults.fail("Prodce", 7), "did you mean Produce"),
+        (lambda faults: faults.fail("Produce", "NOT_ENOUGH_REPLICA"), "did you mean NOT_ENOUGH_REPLICAS"),
+        (lambda faults: faults.fail("Produce", KafkaError._MSG_TIMED_OUT), "no error that a broker sends"),
+        (lambda faults: faults.fail("Produce", 7, times=0), "times is a number from 1 on"),
+        (lambda faults: faults.fail("Produce", 7, topic=["a", "b"]), "topic is one name"),
+        (lambda faults: faults.delay("Fetch", -1), "0 to 3600 seconds"),
+        (lambda faults: faults.disconnect("Fetch", "during"), "'before' or 'after'"),
+        (lambda faults: faults.fail("Produce", 7, topic="never").wait(0), "0 of 1 Produce requests"),
+    ],
+)
+def test_mistakes_are_named(faults, call, message) -> None:
+    with pytest.raises((ValueError, TypeError, TimeoutError), match=message):
+        call(faults)
+
+
+def test_faults_need_their_one_block(broker, faults) -> None:
+    with pytest.raises(RuntimeError, match="last for a block"):
+        broker.faults().fail("Produce", 7)
+    with pytest.raises(RuntimeError, match="in use"), broker.faults():
+        pass
+
+
+@pytest.mark.full
+def test_a_cluster_counts_together_and_its_brokers_are_left_alone() -> None:
+    with Cluster(3) as cluster, cluster.faults() as faults:
+        topic = create_topic(cluster.bootstrap_servers, "t", 1, {})
+        faults.fail("Fetch", "KAFKA_STORAGE_ERROR", None)
+        fault = faults.fail("Produce", "NOT_ENOUGH_REPLICAS")
+        producer = producer_of(cluster, enable_idempotence=True, client_id="app")
+        assert send(producer, topic) == 0
+        cluster.kill(cluster.leader_of(topic, 0))
+        assert send(producer, topic) == 1
+        assert fault.hits == 1
+        assert {one.client_id for one in faults.requests()} == {"app"}
+        assert len({one.node_id for one in faults.requests("Produce")}) >= 2
