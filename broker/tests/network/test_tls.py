@@ -26,7 +26,7 @@ class End(asyncio.BufferedProtocol):
     def __init__(self) -> None:
         self.transport: Any = None
         self.received = bytearray()
-        self.pauses = self.lost = False
+        self.pauses = self.lost = self.write_paused = False
         self._buffer = bytearray(5000)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -34,6 +34,12 @@ class End(asyncio.BufferedProtocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         self.lost = True
+
+    def pause_writing(self) -> None:
+        self.write_paused = True
+
+    def resume_writing(self) -> None:
+        self.write_paused = False
 
     def get_buffer(self, sizehint: int) -> bytearray:
         return self._buffer
@@ -118,10 +124,19 @@ def test_a_file_is_read_no_faster_than_the_client_reads(stage: Stage) -> None:
     stage.run(2 * HANDSHAKE_MS)
     assert 0 < transport.get_write_buffer_size() < PIECE_BYTES + 1000
     assert sent[0] < len(DATA) / 3
+    assert not stage.server.write_paused
     assert transport.get_extra_info("socket") is None
     stage.client.transport.resume_reading()
     stage.until(lambda: len(stage.client.received) == len(DATA))
     assert stage.client.received == DATA
+
+
+def test_a_writer_is_paused_until_its_bytes_are_gone(stage: Stage) -> None:
+    stage.connect()
+    stage.server.transport.write(DATA)
+    stage.until(lambda: stage.server.write_paused)
+    stage.until(lambda: len(stage.client.received) == len(DATA))
+    assert (stage.client.received, stage.server.write_paused) == (DATA, False)
 
 
 def test_a_handshake_waits_for_its_turn(stage: Stage) -> None:

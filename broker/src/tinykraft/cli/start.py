@@ -16,7 +16,7 @@ import sys
 from tinykraft.cli.failures import UsageError
 from tinykraft.cli.files import read_text
 from tinykraft.config import BrokerConfig, ConfigError
-from tinykraft.config.sources import cluster_id, combine, foreign
+from tinykraft.config.sources import cluster_id, combine, foreign, with_secrets
 from tinykraft.log.properties import MetaProperties
 from tinykraft.node.broker import Broker
 from tinykraft.node.runtime import Address, MakeWorld, StartError, real_world, run
@@ -36,7 +36,14 @@ def load_config(file: str | None, overrides: list[str]) -> BrokerConfig:
         text = None if file is None else read_text(file)
     except UsageError as error:
         raise ConfigError(str(error)) from error
-    return BrokerConfig(combine(text, os.environ, overrides))
+    return BrokerConfig(combine(text, with_secrets(os.environ, _secret), overrides))
+
+
+def _secret(path: str) -> str | None:
+    try:
+        return read_text(path)
+    except UsageError:
+        return None
 
 
 def main(argv: list[str], world: MakeWorld = real_world) -> int:

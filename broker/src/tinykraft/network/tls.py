@@ -22,6 +22,8 @@ from tinykraft.network.port import FILE_SENDER, SentFile
 HANDSHAKE_MS = 10_000
 # Java takes 32 kB for the largest message, a chain of certificates.
 HANDSHAKE_BYTES_MAX = 64 * 1024
+# More than one piece of a file: as without TLS, a client that does not read one is not taken for one that piles up responses.
+HIGH_WATER_BYTES = PIECE_BYTES + 1024
 # The first byte of every connection with TLS. That of a Kafka request is the highest of its length.
 HANDSHAKE_RECORD = 0x16
 NO_TLS = "the client does not speak TLS, and this listener does; set security.protocol to SSL or SASL_SSL, as the listener has it"
@@ -86,8 +88,9 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
         # Whether a step of the handshake waits for its turn, and what `inner` has written before the handshake was complete.
         self._step_due = False
         self._early: list[Buffer] = []
-        # Whether `inner` wants to read.
+        # Whether `inner` wants to read, and whether it was told not to write.
         self._reading = True
+        self._write_paused = False
         self._failure: OSError | None = None
         # Called once when all that was written has gone into the socket.
         self.on_drained: Callable[[], None] | None = None
@@ -96,7 +99,7 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._raw = transport  # type: ignore[assignment]
-        # So the transport says when the socket leaves any byte over, and when it has taken the last.
+        # So the transport says when the socket has taken the last byte.
         self._raw.set_write_buffer_limits(0)
         clock = self._side.clock
         self._handshake_timer = clock.call_at(
@@ -138,13 +141,15 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
         return False
 
     def pause_writing(self) -> None:
-        self._inner.pause_writing()
+        """`inner` is paused only beyond `HIGH_WATER_BYTES` (`writelines`)."""
 
     def resume_writing(self) -> None:
         callback, self.on_drained = self.on_drained, None
         if callback is not None:
             self._side.clock.call_soon(callback)
-        self._inner.resume_writing()
+        if self._write_paused:
+            self._write_paused = False
+            self._inner.resume_writing()
 
     # The handshake.
 
@@ -265,6 +270,9 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
                 self._send(piece)
         except ssl.SSLError as error:
             self._fail(explain(error))
+        if not self._write_paused and self.get_write_buffer_size() > HIGH_WATER_BYTES:
+            self._write_paused = True
+            self._inner.pause_writing()
 
     def _send(self, encrypted: bytes) -> None:
         if encrypted and not self.is_closing():

@@ -8,7 +8,7 @@ use. Source: ``SslFactory``, which renews only when it is told to.
 import logging
 import ssl
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import cached_property
 
 from tinykraft_wire.tls import contexts
@@ -62,7 +62,7 @@ class _Loaded:
         """Why even a client that trusts this very certificate would refuse it: its dates, as a rule."""
         settings = {**self.settings, IDENTIFICATION: "", CLIENT_AUTH: "none"}
         client = contexts.client_context(settings, Stores(trusted=ssl.DER_cert_to_PEM_cert(self.certificate)))
-        return _handshake_problem(client, contexts.server_context(settings, replace(self.stores, trusted="")))
+        return _handshake_problem(client, contexts.server_context(settings, self.stores))
 
     def problem_for_nodes(self) -> str | None:
         """Why a node with the same stores could not connect."""

@@ -1,4 +1,4 @@
-"""Subjects as Java writes them; `tests/conformance/test_tls.py` compares with Apache Kafka."""
+"""Subjects as `X500Principal.getName` writes them in Java."""
 
 import ssl
 

@@ -55,12 +55,15 @@ def _configure(context: ssl.SSLContext, settings: Mapping[str, str], stores: Sto
     _choose_algorithms(context, settings)
     if stores.key:
         _load_key(context, stores)
+    if context.verify_mode == ssl.CERT_NONE:
+        # With a trust store, OpenSSL would look in it for a longer chain at every handshake.
+        return
     if stores.trusted:
         try:
             context.load_verify_locations(cadata=stores.trusted)
         except ssl.SSLError:
             raise TlsConfigError("a certificate in the trust store is damaged") from None
-    elif context.verify_mode != ssl.CERT_NONE:
+    else:
         context.load_default_certs()
 
 
