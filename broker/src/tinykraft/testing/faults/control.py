@@ -112,7 +112,7 @@ class Faults:
         group: str | None = None,
     ) -> Fault:
         """The request takes effect, and its response is this much late; so are the later ones of its connection."""
-        if not isinstance(seconds, int | float) or not 0 <= seconds <= DELAY_MAX_S:
+        if not 0 <= seconds <= DELAY_MAX_S:
             raise ValueError(f"a delay is 0 to {DELAY_MAX_S} seconds, not {seconds!r}")
         return self._add(Rule(_api(api), topic, client_id, group, action=DELAY, argument=round(seconds * 1000), times=times))
 
@@ -154,7 +154,7 @@ class Faults:
     def _add(self, rule: Rule) -> Fault:
         if not self._is_open:
             raise RuntimeError("faults last for a block: use `with broker.faults() as faults:`, or the fixture kafka_faults")
-        if rule.times is not None and (not isinstance(rule.times, int) or rule.times < 1):
+        if rule.times is not None and (type(rule.times) is not int or rule.times < 1):
             raise ValueError(f"times is a number from 1 on, or None for every request; not {rule.times!r}")
         for name in ("topic", "client_id", "group"):
             if not isinstance(value := getattr(rule, name), str | None):
@@ -173,7 +173,7 @@ def _error(error: str | int) -> int:
     errors = {code.name: code.value for code in ErrorCode if code is not ErrorCode.NONE}
     if isinstance(error, str):
         return errors[_spelled(error, errors, "error of Kafka's protocol")]
-    if not isinstance(error, int) or error not in errors.values():
+    if error not in errors.values():
         raise ValueError(
             f"{error!r} is no error that a broker sends; give Kafka's name or number, such as 'REQUEST_TIMED_OUT' or 7"
         )

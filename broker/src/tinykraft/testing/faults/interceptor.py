@@ -2,6 +2,7 @@
 
 import copy
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -55,8 +56,8 @@ class _Call:
     ) -> None:
         self._table = table
         self._api = api
-        self._handle = lambda: api.handler(request, context, broker)
-        self._close = lambda: close(REASON)
+        self._handle = partial(api.handler, request, context, broker)
+        self._close = partial(close, REASON)
         self._request, self._context, self._broker = request, context, broker
         self._respond = self._context.respond
         # With acks=0.
