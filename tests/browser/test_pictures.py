@@ -37,7 +37,9 @@ def test_a_photo_is_chosen_pasted_and_dropped(visitor: NewVisitor, board: Embedd
     one.write("산에 다녀왔습니다")
     page, text = one.page, one.page.get_by_label("댓글 쓰기")
     text.fill("저도요")
-    page.get_by_label("사진 넣기").set_input_files(PHOTO)
+    with page.expect_file_chooser() as chooser:
+        one.press("사진")
+    chooser.value.set_files(PHOTO)
     page.get_by_label("사진 설명").fill("남산")
     assert text.input_value().startswith("저도요\n![남산](/pictures/")
 

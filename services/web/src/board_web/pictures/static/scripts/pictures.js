@@ -55,6 +55,7 @@ document.querySelectorAll(".attach").forEach((box) => {
     require();
   }
 
+  form.querySelector("[value=picture]").addEventListener("click", () => pictures.click());
   pictures.addEventListener("change", () => {
     add([...pictures.files]);
     pictures.value = "";
