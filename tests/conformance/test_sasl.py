@@ -4,30 +4,33 @@ import asyncio
 import socket
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import pytest
 from aiokafka import AIOKafkaProducer
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
-from identity_provider import AUDIENCE, ISSUER, IdentityProvider
+from identity_provider import AUDIENCE, CLIENT_ID, CLIENT_SECRET, ISSUER, IdentityProvider
 from kafka import KafkaProducer
-from peers.apache_kafka import ApacheKafka, tool
+from peers.apache_kafka import CLUSTER_ID, ApacheKafka, KafkaNode, tool
 from repeats import soak_after
 from tinykraft.cli import main as cli
 from tinykraft.cli.scram_options import upsertion
-from tinykraft.testing import BrokerProcess
+from tinykraft.testing import BrokerProcess, Cluster
 from tinykraft.testing.certificates import CertificateAuthority
 from tinykraft.testing.ports import free_ports
 from tinykraft_wire.client.blocking import BlockingConnection
 from tinykraft_wire.client.exchange import LoginFailed
+from tinykraft_wire.client.login import ScramLogin
 from tinykraft_wire.client.properties import render_properties
 from tinykraft_wire.client.security import ClientSecurity, for_librdkafka
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.alter_user_scram_credentials import (
     AlterUserScramCredentialsRequest,
+    AlterUserScramCredentialsResponse,
     ScramCredentialDeletion,
     ScramCredentialUpsertion,
 )
@@ -408,3 +411,71 @@ def test_a_deleted_user_cannot_log_in(secured: Secured) -> None:
     wait_until(lambda: secured.accepts(properties), "the user to be known")
     secured.alter(deletions=[ScramCredentialDeletion(name="a=b,c", mechanism=1)])
     wait_until(lambda: not secured.accepts(properties), "the user to be gone")
+
+
+@pytest.mark.soak
+@pytest.mark.usefixtures("kafka_jars")
+@pytest.mark.parametrize("formatter", ["ours", "apache_kafka"])
+def test_users_move_to_apache_kafka_and_back(formatter: str, tmp_path: Path) -> None:
+    """Each broker begins a cluster with the other's `bootstrap.checkpoint`, and then reads the other's records."""
+    port, controller_port = free_ports(2)
+    overrides = {
+        "node.id": "1",
+        "process.roles": "broker,controller",
+        "listeners": f"LOGIN://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller_port}",
+        "advertised.listeners": f"LOGIN://127.0.0.1:{port}",
+        "controller.listener.names": "CONTROLLER",
+        "controller.quorum.voters": f"1@127.0.0.1:{controller_port}",
+        "listener.security.protocol.map": "LOGIN:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
+        "inter.broker.listener.name": "LOGIN",
+        "sasl.enabled.mechanisms": "SCRAM-SHA-512",
+        "sasl.mechanism.inter.broker.protocol": "SCRAM-SHA-512",
+        "listener.name.login.scram-sha-512.sasl.jaas.config": f'{SCRAM_MODULE} required username="u0" password="p0";',
+    }
+    ours, theirs, file = BrokerProcess(overrides, tmp_path, port=port), KafkaNode(tmp_path), tmp_path / "server.properties"
+    file.write_text(render_properties(ours.settings))
+    arguments = ["format", "-t", CLUSTER_ID, "-c", str(file), "--add-scram", "SCRAM-SHA-512=[name=u0,password=p0]"]
+    if formatter == "ours":
+        assert cli.main(arguments) == 0
+    else:
+        assert tool("storage", *arguments, "--release-version", "3.9").returncode == 0
+
+    def connect(number: int) -> "closing[BlockingConnection]":
+        login = ScramLogin("SCRAM-SHA-512", f"u{number}", f"p{number}", lambda: "nonce")
+        return closing(BlockingConnection("127.0.0.1", port, "test", security=ClientSecurity(login=login)))
+
+    def logs_in(number: int) -> bool:
+        with suppress(OSError, LoginFailed), connect(number) as connection:
+            return connection.usable
+        return False
+
+    for number, broker in enumerate((theirs, ours, theirs) if formatter == "ours" else (ours, theirs, ours), 1):
+        broker.start()
+        try:
+            wait_until(partial(logs_in, number - 1), "the last user to log in", 120)
+            with connect(number - 1) as connection:
+                request = AlterUserScramCredentialsRequest(
+                    upsertions=[upsertion("SCRAM-SHA-512", f"name=u{number},password=p{number}")]
+                )
+                assert connection.ask(request, AlterUserScramCredentialsResponse).results[0].error_code == ErrorCode.NONE
+        finally:
+            broker.stop()
+
+
+@pytest.mark.soak
+def test_our_nodes_log_in_at_each_other_with_tokens(tmp_path: Path) -> None:
+    provider = IdentityProvider(tmp_path)
+    with provider.served() as url:
+        entry = f'{KAFKA}.oauthbearer.OAuthBearerLoginModule required clientId="{CLIENT_ID}" clientSecret="{CLIENT_SECRET}";'
+        settings = {
+            "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
+            "sasl.enabled.mechanisms": "OAUTHBEARER",
+            "sasl.mechanism.controller.protocol": "OAUTHBEARER",
+            "listener.name.controller.oauthbearer.sasl.jaas.config": entry,
+            "sasl.oauthbearer.token.endpoint.url": url,
+            "sasl.oauthbearer.jwks.endpoint.url": url,
+            "sasl.oauthbearer.expected.audience": AUDIENCE,
+        }
+        with Cluster(3, settings) as cluster:
+            assert cli.main(["topics", "--bootstrap-server", cluster.bootstrap_servers, "--create", "--topic", "t"]) == 0
+        assert provider.requests.count("POST") == 3

@@ -30,7 +30,7 @@ BOUNDS = {
 # Milliseconds that are dates before the year 2100: readers with calendar types refuse others.
 MOMENT_MAX = 4_000_000_000_000
 # Each with its lowest value: -1 where such readers take it for no date.
-MOMENTS = {"log_append_time_ms": -1, "retention_time_ms": -1, "transaction_start_time_ms": 0}
+MOMENTS = {"log_append_time_ms": -1, "retention_time_ms": -1, "transaction_start_time_ms": 0, "session_lifetime_ms": 0}
 TEXTS = ("", "a", "article-topic", "하나", "🐝 bee", "x" * 130)
 STRING_BYTES_MAX = 2**15 - 1
 HOSTILE_NUMBERS = (b"\x7f\xff\xff\xff", b"\x80\x00\x00\x00", b"\xff\xff\xff\xff", b"\xff\xff\xff\x7f", b"\x00\xff\xff\xff")

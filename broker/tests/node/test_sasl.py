@@ -16,6 +16,7 @@ from tinykraft.node.broker import Broker
 from tinykraft.node.identity import format_directory
 from tinykraft.server.authentication import LOGIN_MS
 from tinykraft.server.connection import Connection
+from tinykraft.server.connection_quotas import NEWCOMERS_MAX
 from tinykraft.server.frames import STRANGER_BYTES
 from tinykraft_wire.client.exchange import LoginFailed, Outcome
 from tinykraft_wire.client.login import PlainLogin, SaslLogin, ScramLogin
@@ -194,6 +195,27 @@ def test_a_stranger_gets_little_memory_and_time(machine: Machine) -> None:
     assert broker.acceptor.budget.used_bytes == 0
     assert until(machine, lambda: not broker.acceptor.connections) <= LOGIN_MS
     assert broker.acceptor.sasl["PLAINTEXT"].budget.used_bytes == 0
+
+
+def test_a_large_request_of_a_stranger_is_not_decoded(machine: Machine, caplog: pytest.LogCaptureFixture) -> None:
+    machine.start(**ALONE)
+    outcomes: list[Outcome] = []
+    client_of(machine, None).submit(SaslHandshakeRequest(mechanism="P" * 20_000), 1000, outcomes.append)
+    client_of(machine, PlainLogin("bob", "x" * 400_000)).submit(MetadataRequest(), 1000, outcomes.append)
+    until(machine, lambda: len(outcomes) == 2)
+    assert caplog.text.count("bytes beside its token") == caplog.text.count("a wrong password for user 'bob'") == 1
+
+
+def test_strangers_displace_nobody_who_has_logged_in(machine: Machine) -> None:
+    broker = machine.start(**ALONE, max_connections="2")
+    client_of(machine, PlainLogin("bob", "b-s3cret")).submit(MetadataRequest(), 1000, lambda outcome: None)
+    bob = only_connection(machine, broker)
+    machine.run(LOGIN_MS)
+    for _ in range(NEWCOMERS_MAX + 50):
+        client_of(machine, None).submit(SaslHandshakeRequest(mechanism="PLAIN"), 1000, lambda outcome: None)
+    machine.run(2000)
+    assert bob in broker.acceptor.connections
+    assert len(broker.acceptor.connections) == 1 + NEWCOMERS_MAX
 
 
 def test_a_client_that_does_not_renew_its_session_is_cut_off(machine: Machine) -> None:

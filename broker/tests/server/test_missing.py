@@ -39,7 +39,7 @@ def unserved(key: int, version: int) -> bytes:
         (ConsumerGroupHeartbeatRequest(), None, ["UNSUPPORTED_VERSION"], "KIP-848; set group.protocol=classic"),
         (ShareGroupHeartbeatRequest(), None, ["UNSUPPORTED_VERSION"], "share groups"),
         (StreamsGroupHeartbeatRequest(), None, ["UNSUPPORTED_VERSION"], "streams groups"),
-        (SaslHandshakeRequest(mechanism="PLAIN"), None, ["ILLEGAL_SASL_STATE"], "SASL; set security.protocol=PLAINTEXT"),
+        (SaslHandshakeRequest(mechanism="PLAIN"), None, ["ILLEGAL_SASL_STATE"], "this listener has no SASL"),
         (DescribeAclsRequest(), None, ["SECURITY_DISABLED"], "ACLs"),
         (CreateAclsRequest(creations=[AclCreation()] * 2), "results", ["SECURITY_DISABLED"] * 2, "ACLs"),
         (DeleteAclsRequest(filters=[DeleteAclsFilter()] * 2), "filter_results", ["SECURITY_DISABLED"] * 2, "ACLs"),

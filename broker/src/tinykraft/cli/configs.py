@@ -36,9 +36,7 @@ RESOURCES = {TOPICS: TOPIC_RESOURCE, BROKERS: BROKER_RESOURCE}
 TYPES = (TOPICS, BROKERS, USERS, CLIENTS, IPS)
 # Operations of IncrementalAlterConfigs.
 SET, DELETE = 0, 1
-SOURCES: dict[int, str] = {source: f"{source.name}_CONFIG" for source in ConfigSource} | {
-    ConfigSource.TOPIC: "DYNAMIC_TOPIC_CONFIG"
-}
+SOURCES = {source.value: f"{source.name}_CONFIG" for source in ConfigSource} | {ConfigSource.TOPIC.value: "DYNAMIC_TOPIC_CONFIG"}
 _KEY = r"[$\w.-]+"
 # Brackets group a value with commas; it ends at the bracket before the next key.
 _ADDED = re.compile(rf"\s*({_KEY})\s*=\s*(?:\[(.*?)\]\s*(?:,(?=\s*{_KEY}\s*=)|,?\s*\Z)|([^,\[]*)(?:,|\Z))", re.DOTALL | re.ASCII)

@@ -58,7 +58,8 @@ class KeySet:
             self._refresh_ms = max(refresh_ms, READ_EVERY_MS)
             self._errand.start()
         # When the keys were last asked for with success, which the loop notices by a new tuple.
-        self._noticed, self._fresh_ms = self._keys, self._asked_ms
+        self._noticed: tuple[Key, ...] = self._keys
+        self._fresh_ms = self._asked_ms
 
     def find(self, key_id: object, since_ms: int) -> list[Key] | None:
         """The keys that a token can mean; None while a login that began at `since_ms` should wait for newer ones."""

@@ -15,8 +15,9 @@ from typing import Protocol
 
 from tinykraft_wire.protocol.api_keys import ApiKey
 from tinykraft_wire.protocol.codec import MalformedMessage
+from tinykraft_wire.protocol.compiler import LongNumber, read_uvarint
 from tinykraft_wire.protocol.errors import ErrorCode
-from tinykraft_wire.protocol.headers import peek_api
+from tinykraft_wire.protocol.headers import decode_request_header, peek_api
 from tinykraft_wire.protocol.message import Response
 from tinykraft_wire.protocol.messages.sasl_authenticate import SaslAuthenticateRequest, SaslAuthenticateResponse
 from tinykraft_wire.protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
@@ -38,6 +39,8 @@ log = logging.getLogger("tinykraft.connection")
 LOGIN_MS = 10_000
 # For the large frames of all who have not logged in on one listener; they take nothing from the budget of requests.
 STRANGERS_BYTES = 4 << 20
+# A token costs little to decode, but as many bytes of tagged fields would hold the loop.
+BESIDE_TOKEN_BYTES_MAX = 8192
 # A client may renew its session once in so long, or twice in a shorter session.
 RENEW_EVERY_MS = 1000
 # When a mechanism that waits for something is asked again.
@@ -163,6 +166,8 @@ class Session:
         if key not in expected:
             # It is not decoded: that costs many times its size.
             raise _Failure(NOT_LOGGED_IN)
+        if len(frame) > BESIDE_TOKEN_BYTES_MAX and len(frame) - _token_bytes(frame) > BESIDE_TOKEN_BYTES_MAX:
+            raise _Failure(f"a request of more than {BESIDE_TOKEN_BYTES_MAX} bytes beside its token")
         kind = CONTROLLER if self._listener.name in self._broker.config.controller_listener_names else BROKER
         received = read_request(frame, self._listener.name, kind)
         if self._mechanism is not None:
@@ -213,8 +218,8 @@ class Session:
         if not isinstance(outcome, Proven):
             return outcome
         principal, before = Principal(outcome.user), self.principal
-        if before not in (None, principal):
-            told = f"Cannot change principals during re-authentication from User.{before and before.name}: User.{principal.name}"
+        if before is not None and before != principal:
+            told = f"Cannot change principals during re-authentication from User.{before.name}: User.{principal.name}"
             raise Rejected(f"{before} renews its session as {principal}", told)
         self._begin_session(outcome)
         self._listener.counts["successful_authentication" if before is None else "successful_reauthentication"] += 1
@@ -264,3 +269,18 @@ class Session:
 
 def _framed(received: Received, response: Response) -> list[Buffer]:
     return framed(received.response_header, response, received.response_version)
+
+
+def _token_bytes(frame: bytes) -> int:
+    """The length of the token in a SaslAuthenticate, found without decoding any tagged field; else 0."""
+    key, version, _ = peek_api(frame)
+    if key != ApiKey.SASL_AUTHENTICATE:
+        return 0
+    _, position = decode_request_header(frame, None)
+    if not SaslAuthenticateRequest.is_flexible(version):
+        return int.from_bytes(frame[position : position + 4])
+    try:
+        # After the number of tagged fields in the header.
+        return read_uvarint(frame, position + 1)[0] if frame[position] == 0 else 0
+    except (IndexError, LongNumber):
+        return 0

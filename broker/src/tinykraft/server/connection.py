@@ -331,7 +331,7 @@ class Connection(asyncio.BufferedProtocol):
     def reply(self, parts: list[Buffer]) -> None:
         self._in_login = False
         if self._transport is not None and not self._transport.is_closing():
-            self._transport.writelines(parts)  # type: ignore[arg-type]
+            self._transport.writelines(parts)
         self._advance()
 
     def logged_in(self, principal: Principal) -> None:
@@ -442,6 +442,11 @@ class Connection(asyncio.BufferedProtocol):
         """Whether another node of the cluster is at the other end."""
         return self._peer_id is not None or self._is_node
 
+    @property
+    def is_stranger(self) -> bool:
+        """Whether it has yet to log in."""
+        return self._session is not None and self._session.principal is None
+
     def is_slow(self, now_ms: int) -> bool:
         """Whether it holds room in the budget for a frame that arrives too slowly, or that waits for its client's quota."""
         if self._muted:
@@ -471,7 +476,7 @@ class Connection(asyncio.BufferedProtocol):
         self._acceptor.closed(self)
         if self._transport is not None:
             if last_words and not self._transport.is_closing() and not self._transport.get_write_buffer_size():
-                self._transport.writelines(last_words)  # type: ignore[arg-type]
+                self._transport.writelines(last_words)
                 self._transport.close()
             else:
                 self._transport.abort()

@@ -38,6 +38,9 @@ class Client(Protocol):
     def is_peer(self) -> bool: ...
 
     @property
+    def is_stranger(self) -> bool: ...
+
+    @property
     def awaits_answer(self) -> bool: ...
 
     def abort(self, reason: str) -> None: ...
@@ -91,6 +94,11 @@ class ConnectionQuotas:
 
 def _limit(clients: list[Client], limit: int, settled_ms: int, name: str) -> None:
     """Close the least recently used, and first those that wait for no response. Newcomers came after `settled_ms`."""
+    # Who has not logged in displaces nobody who has.
+    strangers = [one for one in clients if one.is_stranger]
+    clients = [one for one in clients if not one.is_stranger]
+    for one in strangers[: -max(limit - len(clients), NEWCOMERS_MAX)]:
+        one.abort(f"there are more connections than {name}, and this one has not logged in")
     excess = len(clients) - limit
     if excess <= 0:
         return

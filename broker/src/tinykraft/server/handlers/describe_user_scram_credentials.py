@@ -16,6 +16,8 @@ from tinykraft.metadata.image import MetadataImage
 from tinykraft.server.services import BrokerServices, RequestContext
 
 USERS_PER_STEP = 200
+# A message cannot be longer than a name may be.
+NAME_SHOWN = 1000
 
 
 def handle(
@@ -40,7 +42,7 @@ def _described(name: str, times: int, image: MetadataImage) -> DescribeUserScram
     else:
         infos = [CredentialInfo(mechanism=one.mechanism, iterations=one.iterations) for one in found]
         return DescribeUserScramCredentialsResult(user=name, credential_infos=infos)
-    return DescribeUserScramCredentialsResult(user=name, error_code=code, error_message=f"{text}: {name[:1000]}")
+    return DescribeUserScramCredentialsResult(user=name, error_code=code, error_message=f"{text}: {name[:NAME_SHOWN]}")
 
 
 def refuse(request: DescribeUserScramCredentialsRequest, version: int, error: KafkaError) -> DescribeUserScramCredentialsResponse:
