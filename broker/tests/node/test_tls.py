@@ -7,9 +7,10 @@ from typing import Any
 
 import pytest
 from tinykraft.client import ClientConnection, LinkSecurity
-from tinykraft.config import ConfigError
+from tinykraft.config import BrokerConfig, ConfigError
+from tinykraft.config.sources import SHIPPED
 from tinykraft.network.tls import NO_TLS, Side, TlsLayer
-from tinykraft.server.certificates import LOOK_MS
+from tinykraft.server.certificates import LOOK_MS, tls_settings
 from tinykraft.server.connection_quotas import SECURED_NEWCOMER_MS
 from tinykraft.testing.certificates import Certificate, CertificateAuthority
 from tinykraft_wire.client.exchange import RequestFailed
@@ -23,7 +24,7 @@ from tinykraft_wire.protocol.messages.metadata import MetadataRequest
 from tinykraft_wire.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from tinykraft_wire.record.builder import build_batch
 from tinykraft_wire.tls.contexts import client_context
-from tinykraft_wire.tls.stores import KEY_STORE, TRUST_STORE
+from tinykraft_wire.tls.stores import FILE_BYTES_MAX, KEY_STORE, TRUST_STORE
 
 from .machines import IDS, Machines
 
@@ -192,6 +193,27 @@ def test_a_node_that_brokers_would_not_trust_does_not_start(tmp_path: Path) -> N
         cluster[1].start()
 
 
+def test_a_node_whose_certificate_has_expired_starts_and_takes_a_new_one(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    cluster = Secured(tmp_path)
+    cluster.install(1, cluster.authority.issue("b1", ["b1"], days=-1))
+    cluster.start(2, 3)
+    cluster[1].start()
+    assert "clients will refuse the certificate of the listener PLAINTEXT: certificate has expired" in caplog.text
+    cluster.run(2000)
+    assert not cluster[1].ready
+    cluster.install(1, cluster.authority.issue("b1", ["b1"]))
+    cluster.until(lambda: cluster[1].ready)
+
+
+def test_with_sasl_certificates_are_asked_for_only_by_the_listeners_own_setting() -> None:
+    settings = SHIPPED | {"listener.security.protocol.map": "PLAINTEXT:SASL_SSL,CONTROLLER:SSL", "ssl.client.auth": "required"}
+    own = settings | {f"{PREFIX}ssl.client.auth": "requested"}
+    asked = [tls_settings(BrokerConfig(one), name) for one in (settings, own) for name in ("PLAINTEXT", "CONTROLLER")]
+    assert [one["ssl.client.auth"] for one in asked] == ["none", "required", "requested", "required"]
+
+
 def test_files_that_change_are_taken_and_open_connections_go_on(cluster: Secured) -> None:
     before = cluster.certificate()
     open_before = [one for one in cluster[1].broker.acceptor.connections if one.client_host == "client"]
@@ -215,6 +237,9 @@ def test_a_bad_renewal_keeps_the_certificate_from_before(cluster: Secured, caplo
         cluster[1].storage.write_atomically(STORE, content)
         assert cluster.certificate() == cluster.certificate() == before
         assert sum(said in line and "PLAINTEXT keeps its certificates" in line for line in caplog.messages) == 1
+    cluster[1].storage.write_atomically(STORE, bytes(FILE_BYTES_MAX + 1))
+    assert cluster.certificate() == before
+    assert f"cannot be read: it has more than {FILE_BYTES_MAX} bytes" in caplog.text
     cluster[1].storage.remove(STORE)
     assert cluster.certificate() == before
     cluster.install(1, issue("b1", ["b1"]))

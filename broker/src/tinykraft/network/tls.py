@@ -118,7 +118,7 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
         # OpenSSL's memory must not wait for the collector of cycles.
         self._session = self.on_drained = self._handshake_timer = None
         self._inner = asyncio.BufferedProtocol()
-        self._on_failure = self._on_secured = lambda _: None
+        self._on_failure, self._on_secured = lambda reason: None, lambda certificate: None
         inner.connection_lost(self._failure or exc)
 
     def get_buffer(self, sizehint: int) -> memoryview:

@@ -22,7 +22,7 @@ def tls_listeners(config: BrokerConfig, slices: Slices, storage: Storage) -> "di
         return {}
     from tinykraft.server.tls_listener import TlsListener  # noqa: PLC0415 - see the module
 
-    return {name: TlsListener(name, config, slices, storage.read) for name in config.tls_listener_names}
+    return {name: TlsListener(name, config, slices, storage) for name in config.tls_listener_names}
 
 
 def sasl_listeners(

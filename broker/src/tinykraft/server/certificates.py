@@ -5,6 +5,7 @@ nothing. Open connections keep what they began with. A renewal that cannot work 
 use. Source: ``SslFactory``, which renews only when it is told to.
 """
 
+import errno
 import logging
 import ssl
 from collections.abc import Mapping
@@ -15,7 +16,7 @@ from tinykraft_wire.tls import contexts
 from tinykraft_wire.tls.contexts import CIPHER_SUITES, CLIENT_AUTH, IDENTIFICATION, TLS_1_3_SUITES
 from tinykraft_wire.tls.failures import TlsConfigError, explain
 from tinykraft_wire.tls.session import try_handshake
-from tinykraft_wire.tls.stores import KEY_STORE, TRUST_STORE, ReadFile, Stores, pem_of
+from tinykraft_wire.tls.stores import FILE_BYTES_MAX, KEY_STORE, TRUST_STORE, Stores, pem_of
 from tinykraft_wire.tls.subjects import alternative_names_of, subject_of
 
 from tinykraft.clock.port import Clock
@@ -23,6 +24,7 @@ from tinykraft.config import BrokerConfig, ConfigError
 from tinykraft.config.listeners import override_name
 from tinykraft.config.security import TLS_SETTINGS
 from tinykraft.config.setting import Password
+from tinykraft.storage.port import Storage
 
 log = logging.getLogger("tinykraft.tls")
 LOOK_MS = 1_000
@@ -82,11 +84,11 @@ def _handshake_problem(client: ssl.SSLContext, server: ssl.SSLContext) -> str | 
 class ListenerCertificates:
     """See the module. ConfigError when the listener cannot start with its settings."""
 
-    def __init__(self, listener: str, config: BrokerConfig, clock: Clock, read: ReadFile) -> None:
+    def __init__(self, listener: str, config: BrokerConfig, clock: Clock, storage: Storage) -> None:
         self._listener = listener
         self._config = config
         self._clock = clock
-        self._read = read
+        self._storage = storage
         self._looked_ms = clock.monotonic_ms()
         # Settings and files as they were last tried, when that was, and why they were refused.
         self._tried = self._sources()
@@ -151,6 +153,13 @@ class ListenerCertificates:
                 found.append(None)
         return found
 
+    def _read(self, path: str) -> bytes:
+        """The size comes first: a path set at run time may be that of a huge file, or of a device, which has none and no end."""
+        size = self._storage.size(path)
+        if size > FILE_BYTES_MAX:
+            raise OSError(errno.EFBIG, f"it has more than {FILE_BYTES_MAX} bytes")
+        return self._storage.read(path) if size else b""
+
     def _load(self, config: BrokerConfig) -> _Loaded:
         settings = tls_settings(config, self._listener)
         stores = pem_of(settings, self._read)
@@ -177,9 +186,10 @@ class ListenerCertificates:
             return False
         self._loaded.client  # noqa: B018 - a mistake in its settings shows now, not at the first connection
         problem = self._loaded.problem_for_nodes()
-        if problem and is_between_brokers:
+        # One that has only expired gets a warning: the metadata, which is not read yet, may name a newer one.
+        if problem and is_between_brokers and not self._loaded.problem_for_clients():
             raise TlsConfigError(f"brokers use it, and with its trust store (ssl.truststore.location) would refuse it: {problem}")
-        return problem is None
+        return is_between_brokers or problem is None
 
     def _warn(self) -> None:
         loaded, listener = self._loaded, self._listener

@@ -9,7 +9,6 @@ import logging
 from collections import deque
 from functools import partial
 
-from tinykraft_wire.tls.stores import ReadFile
 from tinykraft_wire.tls.subjects import subject_of
 
 from tinykraft.clock.slices import Slices, WorkPool
@@ -19,6 +18,7 @@ from tinykraft.principal import Principal
 from tinykraft.server import principal_rules
 from tinykraft.server.certificates import ListenerCertificates
 from tinykraft.server.connection import Connection
+from tinykraft.storage.port import Storage
 
 log = logging.getLogger("tinykraft.tls")
 # As much as a connection reads at once without TLS.
@@ -30,10 +30,10 @@ SAID_MS = 60_000
 class TlsListener:
     """See the module. ConfigError when its settings or stores cannot be used."""
 
-    def __init__(self, name: str, config: BrokerConfig, slices: Slices, read: ReadFile) -> None:
+    def __init__(self, name: str, config: BrokerConfig, slices: Slices, storage: Storage) -> None:
         self._name = name
         self._clock = clock = slices.clock
-        self._certificates = certificates = ListenerCertificates(name, config, clock, read)
+        self._certificates = certificates = ListenerCertificates(name, config, clock, storage)
         self._rules = principal_rules.PrincipalRules(config.listener_value(name, principal_rules.SETTING))
         # With SASL, the login says who a client is.
         self._names_clients = not config.security_protocol(name).uses_sasl

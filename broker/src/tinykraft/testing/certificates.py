@@ -15,6 +15,7 @@ try:
     from cryptography import x509
     from cryptography.hazmat.primitives import hashes, serialization
     from cryptography.hazmat.primitives.asymmetric import ec
+    from cryptography.x509.oid import ExtendedKeyUsageOID
 except ImportError as error:
     raise ImportError("certificates are made with the library cryptography: pip install 'tinykraft[tls]'") from error
 
@@ -55,8 +56,17 @@ class CertificateAuthority:
         self.path = self.directory / "ca.crt"
         self._key = ec.generate_private_key(ec.SECP256R1())
         self._name = _common_name(name)
-        # Signs certificates (key_cert_sign) and lists of revoked ones (crl_sign), and nothing else.
-        usage = x509.KeyUsage(*[False] * 5, key_cert_sign=True, crl_sign=True, encipher_only=False, decipher_only=False)
+        usage = x509.KeyUsage(
+            key_cert_sign=True,
+            crl_sign=True,
+            digital_signature=False,
+            content_commitment=False,
+            key_encipherment=False,
+            data_encipherment=False,
+            key_agreement=False,
+            encipher_only=False,
+            decipher_only=False,
+        )
         builder = self._builder(self._name, self._key, VALID_DAYS).add_extension(usage, critical=True)
         builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
         _write(self.path, builder.sign(self._key, hashes.SHA256()).public_bytes(_PEM))
@@ -70,7 +80,7 @@ class CertificateAuthority:
         """
         key = ec.generate_private_key(ec.SECP256R1())
         owner = x509.Name.from_rfc4514_string(subject) if subject else _common_name(name)
-        uses = x509.ExtendedKeyUsage([x509.ExtendedKeyUsageOID.SERVER_AUTH, x509.ExtendedKeyUsageOID.CLIENT_AUTH])
+        uses = x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH])
         builder = self._builder(owner, key, days).add_extension(uses, critical=False)
         if hosts:
             builder = builder.add_extension(x509.SubjectAlternativeName([_host(host) for host in hosts]), critical=False)
