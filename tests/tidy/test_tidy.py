@@ -40,6 +40,9 @@ SEAM = (
     "client/blocking.py",
     "client/security.py",
     "client/access_tokens.py",
+    # A client's stores, which a broker reads through its storage; and the file in memory from which OpenSSL takes a key.
+    "tls/stores.py",
+    "tls/contexts.py",
     "cli/",
     "testing/",
 )
