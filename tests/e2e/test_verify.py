@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 from demo.groups import wait_for_groups
 from demo.ledger import Entry, Ledger
+from demo.republishing import follow
 from demo.services import GROUPS, SERVICES
 from log_faults import noticed
 from redis import Redis
@@ -177,3 +178,18 @@ def test_a_restored_database_is_named_and_repaired(board: EmbeddedBoard) -> None
     assert board.made("read-view", "GET", f"articles/{edited}")["title"] == "kept"
     assert board.call("read-view", "GET", f"articles/{lost}").status_code == 410
     wait_until(lambda: not noticed(board), "the warning to end")
+
+
+def test_a_notification_that_went_to_another_member_is_found_and_a_rebuild_makes_it_again(board: EmbeddedBoard) -> None:
+    service = SERVICES["notification"]
+    with closing(sqlite3.connect(board.layout.database_file(service), timeout=TIMEOUT_SECONDS, isolation_level=None)) as database:
+        # The seed's are history, and so seen.
+        oldest = "SELECT id, recipient_id, actor_id FROM notification WHERE kind = 'comment' AND is_seen ORDER BY at"
+        row_id, recipient_id, actor_id = database.execute(oldest).fetchone()
+        database.execute("UPDATE notification SET recipient_id = actor_id WHERE id = ?", (row_id,))
+        try:
+            said = differences(board)
+        finally:
+            follow(board.layout, service, ("rebuild", "--json"))
+    assert re.search(rf"user {recipient_id}, how many of comment \d+: expected 1, found 0", said), said
+    assert f"notification {row_id} of user {actor_id}, is a comment for that user: expected True" in said

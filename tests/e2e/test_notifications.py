@@ -1,0 +1,137 @@
+"""Notifications on a real board, as a browser without JavaScript gets them."""
+
+import re
+import secrets
+from pathlib import Path
+from typing import Any
+
+import pytest
+import requests
+from demo.groups import wait_for_groups
+from demo.republishing import follow
+from demo.services import GROUPS, SERVICES
+from running_board import EmbeddedBoard, embedded_board, given_board
+from waiting import TIMEOUT_SECONDS, wait_until
+
+pytestmark = pytest.mark.skipif(given_board() is not None, reason="the board that runs is not the launcher's")
+PASSWORD = "outbox before broker"
+
+
+class Member:
+    """Somebody with a token for the API, and a session for the pages."""
+
+    def __init__(self, board: EmbeddedBoard) -> None:
+        self.board, self.name, self._browser = board, f"민지{secrets.token_hex(4)}", requests.Session()
+        self._browser.trust_env = False
+        self._browser.headers.update({"Connection": "close", "Accept-Language": "en"})
+        token = board.ask("web", "POST", "accounts", {"name": self.name, "password": PASSWORD}).json()["token"]
+        self._headers = {"Authorization": f"Bearer {token}"}
+        self.send("/login", "/login", name=self.name, password=PASSWORD)
+
+    def get(self, path: str) -> requests.Response:
+        return self._browser.get(self.board.urls["web"] + path, timeout=TIMEOUT_SECONDS)
+
+    def send(self, path: str, form_at: str = "/rules", **fields: str) -> requests.Response:
+        token = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', self.get(form_at).text)[0]
+        answer = self._browser.post(
+            self.board.urls["web"] + path, {"csrfmiddlewaretoken": token, **fields}, timeout=TIMEOUT_SECONDS
+        )
+        assert answer.ok, answer.text
+        return answer
+
+    def ask(self, service: str, method: str, path: str, body: Any = None) -> Any:
+        answer = self.board.ask(service, method, path, body, headers=self._headers)
+        assert answer.ok, answer.text
+        return answer.json() if answer.content else None
+
+    def post(self, title: str) -> str:
+        return str(self.ask("article", "POST", "articles", {"board_id": "1", "title": title, "content": "본문"})["id"])
+
+    def comment(self, article_id: str, content: str = "댓글") -> str:
+        return str(self.ask("comment", "POST", "comments", {"article_id": article_id, "content": content})["id"])
+
+    def all(self) -> list[Any]:
+        return list(self.ask("notification", "GET", "notifications/all")["items"])
+
+    def wait_for_badge(self, shown: str) -> None:
+        wait_until(lambda: f"<span data-unseen>{shown}</span>" in self.get("/rules").text, f"the badge {shown!r}")
+
+
+def test_from_a_comment_to_the_badge_the_list_and_the_comment(own_board: EmbeddedBoard) -> None:
+    minji, jun, troll = Member(own_board), Member(own_board), Member(own_board)
+    post, muted = minji.post("<b>제목</b>"), minji.post("조용히")
+    assert "This post is muted." in minji.send(f"/a/{muted}/notifications").text
+    minji.send(f"/u/{troll.name}/block")
+    jun.comment(muted)
+    troll.comment(post, "from a troll")
+    first = jun.comment(post, "첫 댓글")
+    jun.comment(post, "**둘째** 댓글")
+    wait_until(lambda: len(minji.all()) == 4, "all four causes")
+    minji.wait_for_badge("2")
+    page = minji.get("/notifications").text
+    assert all(part in page for part in ("2 comments on your post", "&lt;b&gt;제목", "둘째 댓글", 'class="unseen"'))
+    assert "<span data-unseen></span>" in page and "troll" not in page and "조용히" not in page
+    minji.wait_for_badge("")
+    page = minji.get("/notifications").text
+    assert "Unread" in page and 'class="unseen"' not in page
+    (address,) = re.findall(r'href="(/notifications/\d+)"', page)
+    assert jun.get(address).url.endswith("/notifications?gone=1")
+    assert minji.get(address).url.endswith(f"/a/{post}#c{first}")
+    assert "Unread" not in minji.get("/notifications").text
+    assert "조용히" in minji.get("/notifications/muted").text
+    exported = minji.send("/settings/data").json()
+    assert (len(exported["notifications"]), exported["mutes"]) == (4, [{"article_id": muted}])
+
+
+def test_one_for_each_comment_through_kills_and_a_rebuild(own_board: EmbeddedBoard) -> None:
+    minji, jun = Member(own_board), Member(own_board)
+    post = minji.post("제목")
+    comments = [jun.comment(post)]
+    minji.wait_for_badge("1")
+    minji.ask("notification", "POST", "notifications/read", {})
+    with own_board.stopped("notification", "notification worker"):
+        comments += [jun.comment(post, f"@{minji.name}님") for _ in range(5)]
+        assert minji.get(f"/a/{post}").ok
+    own_board.kill("notification worker")
+    comments += [jun.comment(post) for _ in range(5)]
+    follow(own_board.layout, SERVICES["notification"], ("rebuild", "--json"))
+    minji.wait_for_badge("10")
+    own_board.wait_ready()
+    assert wait_for_groups(own_board.bootstrap_servers, ["notification"], TIMEOUT_SECONDS) == []
+    assert sorted((one["comment_id"], one["read"]) for one in minji.all()) == [(one, one == comments[0]) for one in comments]
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(900)
+def test_what_was_read_stays_read_through_a_republish_a_purge_and_a_restore(tmp_path: Path) -> None:
+    with embedded_board(tmp_path / "board", brokers=1) as board:
+        minji, jun = Member(board), Member(board)
+        board.must("seed", "--small")
+        post = minji.post("제목")
+        jun.comment(post, "read")
+        minji.wait_for_badge("1")
+        minji.ask("notification", "POST", "notifications/read", {})
+        jun.ask("comment", "DELETE", f"comments/{jun.comment(post, 'deleted')}")
+        staff = {"Authorization": f"Bearer {board.staff_token()}"}
+        assert board.ask("article", "PUT", f"articles/{post}/locked", {"reason": "그만"}, headers=staff).ok
+        jun.comment(jun.post("다른 글"), f"@{minji.name}님")
+        minji.wait_for_badge("2")
+        wait_until(lambda: sorted(one["kind"] for one in minji.all()) == ["comment", "decision", "mention"], "these three")
+        before = minji.all()
+        for command in ("republish", "purge"):
+            board.must(command)
+            assert wait_for_groups(board.bootstrap_servers, GROUPS, TIMEOUT_SECONDS) == []
+            assert minji.all() == before, command
+        assert board.must("verify").endswith("no difference\n")
+        board.must("backup", str(tmp_path / "backup.zip"))
+    restored = EmbeddedBoard(tmp_path / "restored", brokers=1)
+    restored.must("restore", str(tmp_path / "backup.zip"))
+    try:
+        restored.up()
+        assert restored.must("verify").endswith("no difference\n")
+        minji.board = restored
+        assert minji.all() == before
+        minji.send("/login", "/login", name=minji.name, password=PASSWORD)
+        minji.wait_for_badge("2")
+    finally:
+        restored.down()
