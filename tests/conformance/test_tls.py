@@ -159,7 +159,9 @@ def test_javas_tools_write_read_and_renew_a_certificate(secured: Secured) -> Non
     change = f"{prefix}type=PKCS12,{prefix}location={as_pkcs12(renewed, 's3cret')},{prefix}password=s3cret"
     java("configs", secured, *broker, "--alter", "--add-config", change)
     wait_until(lambda: shown(secured) == renewed.certificate_path.read_text(), "the renewed certificate")
-    assert f"{prefix}password=null sensitive=true" in java("configs", secured, *broker, "--describe")
+    described = java("configs", secured, *broker, "--describe", "--all")
+    assert "ssl.keystore.password=null sensitive=true" in described
+    assert "s3cret" not in described
 
 
 @pytest.mark.soak

@@ -12,6 +12,7 @@ from tinykraft.config.sources import SHIPPED
 from tinykraft.network.tls import NO_TLS, Side, TlsLayer
 from tinykraft.server.certificates import LOOK_MS, tls_settings
 from tinykraft.server.connection_quotas import SECURED_NEWCOMER_MS
+from tinykraft.server.tls_listener import BACKOFF_MS
 from tinykraft.testing.certificates import Certificate, CertificateAuthority
 from tinykraft_wire.client.exchange import RequestFailed
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -139,9 +140,11 @@ def test_a_node_with_a_certificate_for_another_host_is_not_taken_for_dead(
     link = cluster[1].broker._to_controllers
     answers: list[object] = []
     connection = ClientConnection(cluster[1].network, cluster[1].clock, "b3", 9093, "peer", security=link)
+    took_ms = 0
     for count in range(1, 4):
         connection.submit(MetadataRequest(topics=[]), 5000, answers.append)
-        cluster.until(lambda: len(answers) == count)  # noqa: B023
+        took_ms += cluster.until(lambda: len(answers) == count)  # noqa: B023
+    assert took_ms >= BACKOFF_MS
     assert all("not valid for 'b3'" in str(answer) for answer in answers)
     assert 1 <= caplog.text.count("TLS with b3:9093 on CONTROLLER has failed") <= 2, "once for each of the others"
     cluster[1].broker.doors.suspect(3)

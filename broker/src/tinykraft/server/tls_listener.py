@@ -7,6 +7,7 @@ work, so a crowd of them delays no request by more than a slice. Leaves out: the
 import asyncio
 import logging
 from collections import deque
+from collections.abc import Iterator
 from functools import partial
 
 from tinykraft_wire.tls.subjects import subject_of
@@ -23,7 +24,9 @@ from tinykraft.storage.port import Storage
 log = logging.getLogger("tinykraft.tls")
 # As much as a connection reads at once without TLS.
 SCRATCH_BYTES = 1024 * 1024
-# Nodes try again many times a second: the same failure is logged once in this time.
+# Nodes try again many times a second. After a failure the next handshake with that node waits, as it costs both milliseconds;
+# and the same failure is logged once in a while.
+BACKOFF_MS = 250
 SAID_MS = 60_000
 
 
@@ -39,8 +42,7 @@ class TlsListener:
         self._names_clients = not config.security_protocol(name).uses_sasl
         scratch = memoryview(bytearray(SCRATCH_BYTES))
         self._accepting = Side(clock, scratch, certificates.server_context, WorkPool(slices, 1).add)
-        # The few handshakes with other nodes wait for nothing.
-        self._connecting = Side(clock, scratch, certificates.client_context, lambda step: next(step, None))
+        self._backoff_until_ms: dict[str, int] = {}
         self._said: deque[tuple[int, str]] = deque()
 
     def reconfigure(self, config: BrokerConfig) -> None:
@@ -57,7 +59,18 @@ class TlsListener:
 
     def connected(self, protocol: asyncio.BufferedProtocol, host: str, port: int) -> asyncio.BufferedProtocol:
         """The protocol for a socket to another node."""
-        return TlsLayer(protocol, self._connecting, partial(self._log_failure, host, port), host=host.strip("[]"))
+        address = f"{host}:{port}"
+        side = Side(self._clock, self._accepting.scratch, self._certificates.client_context, partial(self._take_step, address))
+        return TlsLayer(protocol, side, partial(self._failed, address), host=host.strip("[]"))
+
+    def _take_step(self, address: str, step: Iterator[None]) -> None:
+        """The few handshakes with other nodes do not wait for those of clients."""
+        due_ms = self._backoff_until_ms.get(address)
+        if due_ms is not None and due_ms > self._clock.monotonic_ms():
+            self._clock.call_at(due_ms, lambda: next(step, None))
+        else:
+            self._backoff_until_ms.pop(address, None)
+            next(step, None)
 
     def _identify(self, connection: Connection, certificate: bytes | None) -> None:
         if certificate is None or not self._names_clients:
@@ -73,8 +86,9 @@ class TlsListener:
         else:
             connection.principal = Principal(name)
 
-    def _log_failure(self, host: str, port: int, reason: str) -> None:
-        now, text = self._clock.monotonic_ms(), f"TLS with {host}:{port} on {self._name} has failed: {reason}"
+    def _failed(self, address: str, reason: str) -> None:
+        now, text = self._clock.monotonic_ms(), f"TLS with {address} on {self._name} has failed: {reason}"
+        self._backoff_until_ms[address] = now + BACKOFF_MS
         while self._said and now - self._said[0][0] >= SAID_MS:
             self._said.popleft()
         if all(text != said for _, said in self._said):

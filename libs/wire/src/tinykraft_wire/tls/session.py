@@ -63,7 +63,7 @@ class TlsSession:
                 if taken < size and incoming.pending < SEALED_RECORD_BYTES:
                     taken += incoming.write(data[taken : taken + PIECE_BYTES])
                 try:
-                    count: int = read(room - filled, target[filled:])  # type: ignore[assignment,arg-type]
+                    count: int = read(room - filled, target[filled:])  # type: ignore[assignment]
                 except ssl.SSLWantReadError:
                     if taken == size:
                         break
