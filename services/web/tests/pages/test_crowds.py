@@ -5,8 +5,10 @@ from typing import Any
 
 import pytest
 from board_services import BoardServices
+from board_web.accounts.models import User
 from board_web.pages import crowds, kept_threads
 from board_web.pages.upstream import Answer
+from board_web.personal import leaving
 from cachetools import LRUCache
 from page_visitor import Visitor
 from peers.valkey import ValkeyServer
@@ -44,6 +46,18 @@ def test_a_crowd_shares_the_answers_until_a_change(guest: Visitor, services: Boa
     assert "after" in guest.get(path).text
     post["hidden_reason"] = "spam"
     assert guest.get(path).status == 403
+
+
+def test_guests_share_a_page_in_their_language_and_without_who_has_left(join: Join, services: BoardServices) -> None:
+    guest, minji, post = Visitor(), join("minji"), services.article()
+    services.comment(post["id"], content="secret", writer_id=minji.id)
+    path = crowd(guest, services, post)
+    assert "Log in to comment" in Visitor("en").get(path).text
+    first, second = guest.get(path), guest.get(path)
+    assert first.html == second.html and "secret" in second.text and "Log in to comment" not in second.text
+    assert first.response.templates and not second.response.templates and "Cookie" in second.response["Vary"]
+    leaving.account_delete(User.objects.get(id=minji.id), by=None)
+    assert "secret" not in guest.get(path).html and services.asked == []
 
 
 def test_nothing_is_shared_without_valkey(guest: Visitor, services: BoardServices, server: ValkeyServer) -> None:

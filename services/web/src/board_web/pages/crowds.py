@@ -7,9 +7,11 @@ kept. Names, blocks and what a reader may do are added for each page.
 
 import threading
 import time
+from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 
 from cachetools import LRUCache
+from django.http import HttpResponse
 from servicekit.outbox.changes import changes
 
 from board_web.accounts.models import User
@@ -31,6 +33,8 @@ class _Page:
     is_crowded: bool
     views: int = 0
     answers: tuple[Json, Json] | None = None
+    # The page that the last guest got, and what else it was made of.
+    for_guests: tuple[Hashable, bytes] | None = None
 
 
 _pages = LRUCache[tuple[int, str | None], _Page](PAGES_MAX)
@@ -67,10 +71,19 @@ class Visit:
 
     def share(self, article: Json, comments: Json) -> None:
         """Offer the services' answers, before anything is added to them."""
-        if not self._is_shared or self._answers is not None or article.get("event") is None:
+        if not self._is_shared or self._page.answers is not None or article.get("event") is None:
             return
         if not any(one.get("hidden_reason") for one in (article, *comments["items"])):
             self._page.answers = dict(article), _copy(comments)
+
+    def page_for_guest(self, made_of: Hashable, render: Callable[[], HttpResponse]) -> HttpResponse:
+        """`made_of`: all that the page shows besides the services' answers."""
+        if self._answers is None:
+            return render()
+        kept = self._page.for_guests
+        if kept is None or kept[0] != made_of:
+            kept = self._page.for_guests = made_of, render().content
+        return HttpResponse(kept[1])
 
 
 def _copy(comments: Json) -> Json:

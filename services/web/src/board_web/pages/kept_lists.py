@@ -46,6 +46,12 @@ class KeptLists:
 _kept = KeptLists()
 
 
+def look_of(request: HttpRequest) -> tuple[Any, ...]:
+    """Equal for guests who get the same page, as long as what it is about stays the same."""
+    address = origin_of(request) + request.get_full_path()
+    return address, get_language(), current.revision, board.boards.revision, *choices_of(request).items()
+
+
 def kept_for_guests(view: View) -> View:
     """For a view with a list that depends on nothing but the address and the visitor's choices."""
 
@@ -54,8 +60,7 @@ def kept_for_guests(view: View) -> View:
         news = heard.mark
         if news is None or settings.SESSION_COOKIE_NAME in request.COOKIES:
             return view(request, *args, **kwargs)
-        address = origin_of(request) + request.get_full_path()
-        key = (address, get_language(), current.revision, board.boards.revision, *choices_of(request).items())
+        key = look_of(request)
         page = _kept.find(key, news)
         if page is None:
             made = view(request, *args, **kwargs)

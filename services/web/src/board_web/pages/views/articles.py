@@ -3,6 +3,7 @@
 import uuid
 from http import HTTPStatus
 
+from django.conf import settings
 from django.core.exceptions import PermissionDenied
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
@@ -15,6 +16,7 @@ from board_web.moderation import reports
 from board_web.moderation.models import Kind
 from board_web.pages import board, crowds, new_comments, people
 from board_web.pages.forms import ArticleForm, CommentForm, EditForm, Form, ReasonForm
+from board_web.pages.kept_lists import look_of
 from board_web.pages.own_writes import OwnWrites
 from board_web.pages.read_counts import add_views
 from board_web.pages.templatetags.board import name
@@ -34,7 +36,8 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     user, cursor, own = user_of(request), request.GET.get("after"), OwnWrites(request.session)
     if own.has_deleted(article_id):
         raise Refused(HTTPStatus.GONE, {})
-    article, comments = _read(article_id, cursor, user, own)
+    visit = crowds.Visit(article_id, cursor)
+    article, comments = _read(visit, article_id, cursor, user, own)
     if not article.get("hidden_reason"):
         readers.reads(request, article_id)
     if cursor and comments is not None and not comments["items"]:
@@ -60,12 +63,16 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
         "form": CommentForm,
         "key": uuid.uuid4,
     }
-    return render(request, "pages/article.html", context)
+    if settings.SESSION_COOKIE_NAME in request.COOKIES:
+        return render(request, "pages/article.html", context)
+    made_of = look_of(request), article["view_count"], tuple(item.get("writer") for item in written)
+    return visit.page_for_guest(made_of, lambda: render(request, "pages/article.html", context))
 
 
-def _read(article_id: int, cursor: str | None, user: User | None, own: OwnWrites) -> tuple[board.Json, board.Json | None]:
+def _read(
+    visit: crowds.Visit, article_id: int, cursor: str | None, user: User | None, own: OwnWrites
+) -> tuple[board.Json, board.Json | None]:
     """The article and a page of its comments, which is None while their service is down. Refused, Unavailable."""
-    visit = crowds.Visit(article_id, cursor)
     comments = visit.comments()
     thread = part(lambda: board.comments(article_id, page_size=COMMENTS, cursor=cursor, user=user)) if comments is None else None
     version, moderation = own.version_of(article_id), own.version_of(article_id, "moderation_version")
