@@ -34,6 +34,7 @@ SHIPPED_FLAGS = (
 # A test's broker lives for seconds. Barely compiled, and with its classes in an archive, it starts in a third of the CPU time.
 SHORT_LIVED_FLAGS = ("-server", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Djava.awt.headless=true")
 TOOLS = {
+    "acls": "org.apache.kafka.tools.AclCommand",
     "broker-api-versions": "org.apache.kafka.tools.BrokerApiVersionsCommand",
     "cluster": "org.apache.kafka.tools.ClusterTool",
     "configs": "kafka.admin.ConfigCommand",

@@ -1,6 +1,7 @@
 """Who is at the other end of a connection, as TLS or SASL has proven it, and where. Source: ``KafkaPrincipal``."""
 
 import ipaddress
+from functools import lru_cache
 from typing import NamedTuple, Protocol
 
 
@@ -35,3 +36,12 @@ def address_of(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | Non
     except ValueError:
         return None
     return getattr(address, "ipv4_mapped", None) or address
+
+
+@lru_cache(maxsize=1024)
+def acl_host(host: str) -> str:
+    """A client's address as ACLs name it, which is how Java prints it: `::1` is `0:0:0:0:0:0:0:1`."""
+    address = address_of(host)
+    if isinstance(address, ipaddress.IPv6Address):
+        return ":".join(f"{int.from_bytes(address.packed[start : start + 2]):x}" for start in range(0, 16, 2))
+    return host if address is None else str(address)

@@ -4,10 +4,8 @@ Invariants: until the image has caught up with the log, only super users are all
 any change of the ACLs. Bounds: `REMEMBERED_MAX` answers, `LINES_MAX` lines of the log in `LINES_MS`.
 """
 
-import ipaddress
 import logging
 from collections.abc import Mapping
-from functools import lru_cache
 from uuid import UUID
 
 from tinykraft_wire.protocol.acls import CLUSTER_NAME, Acl, ResourceType
@@ -17,7 +15,7 @@ from tinykraft.authorizer.rules import EVERYTHING, Rules
 from tinykraft.clock.port import Clock
 from tinykraft.config import BrokerConfig
 from tinykraft.metadata.image import MetadataImage
-from tinykraft.principal import THIS_NODE, Caller, Principal, address_of
+from tinykraft.principal import THIS_NODE, Caller, Principal, acl_host
 
 log = logging.getLogger("tinykraft.authorizer")
 # A name that is longer than a topic's can be is not remembered: a group id may have 32 kB.
@@ -88,15 +86,6 @@ class StandardAuthorizer(Authorizer):
             return 0
         found = self._rules.operations(principal, acl_host(host), resource_type, name)
         return self._without_acl if found is None else found
-
-
-@lru_cache(maxsize=1024)
-def acl_host(host: str) -> str:
-    """A client's address as ACLs name it, which is how Java prints it: `::1` is `0:0:0:0:0:0:0:1`."""
-    address = address_of(host)
-    if isinstance(address, ipaddress.IPv6Address):
-        return ":".join(f"{int.from_bytes(address.packed[start : start + 2]):x}" for start in range(0, 16, 2))
-    return host if address is None else str(address)
 
 
 class DenialLog:

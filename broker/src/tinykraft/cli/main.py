@@ -20,6 +20,7 @@ COMMANDS = {
     "leader-election": "elect leaders: preferred replicas, or any",
     "get-offsets": "print the offsets of partitions, the latest or at a time",
     "delete-records": "delete records before an offset",
+    "acls": "add, remove and list ACLs",
     "transactions": "list, describe and abort transactions",
 }
 

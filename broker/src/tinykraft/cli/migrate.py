@@ -9,6 +9,9 @@ import contextlib
 from collections.abc import Iterator
 
 from tinykraft_wire.client.login import MECHANISMS
+from tinykraft_wire.protocol.acls import AclOperation, AclPermissionType, PatternType, ResourceType
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.describe_acls import DescribeAclsRequest, DescribeAclsResponse
 from tinykraft_wire.protocol.messages.describe_configs import DescribeConfigsResourceResult
 from tinykraft_wire.protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse
 from tinykraft_wire.protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
@@ -83,6 +86,7 @@ def _run(options: argparse.Namespace) -> int:
         left = _still_to_move(cluster, voters, back=options.back)
         for path in options.config:
             problems += _settings_for_us(path) if options.back else _settings_for_kafka(path)
+            problems += _unguarded(cluster, path)
     kind = "tinykraft" if options.back else "Apache Kafka"
     print(f"cluster {cluster_id}, nodes {_listed(voters)}; node {quorum.leader_id} has the active controller")
     for text in problems:
@@ -131,6 +135,20 @@ def _moving(cluster: Cluster) -> Iterator[str]:
     check(response.error_code, "partitions that move", response.error_message)
     if response.topics:
         yield f"partitions of {_some([topic.name for topic in response.topics])} are being reassigned: wait until that is done"
+
+
+def _unguarded(cluster: Cluster, path: str) -> Iterator[str]:
+    """A node without the authorizer starts all the same, and lets everybody do everything."""
+    # No ACL has an empty name: only the error code matters.
+    request = DescribeAclsRequest(
+        resource_type_filter=ResourceType.ANY,
+        pattern_type_filter=PatternType.ANY,
+        operation=AclOperation.ANY,
+        permission_type=AclPermissionType.ANY,
+    )
+    is_guarded = cluster.any().ask(request, DescribeAclsResponse).error_code != ErrorCode.SECURITY_DISABLED
+    if is_guarded and not read_properties(path).get("authorizer.class.name"):
+        yield f"{path} lacks authorizer.class.name, which the cluster has: this node would ignore all ACLs"
 
 
 def _still_to_move(cluster: Cluster, voters: list[int], *, back: bool) -> list[int]:

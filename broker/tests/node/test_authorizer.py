@@ -1,0 +1,55 @@
+"""Three brokers with the authorizer: a client's principal and host reach the controller, and ACLs outlive a restart."""
+
+import pytest
+from tinykraft.authorizer.port import CREATE_TOPIC
+from tinykraft.principal import Principal
+from tinykraft.server.services import RequestContext
+from tinykraft_wire.protocol.messages.create_acls import CreateAclsRequest
+from tinykraft_wire.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest, CreateTopicsResponse
+from tinykraft_wire.protocol.messages.find_coordinator import FindCoordinatorRequest
+
+from ..server.guarded import GUARDED, acl
+from ..server.world import codes
+from .machines import IDS, Machines
+
+
+def caller(name: str, host: str) -> RequestContext:
+    return RequestContext(7, "client", host, "PLAINTEXT", print, principal=Principal(name))
+
+
+def test_every_broker_forwards_who_asks_and_from_where() -> None:
+    machines = Machines(**GUARDED)
+    machines.start()
+    follower = next(one for one in IDS if one != machines.controller)
+    acls = [acl("CREATE", "TOPIC", "*", host=host) for host in ("10.0.0.7", "0:0:0:0:0:0:0:1")]
+    assert codes(machines.ask(follower, CreateAclsRequest(creations=acls)).results) == ["NONE"] * 2
+    request = CreateTopicsRequest(
+        topics=[CreatableTopic(name="t", num_partitions=1, replication_factor=1)], timeout_ms=5000, validate_only=True
+    )
+    callers = [caller("alice", "10.0.0.7"), caller("alice", "::1"), caller("alice", "10.0.0.8"), caller("bob", "10.0.0.7")]
+    answers: list[CreateTopicsResponse] = []
+    for node_id in IDS:
+        answers.clear()
+        for one in callers:
+            machines[node_id].broker.channel.submit(request, 7, answers.append, one)
+        machines.until(lambda: len(answers) == len(callers))
+        assert codes([answer.topics[0] for answer in answers]) == ["NONE"] * 2 + ["TOPIC_AUTHORIZATION_FAILED"] * 2
+    # A broker creates an internal topic with its own permissions.
+    machines.ask(follower, FindCoordinatorRequest(coordinator_keys=["g"]))
+    machines.until(lambda: "__consumer_offsets" in machines[follower].broker.metadata.image.topics)
+    machines[follower].kill()
+    machines[follower].start()
+    assert not machines[follower].broker.authorizer.allows(callers[0], CREATE_TOPIC, "t")
+    machines.until(lambda: machines[follower].ready)
+    assert machines[follower].broker.authorizer.allows(callers[0], CREATE_TOPIC, "t")
+
+
+def test_nodes_that_are_no_super_users_form_no_cluster_and_the_log_says_why(caplog: pytest.LogCaptureFixture) -> None:
+    machines = Machines(**(GUARDED | {"super_users": "User:admin"}))
+    for one in IDS:
+        machines[one].start()
+    machines.run(20_000)
+    assert not any(one.ready or one.broker.controller.active for one in machines.up)
+    assert "denied CLUSTER_ACTION on CLUSTER 'kafka-cluster' to 'User:ANONYMOUS' at b1" in caplog.text
+    assert "it serves only super.users" in caplog.text
+    assert len(caplog.records) < 50
