@@ -11,6 +11,8 @@ from tinykraft.server.metrics_listener import MetricsListener
 from tinykraft.storage.port import Lane
 
 LOOK_MS = 200
+# In a lull a late loop keeps nobody waiting.
+QUIET_LOOK_MS = 1000
 # Quantiles are about the last period and the one under way.
 PERIOD_MS = 60_000
 
@@ -42,7 +44,7 @@ class Monitor:
         return page_of(self._broker, self._loop_delay, self._started_ms).text()
 
     def _schedule(self) -> None:
-        due_ms = self._clock.monotonic_ms() + LOOK_MS
+        due_ms = self._clock.monotonic_ms() + (QUIET_LOOK_MS if self._broker.services.replicas.lull.is_quiet else LOOK_MS)
         self._timer = self._clock.call_at(due_ms, lambda: self._look(due_ms))
 
     def _look(self, due_ms: int) -> None:

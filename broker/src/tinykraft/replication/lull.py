@@ -35,9 +35,13 @@ class Lull:
             for finish in waiting:
                 self._clock.call_soon(finish)
 
+    @property
+    def is_quiet(self) -> bool:
+        return self.is_on and self._clock.monotonic_ms() >= self._quiet_from_ms
+
     def wait_ms(self, asked_ms: int) -> int:
         """How long a fetch waits that begins now."""
-        return asked_ms if self._clock.monotonic_ms() >= self._quiet_from_ms else min(asked_ms, SHORT_WAIT_MS)
+        return min(asked_ms, SHORT_WAIT_MS) if self.is_on and not self.is_quiet else asked_ms
 
     def join(self, asked_ms: int, finish: Callable[[], None]) -> int:
         """As `wait_ms`. If that is long, a disturbance calls `finish`, unless `leave` came first."""

@@ -23,7 +23,7 @@ from servicekit.project import fetch_wait_ms, kafka_options
 # After SIGTERM. librdkafka may wait longer for a broker that is gone; a job that is cut off does no harm.
 STOP_TIMEOUT_SECONDS = 3.0
 # How long the worker waits for a message at a time, and for the answer of a broker when it connects.
-WAIT_SECONDS = 1.0
+WAIT_SECONDS = 2.0
 SESSION_TIMEOUT_MS = 6000
 # How long the client keeps a job while there is no broker for it. The next job follows anyway.
 DELIVERY_TIMEOUT_MS = 60_000

@@ -45,6 +45,8 @@ POLL_SECONDS = 0.2
 LOOK_SECONDS = 1.0
 # After so long without a record, a consumer wakes only for that check. A record ends its wait at once all the same.
 QUIET_SECONDS = 5.0
+# librdkafka counts whole milliseconds, so a wait may end a little before its time.
+EARLY_SECONDS = 0.01
 BRAKE_AFTER = 20
 TRIES_MAX = 3
 SESSION_TIMEOUT_MS = 6000
@@ -225,7 +227,7 @@ class GroupConsumer:
 
     def _turn(self, consumer: Consumer, stop: threading.Event) -> None:
         is_quiet = time.monotonic() - self._read_at > QUIET_SECONDS and not self._uncommitted
-        messages = read(consumer, LOOK_SECONDS if is_quiet else POLL_SECONDS)
+        messages = read(consumer, max(POLL_SECONDS, self._looked_at + LOOK_SECONDS - time.monotonic() if is_quiet else 0))
         if messages:
             self._read_at = time.monotonic()
         # After a rebalance: commit the projection's position before any new effect, even if it is lower.
@@ -254,7 +256,7 @@ class GroupConsumer:
 
     def _look(self, consumer: Consumer, *, is_idle: bool) -> None:
         """Mark partitions that are up to date; when idle, check the projection's position. PositionMoved, DependencyDown."""
-        if time.monotonic() - self._looked_at < LOOK_SECONDS:
+        if time.monotonic() - self._looked_at < LOOK_SECONDS - EARLY_SECONDS:
             return
         self._looked_at = time.monotonic()
         if is_idle:

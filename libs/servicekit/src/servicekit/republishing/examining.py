@@ -65,7 +65,8 @@ class Examiner:
             if not self._check_new_records(standing, positions, ranges, seconds):
                 return False
             # Read again: a republish may have ended, and the log been cut, since the positions were read.
-            positions |= ledger.positions()
+            if any(offsets.start > positions[partition].covered for partition, offsets in ranges.items()):
+                positions |= ledger.positions()
             for (topic, number), offsets in ranges.items():
                 if offsets.start > positions[topic, number].covered:
                     raise Found(Fault.CUT_LOG, f"{topic}-{number} begins at offset {offsets.start}")

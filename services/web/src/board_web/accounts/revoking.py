@@ -11,7 +11,7 @@ from datetime import timedelta
 from django.db import DatabaseError, InterfaceError, connection, transaction
 from django.db.models import F
 from redis import RedisError
-from servicekit import revocations
+from servicekit import plain_sql, revocations
 from servicekit.identity import CLOCK_SKEW
 from servicekit.outbox.publishing import now, unit_of_work
 
@@ -48,7 +48,7 @@ def forget_expired() -> None:
 
 def announce() -> None:
     """DatabaseError, RedisError."""
-    revocations.announce(dict(Revocation.objects.values_list("user_id", "generation")))
+    revocations.announce(dict(plain_sql.rows(f"SELECT user_id, generation FROM {Revocation._meta.db_table}")))
 
 
 def _announce_at_once() -> None:
