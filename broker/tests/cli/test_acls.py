@@ -100,6 +100,7 @@ def test_commands_that_are_denied_stop_and_say_so(guarded: Run) -> None:
         found = guarded(*arguments.split(), stdin=b"line\n")
         assert found.status == 1, arguments
         assert f"{words} authorization failed" in found.out + found.err, arguments
+    assert guarded("acls", "--remove", "--force", "--topic", "closed", "--group", "closed") == (0, "", "")
 
 
 def test_a_node_may_not_lose_the_authorizer_in_a_migration(guarded: Run, run: Run, tmp_path: Path) -> None:

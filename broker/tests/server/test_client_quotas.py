@@ -135,7 +135,8 @@ def test_a_consumer_gets_every_record_at_its_rate(node: Node, size: int, count: 
         assert answer.responses or answer.throttle_time_ms
         session_id, epoch = answer.session_id, epoch + 1
         offset += sum(len(topic.partitions[0].records) // len(batch(bytes(size))) for topic in answer.responses)
-    assert 25_000 < node.clock.now_ms - began_ms < 75_000
+    at_its_rate_ms = count * len(batch(bytes(size)))
+    assert 0.75 < (node.clock.now_ms - began_ms) / at_its_rate_ms < 1.4
 
 
 def test_a_throttled_full_fetch_opens_no_session_and_a_follower_has_no_quota(node: Node) -> None:
