@@ -11,7 +11,7 @@ import pytest
 from tinykraft.clock.simulated import SimulatedClock
 from tinykraft.network.port import FILE_SENDER
 from tinykraft.network.simulated import SimulatedNetwork, Wires
-from tinykraft.network.tls import HANDSHAKE_BYTES_MAX, HANDSHAKE_MS, NO_TLS, Side, TlsLayer
+from tinykraft.network.tls import HANDSHAKE_BYTES_MAX, HANDSHAKE_MS, HANDSHAKE_MS_MAX, NO_TLS, TOO_SLOW, Side, TlsLayer
 from tinykraft.testing.certificates import CertificateAuthority
 from tinykraft_wire.tls.contexts import client_context, server_context
 from tinykraft_wire.tls.session import PIECE_BYTES, RECORD_BYTES
@@ -155,7 +155,17 @@ def test_a_silent_newcomer_has_its_time_and_no_more(stage: Stage) -> None:
     stage.run(HANDSHAKE_MS - 500)
     assert not stage.client.lost
     stage.run(1000)
-    assert (stage.client.lost, stage.failures) == (True, [f"the TLS handshake was not complete after {HANDSHAKE_MS} ms"])
+    assert (stage.client.lost, stage.failures) == (True, [TOO_SLOW])
+
+
+def test_a_handshake_that_creeps_has_longer_but_not_for_ever(stage: Stage) -> None:
+    stage.connect(tls=False)
+    for byte in LONG_GREETING[: HANDSHAKE_MS_MAX // 1000 - 1]:
+        stage.client.transport.write(bytes([byte]))
+        stage.run(1000)
+    assert not stage.client.lost
+    stage.run(2000)
+    assert (stage.client.lost, stage.failures) == (True, [TOO_SLOW])
 
 
 def test_a_probe_that_leaves_is_no_failure(stage: Stage) -> None:

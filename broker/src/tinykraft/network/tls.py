@@ -2,7 +2,7 @@
 
 The protocol hears of its connection at once, not after the handshake as with the loop's own TLS: so a handshake counts in the
 limits of connections, and can be aborted. Nothing reaches the socket but through the session; the layer does not even tell which
-socket it has. A peer that does not read holds one piece of a file here. Bounds: `HANDSHAKE_MS`, `HANDSHAKE_BYTES_MAX`.
+socket it has. A peer that does not read holds one piece of a file here. Bounds: the time and bytes of a handshake.
 """
 
 import asyncio
@@ -18,8 +18,8 @@ from tinykraft_wire.tls.session import PIECE_BYTES, SEALED_RECORD_BYTES, TlsSess
 
 from tinykraft.network.port import FILE_SENDER, SentFile
 
-# Kafka's clients give up after socket.connection.setup.timeout.ms, which begins at this.
-HANDSHAKE_MS = 10_000
+# How long a handshake may stand still, and take in all: Kafka's socket.connection.setup.timeout.ms, and its maximum.
+HANDSHAKE_MS, HANDSHAKE_MS_MAX = 10_000, 30_000
 # Java takes 32 kB for the largest message, a chain of certificates.
 HANDSHAKE_BYTES_MAX = 64 * 1024
 # More than one piece of a file: as without TLS, a client that does not read one is not taken for one that piles up responses.
@@ -27,6 +27,7 @@ HIGH_WATER_BYTES = PIECE_BYTES + 1024
 # The first byte of every connection with TLS. That of a Kafka request is the highest of its length.
 HANDSHAKE_RECORD = 0x16
 NO_TLS = "the client does not speak TLS, and this listener does; set security.protocol to SSL or SASL_SSL, as the listener has it"
+TOO_SLOW = f"the TLS handshake stood still for {HANDSHAKE_MS} ms, or took more than {HANDSHAKE_MS_MAX} ms"
 _NOTHING = memoryview(b"")
 
 
@@ -85,6 +86,7 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
         self._secured = False
         self._handshake_bytes = 0
         self._handshake_timer: Timer | None = None
+        self._began_ms = side.clock.monotonic_ms()
         # Whether a step of the handshake waits for its turn, and what `inner` has written before the handshake was complete.
         self._step_due = False
         self._early: list[Buffer] = []
@@ -101,10 +103,7 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
         self._raw = transport  # type: ignore[assignment]
         # So the transport says when the socket has taken the last byte.
         self._raw.set_write_buffer_limits(0)
-        clock = self._side.clock
-        self._handshake_timer = clock.call_at(
-            clock.monotonic_ms() + HANDSHAKE_MS, lambda: self._fail(f"the TLS handshake was not complete after {HANDSHAKE_MS} ms")
-        )
+        self._allow_time()
         self._inner.connection_made(self)
         if self._host is not None:
             self._take_part(b"")
@@ -153,6 +152,14 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
 
     # The handshake.
 
+    def _allow_time(self) -> None:
+        """From each step on: in a crowd, handshakes that all advance must not all be given up shortly before their end."""
+        if self._handshake_timer is not None:
+            self._handshake_timer.cancel()
+        clock = self._side.clock
+        deadline_ms = min(clock.monotonic_ms() + HANDSHAKE_MS, self._began_ms + HANDSHAKE_MS_MAX)
+        self._handshake_timer = clock.call_at(deadline_ms, lambda: self._fail(TOO_SLOW))
+
     def _take_part(self, data: bytes) -> None:
         """A step costs up to milliseconds, and hundreds of clients may come at once: nothing more is read until it is done."""
         self._handshake_bytes += len(data)
@@ -163,6 +170,7 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
     def _step(self, data: bytes) -> Iterator[None]:
         self._step_due = False
         if not self.is_closing():
+            self._allow_time()
             self._shake_hands(data)
             self._steer_reading()
         yield from ()
