@@ -1,7 +1,7 @@
 """Rows of `./board bench pages`: what a post with 100 comments costs all processes of the board together.
 
-What they use meanwhile without any reader is measured as well, and taken off. One request after the other is a crowd, for which
-web shares the services' answers; a lone reader leaves pauses. The bounds are a third of the cost at commit 7c3e7dc.
+One request after the other is a crowd, for which web shares the services' answers; a lone reader leaves pauses. The bounds are a
+third of the cost at commit 7c3e7dc.
 """
 
 import re
@@ -16,6 +16,8 @@ from table import Figures
 COMMENTS, WRITERS, REQUESTS = 100, 10, 50
 LONE_REQUESTS, LONE_PAUSE_SECONDS = 20, 0.3
 TIMEOUT_SECONDS = 60.0
+# A board that uses less of a core has caught up with what was written.
+QUIET_SHARE, QUIET_WAIT_SECONDS = 0.06, 180
 TEXT = "댓글 {number}: 컨슈머 그룹마다 **자기 오프셋**이 있습니다. `acks=all`은 https://example.org/{number} 에 있습니다."
 ROW = "CPU of a post with 100 comments for {reader}, all processes, {unit}"
 BOUNDS = {ROW.format(reader="a guest", unit="x /livez"): 8.5, ROW.format(reader="a member", unit="x /livez"): 11.5}
@@ -25,13 +27,15 @@ def measure(board: EmbeddedBoard, rounds: int) -> list[Figures]:
     web = board.urls["web"]
     address, found = f"{web}/a/{_discussed_post(board)}", []
     readers = {"a guest": _guest(), "a member": _member(board)}
+    pids = [process["pid"] for process in board.processes().values()]
+    _wait_until_quiet(pids)
     for _ in range(rounds + 1):
         figures: Figures = {}
         for reader, session in readers.items():
-            livez, cost = _cpu_ms(board, readers["a guest"], f"{web}/livez"), _cpu_ms(board, session, address)
+            livez, cost = _cpu_ms([board.pid("web")], readers["a guest"], f"{web}/livez"), _cpu_ms(pids, session, address)
             figures |= {ROW.format(reader=reader, unit="x /livez"): cost / livez, ROW.format(reader=reader, unit="ms"): cost}
         found.append(figures)
-    alone = _cpu_ms(board, readers["a member"], address, LONE_REQUESTS, LONE_PAUSE_SECONDS)
+    alone = _cpu_ms(pids, readers["a member"], address, LONE_REQUESTS, LONE_PAUSE_SECONDS)
     # The first round fills caches and opens connections.
     return [*found[1:], {ROW.format(reader="a lone member", unit="ms"): alone}]
 
@@ -60,13 +64,22 @@ def _member(board: EmbeddedBoard) -> requests.Session:
     return session
 
 
-def _cpu_ms(board: EmbeddedBoard, session: requests.Session, address: str, count: int = REQUESTS, pause: float = 0.0) -> float:
-    """For one request."""
-    pids = [process["pid"] for process in board.processes().values()]
-    began, before = time.monotonic(), cpu_seconds(pids)
+def _wait_until_quiet(pids: list[int]) -> None:
+    for _ in range(QUIET_WAIT_SECONDS):
+        before = cpu_seconds(pids)
+        time.sleep(1)
+        if cpu_seconds(pids) - before < QUIET_SHARE:
+            return
+    raise AssertionError(f"the board is still busy after {QUIET_WAIT_SECONDS} s")
+
+
+def _cpu_ms(pids: list[int], session: requests.Session, address: str, count: int = REQUESTS, pause: float = 0.0) -> float:
+    """For one request, without the pause behind it."""
+    used, before = 0.0, cpu_seconds(pids)
     for _ in range(count):
         session.get(address, timeout=TIMEOUT_SECONDS).raise_for_status()
-        time.sleep(pause)
-    busy = cpu_seconds(pids)
-    time.sleep(time.monotonic() - began)
-    return (busy - before - (cpu_seconds(pids) - busy)) / count * 1000
+        if pause:
+            used += cpu_seconds(pids) - before
+            time.sleep(pause)
+            before = cpu_seconds(pids)
+    return (used + cpu_seconds(pids) - before) / count * 1000
