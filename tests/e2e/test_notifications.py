@@ -68,6 +68,7 @@ def test_from_a_comment_to_the_badge_the_list_and_the_comment(own_board: Embedde
     jun.comment(post, "**둘째** 댓글")
     wait_until(lambda: len(minji.all()) == 4, "all four causes")
     minji.wait_for_badge("2")
+    wait_until(lambda: not minji.ask("notification", "GET", "notifications")["delayed"], "the worker at the end of the log")
     page = minji.get("/notifications").text
     assert all(part in page for part in ("2 comments on your post", "&lt;b&gt;제목", "둘째 댓글", 'class="unseen"'))
     assert "<span data-unseen></span>" in page and "troll" not in page and "조용히" not in page

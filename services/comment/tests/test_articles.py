@@ -1,11 +1,13 @@
 """The comments of a deleted or hidden article are neither served nor accepted."""
 
 from collections.abc import Iterator
+from datetime import UTC, datetime
 from typing import Any
 
 import pytest
 from board_services import BoardServices
 from comment import api, articles, writers_api
+from comment.models import Comment
 from django.test import Client
 from service_suite import client_of
 
@@ -34,7 +36,7 @@ def reading(client: Client, comment: dict[str, Any]) -> tuple[set[int], list[int
     """The statuses of all that is about one article, and how many comments each list of several has."""
     one, article = comment["id"], comment["article_id"]
     paths = [f"comments?article_id={article}", f"comments/{one}", f"comments/{one}/place"]
-    paths += [f"articles/{article}/comment-count", f"articles/{article}/last-comment"]
+    paths += [f"articles/{article}/comment-count", f"articles/{article}/first-comment", f"articles/{article}/last-comment"]
     lists = [len(client.get(f"/v1/{path}").json()["items"]) for path in (f"comments/states?ids={one}", "writers/8/comments")]
     count = client.get(f"/v1/comment-counts?ids={article}").json()["items"][0]["comment_count"]
     return {client.get(f"/v1/{path}").status_code for path in paths}, [*lists, count]
@@ -122,3 +124,19 @@ def test_the_last_comment_is_the_last_in_thread_order(others: BoardServices) -> 
     first, second = write(post).json(), write(post).json()
     write(post, parent_id=first["id"])
     assert Client().get(path).json() == {"article_id": post, "comment_id": second["id"]}
+
+
+def test_the_first_new_comment_is_the_first_in_thread_order_that_another_wrote(others: BoardServices) -> None:
+    post = others.article()["id"]
+    old, later = write(post).json(), write(post).json()
+    Comment.objects.filter(id=old["id"]).update(created_at=datetime.fromtimestamp(1, UTC))
+    mine, reply = write(post, AUTHOR, parent_id=old["id"]).json(), write(post, parent_id=old["id"]).json()
+
+    def first(client: Client, **query: Any) -> Any:
+        return client.get(f"/v1/articles/{post}/first-comment", {"since": 1000, "page_size": 2, **query}).json()
+
+    assert first(Client()) == {"article_id": post, "comment_id": mine["id"], "cursor": None}
+    found = first(client_of(AUTHOR))
+    assert found["comment_id"] == reply["id"] and found["cursor"] is not None
+    assert first(Client(), cursor=Comment.objects.get(id=reply["id"]).path)["comment_id"] == later["id"]
+    assert first(Client(), since=10**14)["comment_id"] is None

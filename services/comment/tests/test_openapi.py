@@ -27,7 +27,7 @@ def test_it_has_every_path_and_method(document: Any) -> None:
         if view is not None and issubclass(view, APIView) and "openapi" not in str(pattern.pattern):
             path = "/" + str(pattern.pattern).replace("<id:", "{").replace(">", "}")
             served |= {(path, method) for method in ("get", "post", "put", "patch", "delete") if hasattr(view, method)}
-    assert len(served) == 16
+    assert len(served) == 17
     assert {(path, method) for path, operations in document["paths"].items() for method in operations} == served
 
 
@@ -46,6 +46,7 @@ def test_it_says_how_each_answers(document: Any) -> None:
         ("/v1/comments/{comment_id}/place", "get"): ["200"],
         ("/v1/writers/{writer_id}/comments", "get"): ["200"],
         ("/v1/articles/{article_id}/comment-count", "get"): ["200"],
+        ("/v1/articles/{article_id}/first-comment", "get"): ["200"],
         ("/v1/articles/{article_id}/last-comment", "get"): ["200"],
         ("/v1/comment-counts", "get"): ["200"],
         ("/v1/comments/states", "get"): ["200"],

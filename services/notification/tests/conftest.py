@@ -137,6 +137,7 @@ def board(database: Any, server: ValkeyServer, settings: Any) -> Iterator[Board]
     """The service began two days ago, and three people joined since: 1 민지, 2 Jun, 3 철수."""
     settings.VALKEY_URL = server.url
     badges.valkey().flushall()
+    badges.valkey().set(badges.ALIVE, badges.CURRENT)
     Beginning.objects.update(at=timezone.now() - 2 * DAY)
     found = Board()
     for user_id, name in enumerate(("민지", "Jun", "철수"), 1):

@@ -4,9 +4,11 @@ from typing import Any
 
 import pytest
 from django.test import Client
+from django.utils import timezone
 from notification import badges, selectors, services
 from notification.announcing import Announcer
 from service_suite import NOBODY, client_of
+from servicekit.consuming.positions import Progress
 
 MINJI, JUN, CHULSU = 1, 2, 3
 
@@ -49,7 +51,7 @@ def test_a_mute_silences_what_is_written_meanwhile_but_no_decision(board: Any) -
     post, other = board.post(MINJI), board.post(MINJI)
     assert board.ask(MINJI, "put", f"mutes/{post}")["muted"]
     board.comment(JUN, post, "written before, and late")
-    board.now += 2 * (services.timezone.now() - board.now)
+    board.now += 2 * (timezone.now() - board.now)
     board.comment(JUN, post, "@민지")
     board.comment(JUN, other)
     board.decide("lock", "article", post)
@@ -111,9 +113,7 @@ def announced() -> dict[int, int]:
 
 def test_valkey_has_the_counts_after_every_change(board: Any) -> None:
     announcer, post = Announcer(), board.post(MINJI)
-    assert board.ask(MINJI, "get", "notifications")["delayed"]
     announcer.turn(set())
-    assert not board.ask(MINJI, "get", "notifications")["delayed"]
     comment = board.comment(JUN, post, "@철수")
     for change, expected in (
         (lambda: None, {MINJI: 1, CHULSU: 1}),
@@ -128,6 +128,22 @@ def test_valkey_has_the_counts_after_every_change(board: Any) -> None:
         change()
         announcer.turn(badges.touched.take(0))
         assert announced() == expected
+
+
+def test_while_the_worker_is_stopped_or_behind_the_list_says_so_and_shows_no_text(board: Any) -> None:
+    board.comment(JUN, board.post(MINJI))
+    announcer = Announcer()
+
+    def shown() -> tuple[bool, str, str]:
+        found = board.ask(MINJI, "get", "notifications")
+        return found["delayed"], found["items"][0]["title"], found["items"][0]["excerpt"]
+
+    for progress, is_delayed in ((Progress(0, 0, False), True), (Progress(0, 5000, False), True), (Progress(9, 9, True), False)):
+        announcer.hear_progress({("topic", 0): progress})
+        announcer.turn(set())
+        assert shown() == ((True, "", "") if is_delayed else (False, "제목", "댓글"))
+    badges.valkey().delete(badges.ALIVE)
+    assert shown() == (True, "", "")
 
 
 def test_counts_that_were_missed_are_corrected(board: Any, settings: Any) -> None:

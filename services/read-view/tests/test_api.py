@@ -52,6 +52,7 @@ def test_an_article_with_its_counts_and_where_it_comes_from(web: Client, feed, n
         "like_version": 1,
         "comment_count": 1,
         "comment_version": 1,
+        "last_comment_at": "2026-03-01T03:03:00.000Z",
         "event": {"topic": "comment-topic", "partition": 0, "offset": 0},
         "liked": None,
     }

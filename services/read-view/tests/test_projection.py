@@ -93,6 +93,7 @@ def test_the_view_is_the_last_of_everything(history: History) -> None:
             "like_version": history.like_version,
             "comment_count": history.comment_count,
             "comment_version": history.comment_version,
+            "last_comment_at": max((e.data["created_at"] for e in history.comment_events if "parent_id" in e.data), default=None),
         }
 
 

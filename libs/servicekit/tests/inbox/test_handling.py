@@ -11,7 +11,7 @@ from django.db import OperationalError, connection
 from servicekit.consuming.positions import DependencyDown, PositionMoved, Step
 from servicekit.envelope import Envelope, decode
 from servicekit.inbox import handling
-from servicekit.inbox.handling import Inbox, handles, make_consumer
+from servicekit.inbox.handling import BatchInbox, Inbox, handles, make_consumer
 from servicekit.inbox.models import ConsumedEvent
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import NewEvent, publish
@@ -197,3 +197,12 @@ def test_functions_are_registered_by_type_and_topic(monkeypatch: pytest.MonkeyPa
     consumer = make_consumer()
     assert consumer is not None
     assert consumer.name == "consumer of sample_service-inbox"
+
+
+def test_a_batch_takes_each_event_once_also_one_that_it_has_twice_or_that_came_before() -> None:
+    taken: list[Envelope] = []
+    inbox, (first, second, third, fourth) = BatchInbox({"order.placed": [taken.append]}), [placed() for _ in range(4)]
+    of_another_source = replace(first, source="another")
+    for batch in ([first, second], [second, third], [fourth, fourth], [of_another_source], [of_another_source, first]):
+        inbox.apply_all([], batch)
+    assert taken == [first, second, third, fourth, of_another_source]

@@ -1,4 +1,4 @@
-"""A component of the worker: it keeps the counts in Valkey up to date, and removes old rows.
+"""A component of the worker: it keeps the counts in Valkey up to date, says there whether the consumer is, and removes old rows.
 
 All counts are compared whenever some may have been missed: at the start, after a failure, and when Valkey has lost its keys.
 """
@@ -7,10 +7,13 @@ import logging
 import math
 import threading
 import time
+from collections.abc import Mapping
 from contextlib import suppress
 
 from django.db import Error, connection
 from redis import RedisError
+from servicekit.consuming.positions import Partition, Progress
+from servicekit.inbox.positions import progressed
 from servicekit.pruning import Pruning
 
 from notification import badges
@@ -20,6 +23,8 @@ log = logging.getLogger(__name__)
 BEAT_SECONDS = 5.0
 ALIVE_SECONDS = 8
 RETRY_SECONDS = 1.0
+# A consumer is behind with more records than this before it in a partition, or when it says nothing for so long.
+LAG_MAX, SILENCE_SECONDS = 200, 20.0
 # Changes that come faster are announced together.
 PAUSE_SECONDS = 0.05
 # For what changes without a word: old rows are removed, and Valkey may lose its last second.
@@ -35,9 +40,25 @@ class Announcer:
         self._pruning = Pruning(KEEP, {Notification: "at", Decision: "at"})
         self._beat_at = self._compared_at = -math.inf
         self._trouble: str | None = None
+        self._current_at, self._said = -math.inf, b""
+
+    def hear_progress(self, progress: Mapping[Partition, Progress], **_: object) -> None:
+        """In the consumer's thread."""
+        is_current = all(one.is_at_end or 0 < one.end - one.position <= LAG_MAX for one in progress.values())
+        self._current_at = time.monotonic() if progress and is_current else -math.inf
+        if self._state() != self._said:
+            badges.touched.wake()
+
+    def _state(self) -> bytes:
+        return badges.CURRENT if time.monotonic() - self._current_at < SILENCE_SECONDS else badges.BEHIND
 
     def run(self, stop: threading.Event) -> None:
-        threading.Thread(target=badges.touched.end_with, args=(stop,), name="end of badges", daemon=True).start()
+        def wake_at_the_end() -> None:
+            stop.wait()
+            badges.touched.wake()
+
+        threading.Thread(target=wake_at_the_end, name="end of badges", daemon=True).start()
+        progressed.connect(self.hear_progress)
         member_ids: set[int] = set()
         while not stop.is_set():
             self.turn(member_ids)
@@ -50,7 +71,7 @@ class Announcer:
     def turn(self, member_ids: set[int]) -> None:
         try:
             badges.announce(member_ids)
-            if time.monotonic() - self._beat_at >= BEAT_SECONDS:
+            if time.monotonic() - self._beat_at >= BEAT_SECONDS or self._state() != self._said:
                 self._beat()
         except (RedisError, Error) as error:
             if self._trouble is None:
@@ -61,8 +82,8 @@ class Announcer:
             self._trouble = None
 
     def _beat(self) -> None:
-        self._beat_at = time.monotonic()
-        was_alive = badges.valkey().set(badges.ALIVE, 1, ex=ALIVE_SECONDS, get=True)
+        self._beat_at, self._said = time.monotonic(), self._state()
+        was_alive = badges.valkey().set(badges.ALIVE, self._said, ex=ALIVE_SECONDS, get=True)
         if not was_alive or self._beat_at - self._compared_at >= COMPARE_SECONDS:
             badges.announce_all()
             self._compared_at = self._beat_at

@@ -18,6 +18,7 @@ from notification import badges, selectors, services
 from notification.models import Kind, Notification, Text
 
 Json = dict[str, Any]
+WITHOUT_TEXTS = {"title": "", "excerpt": ""}
 
 
 class ArticleOutput(serializers.Serializer[Any]):
@@ -57,7 +58,9 @@ class CountsOutput(serializers.Serializer[Any]):
 class EntryListOutput(CountsOutput):
     items = EntryOutput(many=True)
     next_cursor = serializers.CharField(allow_null=True)
-    delayed = serializers.BooleanField(help_text="Whether the worker is stopped: new notifications wait in the log.")
+    delayed = serializers.BooleanField(
+        help_text="Whether events wait in the log. One may be a deletion, so every `title` and `excerpt` is empty then."
+    )
 
 
 class CauseListOutput(serializers.Serializer[Any]):
@@ -137,7 +140,9 @@ class NotificationsView(OwnView):
         counts = selectors.counts(member_id)
         found = selectors.entries(member_id, after=query["cursor"], limit=query["page_size"] + 1)
         entries, next_cursor = page(found, query["page_size"], lambda entry: entry.position)
-        body = listed(_entries(member_id, entries), next_cursor) | counts | {"delayed": badges.is_worker_stopped()}
+        is_delayed = badges.is_delayed()
+        items = [item | (WITHOUT_TEXTS if is_delayed else {}) for item in _entries(member_id, entries)]
+        body = listed(items, next_cursor) | counts | {"delayed": is_delayed}
         return Response(EntryListOutput(body).data)
 
 

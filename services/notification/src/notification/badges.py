@@ -22,8 +22,9 @@ log = logging.getLogger(__name__)
 COUNTS = CHANNEL = "notification:unseen"
 # The last number that was drawn, and by member that of their count.
 DRAWN, NUMBERS = "notification:drawn", "notification:numbers"
-# Exists while a worker runs.
+# Exists while a worker runs: CURRENT, or BEHIND while it catches up.
 ALIVE = "notification:alive"
+CURRENT, BEHIND = b"current", b"behind"
 TIMEOUT_SECONDS = 1.0
 BATCH = 200
 _ANNOUNCE = """
@@ -46,13 +47,12 @@ class Touched:
     def __init__(self) -> None:
         self._changed = threading.Condition()
         self._ids: set[int] = set()
-        self._has_ended = False
+        self._is_woken = False
 
-    def end_with(self, stop: threading.Event) -> None:
-        """Blocks. Once `stop` is set nobody waits in `take`, or the process would end seconds later."""
-        stop.wait()
+    def wake(self) -> None:
+        """Let `take` return without any."""
         with self._changed:
-            self._has_ended = True
+            self._is_woken = True
             self._changed.notify()
 
     def add(self, member_id: int) -> None:
@@ -63,8 +63,8 @@ class Touched:
     def take(self, timeout_seconds: float) -> set[int]:
         """As soon as there are any."""
         with self._changed:
-            self._changed.wait_for(lambda: self._ids or self._has_ended, timeout_seconds)
-            taken, self._ids = self._ids, set()
+            self._changed.wait_for(lambda: self._ids or self._is_woken, timeout_seconds)
+            taken, self._ids, self._is_woken = self._ids, set(), False
         return taken
 
 
@@ -115,9 +115,9 @@ def try_to_announce(member_id: int) -> None:
         log.warning("a badge is not updated: %s", error)
 
 
-def is_worker_stopped() -> bool:
-    """False when nobody knows."""
+def is_delayed() -> bool:
+    """Whether the worker is stopped, or behind the log; False when nobody knows."""
     try:
-        return not valkey().exists(ALIVE)
+        return valkey().get(ALIVE) != CURRENT
     except RedisError:
         return False

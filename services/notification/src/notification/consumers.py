@@ -16,7 +16,20 @@ from servicekit.excerpts import excerpt
 from servicekit.inbox.handling import Handler, handles
 
 from notification import badges, mentions, notifying
-from notification.models import ARTICLE, COMMENT, NAME_MAX, Block, Decision, Member, Mention, Mute, Notification, Text, key_of
+from notification.models import (
+    ARTICLE,
+    COMMENT,
+    NAME_MAX,
+    Block,
+    Decision,
+    Member,
+    Mention,
+    Mute,
+    Notification,
+    Text,
+    key_of,
+    where,
+)
 from notification.notifying import Notifier
 
 # Removing likes, or dismissing reports, is no decision about a text.
@@ -42,16 +55,19 @@ def text_key(event: Envelope) -> str:
 @_on(article.CREATED, article.UPDATED, article.HIDDEN, article.DELETED, comment.CREATED, comment.UPDATED, comment.DELETED)
 def text_changed(event: Envelope, notifier: Notifier) -> None:
     data, key, version = event.data, text_key(event), event.aggregateversion or 0
-    stored = Text.objects.filter(key=key).first()
+    stored = next(iter(where(Text, '"key" = %s', key)), None)
     text = stored or Text(key=key, article_id=int(data["article_id"]))
-    was_shown, is_introduced = text.is_shown, text.writer_id is None and "writer_id" in data
+    before, is_introduced = (text.version, text.is_shown, text.excerpt), text.writer_id is None and "writer_id" in data
+    was_shown = text.is_shown
     if is_introduced:
         text.writer_id, text.created_at = int(data["writer_id"]), datetime.fromisoformat(data["created_at"])
         text.parent = key_of(COMMENT, data["parent_id"]) if data.get("parent_id") else ""
     if version >= text.version:
         text.version = version
         _take_words(text, event, notifier, is_new=stored is None)
-    text.save(force_insert=stored is None)
+    # Most of what a purge republishes changes nothing.
+    if is_introduced or before != (text.version, text.is_shown, text.excerpt):
+        text.save(force_insert=stored is None)
     notifier.settle(text, is_new=stored is None)
     if is_introduced:
         notifier.settle_dependents(text)
@@ -66,7 +82,7 @@ def _take_words(text: Text, event: Envelope, notifier: Notifier, *, is_new: bool
     text.is_shown = has_words if text.is_comment else "content" in data
     text.excerpt = (data.get("title") or excerpt(data["content"])) if has_words else ""
     words = mentions.words_in(f"{data.get('title', '')}\n\n{data['content']}") if has_words else []
-    known = set() if is_new else set(text.mentions.values_list("word", flat=True))
+    known = set() if is_new else {one.word for one in where(Mention, "text_id = %s", text.key)}
     if gone := known - set(words):
         text.mentions.filter(word__in=gone).delete()
     if added := [word for word in words if word not in known]:

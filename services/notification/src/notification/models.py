@@ -6,6 +6,7 @@ order: a comment may come before its article.
 """
 
 from datetime import timedelta
+from typing import TypeVar
 
 from django.db import models
 
@@ -14,11 +15,17 @@ KEEP = timedelta(days=90)
 ARTICLE, COMMENT = "article", "comment"
 KEY_MAX = 40
 NAME_MAX = 64
+M = TypeVar("M", bound=models.Model)
 
 
 def key_of(kind: str, subject_id: int | str) -> str:
     """Such as `comment:17`. Each service makes its own ids, so an id alone may name several things."""
     return f"{kind}:{subject_id}"
+
+
+def where(model: type[M], condition: str, *values: object) -> list[M]:
+    """The rows of a condition in SQL. For what each event looks up: building a query costs the ORM four times as much."""
+    return list(model._default_manager.raw(f'SELECT * FROM "{model._meta.db_table}" WHERE {condition}', values))
 
 
 class Beginning(models.Model):

@@ -6,11 +6,13 @@ method can be called again whenever something more is known.
 
 from datetime import datetime, timedelta
 
+from django.db import connection
 from django.utils import timezone
 from servicekit.ids import made_at
+from servicekit.plain_sql import rows
 
 from notification import badges
-from notification.models import ARTICLE, KEEP, Beginning, Decision, Kind, Member, Mute, Notification, Text, key_of
+from notification.models import ARTICLE, KEEP, Beginning, Decision, Kind, Member, Mention, Mute, Notification, Text, key_of, where
 
 # One text names so many people; and over all of its edits, so many are told of it.
 MENTIONS_MAX, RECIPIENTS_MAX = 10, 22
@@ -21,7 +23,8 @@ RECENT = timedelta(minutes=10)
 
 def begin() -> "Notifier":
     """Call it in the event's transaction. Workers take turns, or two could each miss what the other is just adding."""
-    return Notifier(Beginning.objects.select_for_update().get().at)
+    (beginning,) = where(Beginning, "TRUE FOR UPDATE" if connection.features.has_select_for_update else "TRUE")
+    return Notifier(beginning.at)
 
 
 class Notifier:
@@ -34,7 +37,7 @@ class Notifier:
     def member(self, member_id: int) -> Member | None:
         """None for a writer without an account, and while its event is on the way."""
         if member_id not in self._members:
-            self._members[member_id] = Member.objects.filter(id=member_id).first()
+            self._members[member_id] = next(iter(where(Member, "id = %s", member_id)), None)
         return self._members[member_id]
 
     def note(self, member: Member) -> None:
@@ -50,7 +53,7 @@ class Notifier:
         if text.writer_id is None or self.has_left(text.writer_id):
             return
         wanted = self._wanted(text)
-        stored = [] if is_new else list(Notification.objects.filter(cause=text.key))
+        stored = [] if is_new else where(Notification, "cause = %s", text.key)
         for one in stored:
             kind = wanted.pop(one.recipient_id, (None,))[0]
             if (kind or one.kind, kind is None) != (one.kind, one.is_withdrawn):
@@ -65,13 +68,11 @@ class Notifier:
         """By recipient. Who has several reasons is told of one: a reply before a mention, and that before a comment."""
         assert text.created_at is not None, "it comes with the writer"
         named: dict[int, datetime] = {}
-        for member_id, at in text.mentions.exclude(member_id=None).order_by("id").values_list("member_id", "at"):
-            if member_id is not None and member_id != text.writer_id and len(named) < MENTIONS_MAX:
-                named.setdefault(member_id, at)
+        for mention in where(Mention, "text_id = %s ORDER BY id", text.key):
+            if mention.member_id is not None and mention.member_id != text.writer_id and len(named) < MENTIONS_MAX:
+                named.setdefault(mention.member_id, mention.at)
         article = key_of(ARTICLE, text.article_id)
-        above = (
-            dict(Text.objects.filter(key__in=(article, text.parent)).values_list("key", "writer_id")) if text.is_comment else {}
-        )
+        above = dict(rows('SELECT "key", writer_id FROM "text" WHERE "key" IN (%s, %s)', article, text.parent))
         wanted: dict[int, tuple[Kind, datetime]] = {}
         if author_id := above.get(article):
             wanted[author_id] = Kind.COMMENT, text.created_at
@@ -83,10 +84,11 @@ class Notifier:
     def settle_dependents(self, text: Text) -> None:
         """Now that the writer of a text is known: the comments and decisions that came before it."""
         assert text.writer_id is not None
-        below = Text.objects.filter(parent=text.key) if text.is_comment else Text.objects.filter(article_id=text.article_id)
-        for one in below.exclude(key=text.key).filter(created_at__gte=self._now - KEEP).order_by("created_at"):
-            self.settle(one)
-        for decision in Decision.objects.filter(subject=text.key):
+        below = where(Text, "parent = %s", text.key) if text.is_comment else where(Text, "article_id = %s", text.article_id)
+        for one in sorted(below, key=lambda one: one.created_at or self._now):
+            if one.key != text.key:
+                self.settle(one)
+        for decision in where(Decision, "subject = %s", text.key):
             self.tell_decision(decision, text.writer_id, text)
             decision.delete()
 
@@ -98,14 +100,15 @@ class Notifier:
     def _add(self, new: Notification, text: Text | None, *, is_imported: bool = False) -> None:
         if new.at < self._now - KEEP or self.has_left(new.recipient_id):
             return
-        if text is not None:
-            new.text_id, new.article_id = text.key, key_of(ARTICLE, text.article_id)
-            mutes = Mute.objects.filter(member_id=new.recipient_id, article_id=text.article_id, since__lte=new.at)
-            new.is_muted = new.kind != Kind.DECISION and mutes.exists()
         member = self.member(new.recipient_id)
         is_history = is_imported or new.at < max(self._began_at, (member and member.joined_at) or self._began_at)
+        if text is not None:
+            new.text_id, new.article_id = text.key, key_of(ARTICLE, text.article_id)
+        if text is not None and new.kind != Kind.DECISION and not is_history:
+            mutes = where(Mute, "member_id = %s AND article_id = %s", new.recipient_id, text.article_id)
+            new.is_muted = any(mute.since <= new.at for mute in mutes)
         new.is_seen = new.is_read = is_history or new.is_muted
-        new.save()
+        new.save(force_insert=True)
         if not new.is_seen:
             badges.touch(new.recipient_id)
 

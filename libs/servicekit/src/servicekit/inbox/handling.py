@@ -65,16 +65,28 @@ class BatchInbox(Inbox):
         with guarded(is_in_handler=lambda: True), turn(), transaction.atomic():
             for step in steps:
                 self.store.take(step)
-            for envelope in filter(_note, envelopes):
+            for envelope in _note_all(envelopes):
                 with correlated(envelope.correlationid):
                     for handler in self._handlers[envelope.type]:
                         handler(envelope)
 
 
+def _digest(envelope: Envelope) -> str:
+    return hashlib.sha256(repr((envelope.source, envelope.id)).encode()).hexdigest()
+
+
+def _note_all(envelopes: Sequence[Envelope]) -> list[Envelope]:
+    """Record the events; those that are new. Mostly all are, which takes two statements."""
+    ids = {one.id for one in envelopes if len(one.id) <= EVENT_ID_MAX}
+    if len(ids) < len(envelopes) or ConsumedEvent.objects.filter(event_id__in=[*ids, *map(_digest, envelopes)]).exists():
+        return list(filter(_note, envelopes))
+    ConsumedEvent.objects.bulk_create(ConsumedEvent(event_id=one.id, source=one.source) for one in envelopes)
+    return list(envelopes)
+
+
 def _note(envelope: Envelope) -> bool:
     """Record the event; whether it is new. It is kept under a digest if its id is too long, or is taken by another source."""
-    digest = hashlib.sha256(repr((envelope.source, envelope.id)).encode()).hexdigest()
-    source = {"source": envelope.source}
+    digest, source = _digest(envelope), {"source": envelope.source}
     if len(envelope.id) <= EVENT_ID_MAX and not ConsumedEvent.objects.filter(event_id=digest).exists():
         row, is_new = ConsumedEvent.objects.get_or_create(event_id=envelope.id, defaults=source)
         if row.source in ("", envelope.source):

@@ -1,9 +1,11 @@
 """Positions in tables of the service's database, so that they change in one transaction with the rows that events make."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import timedelta
 
-from servicekit.consuming.positions import Partition, PositionMoved, Step
+from django.dispatch import Signal
+
+from servicekit.consuming.positions import Partition, PositionMoved, Progress, Step
 from servicekit.inbox import outages
 from servicekit.inbox.models import ConsumedEvent, ConsumedPosition
 from servicekit.inbox.outages import guarded as guarded  # noqa: PLC0414 - a public alias
@@ -12,6 +14,8 @@ from servicekit.pruning import Pruning
 # An event that arrives again later takes effect again, which can happen if no relay ran for this long.
 KEEP = timedelta(days=30)
 MISTAKE = outages.MISTAKE
+# Sent by the consumer about once a second, with `progress`: how far it is in each of its partitions.
+progressed = Signal()
 
 
 class TablePositions:
@@ -54,6 +58,9 @@ class TablePositions:
     def skip(self, step: Step) -> None:
         with guarded():
             self.take(step)
+
+    def note_progress(self, progress: Mapping[Partition, Progress]) -> None:
+        progressed.send(type(self), progress=progress)
 
     def mark_ends(self, partitions: Iterable[Partition]) -> None:
         """The lag of rows is not reported. The call comes every second, which is often enough to remove old rows."""

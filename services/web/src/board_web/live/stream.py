@@ -67,7 +67,10 @@ class Streams:
     async def _follow_badge(self, scope: Scope, viewer: Viewer) -> None:
         """A stream outlives its session, so that is looked at before each new count."""
         with suppress(NotKnown):
-            while await viewer.badge_changed.wait() and await member_of(scope) == viewer.member_id:
+            while True:
+                await viewer.badge_changed.wait()
+                if await member_of(scope) != viewer.member_id:
+                    break
                 viewer.badge_changed.clear()
                 self._feed.tell_badge(viewer)
         viewer.end()

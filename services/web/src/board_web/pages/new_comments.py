@@ -24,9 +24,10 @@ def count(article: Json, seen: Seen) -> int:
 def since_of(request: HttpRequest) -> str | None:
     found = request.GET.get(SINCE, "")
     try:
-        return found if _TIME.fullmatch(found) and datetime.fromisoformat(found) else None
+        datetime.fromisoformat(found)
     except ValueError:
         return None
+    return found if _TIME.fullmatch(found) else None
 
 
 def visit(request: HttpRequest, user: User, article: Json, comments: Json) -> Json:
