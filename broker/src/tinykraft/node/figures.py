@@ -70,10 +70,11 @@ def _requests(page: Page, acceptor: Acceptor) -> None:
 
 
 def _logins(page: Page, acceptor: Acceptor) -> None:
-    """By SASL listener."""
+    """By listener; one without SASL has none."""
     name = "kafka_server_socket_server_metrics"
     for event, meaning in LOGIN_EVENTS.items():
-        counts = {listener: sasl.counts[event] for listener, sasl in acceptor.sasl.items()}
+        counts = dict.fromkeys(acceptor.listeners, 0)
+        counts |= {listener: sasl.counts[event] for listener, sasl in acceptor.sasl.items()}
         page.counter(f"{name}_{event}_total", meaning, counts, "listener")
 
 
