@@ -101,6 +101,87 @@ def rewind(stored: Versions, logged: Versions, *, forgets_members: bool) -> None
         if version <= logged.get(key, 0):
             continue
         with _transaction():
+            if isinstance(key, str):
+                _rewind_text(key, version, logged.get(key))
+            elif key in logged:
+                Member.objects.filter(id=key, version=version).update(version=logged[key])
+            elif forgets_members and Member.objects.filter(id=key, version=version).update(version=0, name="", joined_at=None):
+                consumers.forget(key)
+
+
+def _rewind_text(key: str, version: int, logged: int | None) -> None:
+    row = Text.objects.filter(key=key, version=version)
+    if logged is not None:
+        row.update(version=logged)
+    # A hidden comment is not republished. Its writer stays known, for replies and decisions.
+    elif row.update(version=0, is_shown=False, excerpt=""):
+        Mention.objects.filter(text=key).delete()
+
+
+def apply(self, step: Step, envelope: Envelope) -> None:
+        self._take(envelope)
+
+    def begin(self, partitions: Iterable[Partition]) -> dict[Partition, int]:
+        return dict.fromkeys(partitions, 0)
+
+    def positions(self, partitions: Sequence[Partition]) -> dict[Partition, int | None]:
+        return dict.fromkeys(partitions)
+
+    def adopt(self) -> None: ...
+
+    def skip(self, step: Step) -> None: ...
+
+    def mark_ends(self, partitions: Iterable[Partition]) -> None: ...
+
+
+def rebuild(*, is_republished: bool, progress: Callable[[int, int], None]) -> Rebuilt:
+    """See `servicekit.consuming.rebuild.Rebuild`."""
+    servers, logged, waiting = bootstrap_servers(), Versions(), list[Envelope]()
+    # Before the log is read: whatever the worker has written by now is in it.
+    stored = stored_versions()
+    try:
+        survey = Filling(_Reading(lambda event: note_version(logged, event)), lambda done, total: progress(done, 2 * total))
+        survey.run(servers, TOPICS)
+        require_complete(servers, survey.coverages, None if is_republished else TablePositions())
+        rewind(stored, logged, forgets_members=is_republished)
+
+        def after_each_read(done: int, total: int) -> None:
+            apply(waiting)
+            progress(total + done, 2 * total)
+
+        found = Filling(_Reading(waiting.append), after_each_read).run(servers, TOPICS)
+    except (TopicMissing, NewerVersion) as error:
+        raise RebuildFailed(str(error)) from error
+    try:
+        badges.announce_all()
+    except RedisError as error:
+        raise DependencyDown(f"the rows are rebuilt, and the badges follow when Valkey is back: {error}") from error
+    return found
+
+
+def stored_versions() -> Versions:
+    """Texts by their keys, members by their ids."""
+    with guarded():
+        return dict(
+            [*Text.objects.values_list("pk", "version").iterator(), *Member.objects.values_list("pk", "version").iterator()]
+        )
+
+
+def note_version(logged: Versions, event: Envelope) -> None:
+    if event.type not in (article.DECIDED, comment.DECIDED):
+        key = int(event.subject) if event.type in (user.CREATED, user.DELETED) else consumers.text_key(event)
+        logged[key] = max(logged.get(key, 0), event.aggregateversion or 0)
+
+
+def rewind(stored: Versions, logged: Versions, *, forgets_members: bool) -> None:
+    """Let rows that are ahead of the log take its last event. One that the worker has changed since is left alone.
+
+    `forgets_members`: those whom the log lacks. Nothing brings back what they had read, so only a republish may say so.
+    """
+    for key, version in stored.items():
+        if version <= logged.get(key, 0):
+            continue
+        with _transaction():
             row = (Member if isinstance(key, int) else Text).objects.filter(pk=key, version=version)
             if key in logged:
                 row.update(version=logged[key])

@@ -6,3 +6,4 @@ from django.apps import AppConfig
 class NotificationsConfig(AppConfig):
     name = "board_web.notifications"
     label = "notifications"
+    beside_pages = ("board_web.notifications.blocks.follow",)

@@ -2,12 +2,13 @@
 
 from typing import Any
 
+from django.apps import apps
 from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.utils.module_loading import import_string
 from servicekit import revocations
 from servicekit.processes import CannotListen, port_number
 
 from board_web.accounts import keys
-from board_web.notifications import blocks
 from board_web.pages.server import serve
 from board_web.visits.noting import visits
 
@@ -23,7 +24,9 @@ class Command(BaseCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         keys.require()
         revocations.known.follow()
-        blocks.follow()
+        # Apps that stand on the pages name what has to run beside them.
+        for path in (path for app in apps.get_app_configs() for path in getattr(app, "beside_pages", ())):
+            import_string(path)()
         visits.follow()
         try:
             serve(options["host"], options["port"])
