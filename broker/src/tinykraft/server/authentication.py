@@ -37,6 +37,8 @@ from tinykraft.server.services import BrokerServices, CloseConnection, RequestCo
 log = logging.getLogger("tinykraft.connection")
 # Kafka's clients give up a connection that is not set up after this long, too.
 LOGIN_MS = 10_000
+# The time counts from the accept, and in a crowd the handshake of TLS may take 30 s of it.
+LOGIN_WITH_TLS_MS = 40_000
 # For the large frames of all who have not logged in on one listener; they take nothing from the budget of requests.
 STRANGERS_BYTES = 4 << 20
 # A token costs little to decode, but as many bytes of tagged fields would hold the loop.
@@ -102,7 +104,8 @@ class Session:
         self._ends_ms: int | None = None
         self._renewable_ms = 0
         self._timer: Timer | None = None
-        self._deadline = self._call_in(LOGIN_MS, self._too_slow)
+        self._login_ms = LOGIN_WITH_TLS_MS if broker.config.security_protocol(listener.name).uses_tls else LOGIN_MS
+        self._deadline = self._call_in(self._login_ms, self._too_slow)
 
     def takes(self, frame: Buffer) -> bool:
         """Whether a frame belongs to a login. CloseConnection for a request after the end of the session."""
@@ -190,7 +193,7 @@ class Session:
         if self.principal is not None:
             if name != self._mechanism_name:
                 raise _Failure(f"{self.principal} changes the mechanism from {self._mechanism_name} to {name}", reply)
-            self._deadline = self._call_in(LOGIN_MS, self._too_slow)
+            self._deadline = self._call_in(self._login_ms, self._too_slow)
         self._mechanism_name, self._mechanism, self._is_raw = name, offers[name].begin(), received.version == 0
         return reply
 
@@ -246,7 +249,7 @@ class Session:
         if self._timer is not None:
             self._timer.cancel()
         self._count_failure()
-        self._end(_Failure(f"the client has not logged in within {LOGIN_MS} ms"))
+        self._end(_Failure(f"the client has not logged in within {self._login_ms} ms"))
 
     def _fail(self, failure: _Failure) -> None:
         """The delay slows down whoever guesses passwords."""
