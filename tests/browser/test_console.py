@@ -6,6 +6,7 @@ import pytest
 from browser.conftest import NewVisitor
 from browser.test_quality import transfers
 from browser.visitor import Visitor
+from demo.services import GROUPS
 from playwright.sync_api import Locator, Page, expect
 from running_board import EmbeddedBoard
 
@@ -92,9 +93,9 @@ def test_a_digit_marks_a_broker(visitor: NewVisitor) -> None:
 
 
 @pytest.mark.parametrize("width", [1280, 360])
-def test_both_groups_and_numbers_only(visitor: NewVisitor, width: int) -> None:
+def test_all_groups_and_numbers_only(visitor: NewVisitor, width: int) -> None:
     page = visitor(width=width).open("/console")
-    for group in ("popular", "read-view"):
+    for group in GROUPS:
         expect(page.get_by_role("columnheader", name=group)).to_be_in_viewport(ratio=0.99)
     leading = page.locator(".tile.leader").first
     page.keyboard.press("t")

@@ -155,6 +155,7 @@ class Visitor:
             "person": person,
             "comments": f"{person}/comments",
             "popular": "/popular",
+            "search": "/search?q=카프카",
             "console": "/console",
             "lessons": "/learn",
             "lesson": "/learn/12",

@@ -159,6 +159,21 @@ def test_a_change_without_its_event(board: EmbeddedBoard) -> None:
     assert f"read-view, article {article_id}, title: expected 'silent'" in found
 
 
+def test_a_wrong_search_index_which_a_rebuild_mends(board: EmbeddedBoard) -> None:
+    edited, missing, unfindable = (shown(board, board.post()["id"]) for _ in range(3))
+    service = SERVICES["search"]
+    with closing(sqlite3.connect(board.layout.database_file(service), timeout=30)) as database, database:
+        database.execute("UPDATE live_entry SET content = 'older' WHERE article_id = ?", [edited])
+        database.execute("UPDATE live_entry SET article_id = 77 WHERE article_id = ?", [missing])
+        database.execute("INSERT INTO live_terms (live_terms) VALUES ('delete-all')")
+    found = differences(board)
+    assert "differs: search, article 77: expected None, found Entry(" in found
+    assert re.search(rf"search, article {missing}: expected Entry\(.*found None", found)
+    assert re.search(rf"search, article {edited}: expected Entry\(.*found Entry", found)
+    assert f"search, article {unfindable}, found by 'content': expected True, found False" in found
+    follow(board.layout, service, ("rebuild", "--json"))
+
+
 def test_a_restored_database_is_named_and_repaired(board: EmbeddedBoard) -> None:
     """While the board runs, as PostgreSQL allows. `test_lost_stores.py` does this to every store."""
     edited = shown(board, board.post("before")["id"])

@@ -51,7 +51,7 @@ def prepare(settings_module: str) -> None:
         "KAFKA_BOOTSTRAP_SERVERS": NOBODY,
         "ARTICLE_URL": f"http://{NOBODY}",
         "READ_VIEW_URL": f"http://{NOBODY}",
-        **_key_files(),
+        **key_files(),
     }
     django.setup()
 
@@ -62,7 +62,7 @@ def private_key() -> Ed25519PrivateKey:
     return Ed25519PrivateKey.generate()
 
 
-def _key_files() -> dict[str, str]:
+def key_files() -> dict[str, str]:
     """The pair as files, until this process ends: variable -> path."""
     directory = Path(tempfile.mkdtemp(prefix="board-keys-"))
     atexit.register(shutil.rmtree, directory, ignore_errors=True)

@@ -21,21 +21,24 @@ def test_filters(index: Index) -> None:
     assert index.found("댓글", sort="newest") == ["1001", *ids]
     assert index.found("댓글", board_id="2") == [other.article_id]
     assert (index.found("댓글", writer_id="6"), index.found("댓글", writer_id="9")) == ([new.article_id], ["1001"])
+    assert [index.found("댓글", board_id=board_id, writer_id="6") for board_id in "12"] == [[new.article_id], []]
     assert (index.found("댓글", kind="article"), index.found("댓글", kind="comment")) == (ids, ["1001"])
     assert (index.found("댓글", since=moment, kind="article"), index.found("댓글", until=moment)) == (ids[:2], ids[2:])
     assert index.found("댓글", since="0001-01-01T00:00:00+09:00", until="9999-12-31T23:59:59-09:00", board_id="7") == []
 
 
-def test_titles_come_first_then_what_has_the_word_most(index: Index) -> None:
+@pytest.mark.parametrize("block", [3, 100])
+def test_titles_come_first_then_what_has_the_word_most(index: Index, monkeypatch: pytest.MonkeyPatch, block: int) -> None:
+    monkeypatch.setattr("search.ranking.BLOCK", block)
     titled, often = index.write("서울 이야기"), index.write(content="서울, 서울, 서울")
     short, long = index.write(content="서울"), index.write(content="서울 " + "그리고 " * 200)
     assert index.found("서울") == [one.article_id for one in (titled, often, short, long)]
 
 
 @pytest.mark.parametrize("sort", selectors.SORTS)
-def test_pages_have_every_match_once_while_more_are_written(index: Index, monkeypatch: pytest.MonkeyPatch, sort: str) -> None:
-    monkeypatch.setattr("search.ranking.BLOCK", 5)
-    monkeypatch.setattr("search.selectors.COUNT_MAX", 25)
+@pytest.mark.parametrize("block", [5, 25])
+def test_pages_have_every_match_once_while_more_are_written(index: Index, monkeypatch, sort: str, block: int) -> None:
+    monkeypatch.setattr("search.ranking.BLOCK", block)
     written = [post("서울" if number % 3 else "제목", "서울 " * (1 + number % 4)) for number in range(23)]
     index.take(*(event for _, event in written))
     seen, counts, cursor = [], [], ""
@@ -46,13 +49,13 @@ def test_pages_have_every_match_once_while_more_are_written(index: Index, monkey
         cursor = page["next_cursor"]
         index.write("서울")
     assert sorted(seen) == sorted(history.article_id for history, _ in written)
-    assert counts == [(23, False), (24, False), (25, False), (25, True), (25, True), (25, True)]
+    assert counts == [(min(count, block), count > block) for count in range(23, 29)]
 
 
 def test_a_page_takes_as_many_statements_with_ten_times_the_matches(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("search.ranking.BLOCK", 10)
     counts = []
-    for more in (10, 90):
+    for more in (11, 99):
         index.take(*(post(content="서울")[1] for _ in range(more)))
         with CaptureQueriesContext(connection) as statements:
             assert len(index.found("서울", page_size=5)) == 5
@@ -67,7 +70,7 @@ def test_a_page_takes_as_many_statements_with_ten_times_the_matches(index: Index
         ({"q": "a" * 801}, "q"),
         ({"q": "a", "since": "2026-02-30T00:00:00Z"}, "since"),
         ({"q": "a", "until": "2026-03-01T00:00:00"}, "until"),
-        ({"q": "a", "cursor": "2-1-1"}, "cursor"),
+        ({"q": "a", "cursor": "3-1-1"}, "cursor"),
         ({"q": "a", "sort": "best"}, "sort"),
         ({"q": "a", "board_id": "free"}, "board_id"),
     ],

@@ -52,7 +52,7 @@ MISSES = [
     ("anything", '"'),
     ("anything", ""),
     ("![고양이](/pictures/1-2x3.jpg)", "pictures"),
-    ("the filters are no words", ":board:1"),
+    ("the filters are no words", ":1:5 :article"),
     ("text", '"title text"'),
 ]
 

@@ -17,12 +17,11 @@ from servicekit.pagination import CursorField, PageQuery, listed, page
 from servicekit.parsing import query_of
 
 from search import queries, selectors
-from search.entries import ARTICLE, PLACE_MAX, Entries, Entry
-from search.ranking import Cursor
+from search.entries import ARTICLE, PLACE_MAX, Entries, Entry, filter_terms
+from search.ranking import BLOCK, Cursor
 from search.tables import LIVE
 
 KINDS = ("article", "comment")
-FILTERS = {"kind": "kind", "board_id": "board", "writer_id": "writer"}
 _RFC_3339 = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:[0-5]\d)", re.ASCII)
 
 
@@ -51,7 +50,7 @@ class SearchQuery(PageQuery):
     since = MomentField(default=None, help_text="Written at this time or later.")
     until = MomentField(default=None, help_text="Written before this time.")
     sort = serializers.ChoiceField(selectors.SORTS, default=selectors.RELEVANCE)
-    cursor = CursorField(f"[01]-(0|{ID})-[0-9]{{1,2}}", lambda position: Cursor(*map(int, position.split("-"))))
+    cursor = CursorField(f"[012]-(0|{ID})-[0-9]{{1,2}}", lambda position: Cursor(*map(int, position.split("-"))))
 
 
 class MarkedOutput(serializers.Serializer[Any]):
@@ -85,7 +84,7 @@ class IndexOutput(serializers.Serializer[Any]):
 class SearchOutput(serializers.Serializer[Any]):
     items = HitOutput(many=True)
     next_cursor = serializers.CharField(allow_null=True, help_text="Also a page with few or no items may have one.")
-    count = serializers.IntegerField(help_text=f"Of all pages, up to {selectors.COUNT_MAX}.")
+    count = serializers.IntegerField(help_text=f"Of all pages, up to {BLOCK}.")
     has_more = serializers.BooleanField(help_text="Whether there are more than `count`.")
     index = IndexOutput()
 
@@ -130,11 +129,11 @@ class SearchView(APIView):
     def get(self, request: Request) -> Response:
         """Find words in titles, texts and comments. 503 when the index is behind and the results cannot be checked."""
         query = query_of(request, SearchQuery)
-        filters = {name: query[parameter] for parameter, name in FILTERS.items() if parameter in query}
+        filters = filter_terms(query.get("kind"), query.get("board_id"), query.get("writer_id"))
         options = {name: query[name] for name in ("since", "until", "sort", "cursor")}
         found = selectors.search(query["q"], filters, size=query["page_size"], **options)
         body = listed(list(map(_hit, found.hits)), "-".join(map(str, found.next_cursor)) if found.next_cursor else None)
-        counts = {"count": min(found.count, selectors.COUNT_MAX), "has_more": found.count > selectors.COUNT_MAX}
+        counts = {"count": found.count, "has_more": found.has_more}
         return Response({**body, **counts, "index": {"state": selectors.state_of(found.standing), **vars(found.standing)}})
 
 

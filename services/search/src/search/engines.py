@@ -66,10 +66,6 @@ class Engine(ABC):
         statement, values = self._select(match)
         return [number for (number,) in run(f"{statement} ORDER BY 1 DESC LIMIT {limit:d}", values)]
 
-    def count(self, match: Match, limit: int) -> int:
-        statement, values = self._select(match)
-        return int(run(f"SELECT count(*) FROM ({statement} LIMIT {limit:d}) AS found", values)[0][0])
-
     @abstractmethod
     @contextmanager
     def writing(self) -> Iterator[None]:

@@ -47,9 +47,10 @@ def first_place(time: datetime) -> int:
     return max(0, (time - _EPOCH) // timedelta(milliseconds=1)) << SEQUENCE_BITS
 
 
-def filter_term(name: str, value: object) -> str:
-    """Filters are terms too, so the engine skips what they leave out."""
-    return f":{name}:{value}"
+def filter_terms(kind: str | None, board_id: int | None, writer_id: int | None) -> list[str]:
+    """Filters are terms too, so the engine skips what they leave out. Each further term costs it a seek for every candidate."""
+    where = [f":{board_id or ''}:{writer_id or ''}"] if board_id or writer_id else []
+    return [f":{kind}", *where] if kind else where
 
 
 def in_title(terms: Sequence[str]) -> list[str]:
@@ -60,7 +61,8 @@ def in_title(terms: Sequence[str]) -> list[str]:
 def _terms(entry: Entry) -> list[str]:
     title = text.terms(text.fold(text.composed(entry.title or "")))
     kind = "article" if entry.comment_id == ARTICLE else "comment"
-    filters = [filter_term("kind", kind), filter_term("board", entry.board_id), filter_term("writer", entry.writer_id)]
+    filters = filter_terms(kind, entry.board_id, entry.writer_id)
+    filters += filter_terms(None, entry.board_id, None) + filter_terms(None, None, entry.writer_id)
     # No phrase goes on from the title into the text.
     return [*filters, *in_title(title), *title, "|", *text.terms(text.fold(text.plain(entry.content or "")))]
 

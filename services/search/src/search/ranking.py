@@ -2,19 +2,24 @@
 
 By relevance, articles that have all phrases in their titles come first, then everything else. Both tiers are read from the
 newest on, in blocks, and a block is sorted by how often its texts have the phrases. So paging reaches every match.
+Matches that fit into one block need no tiers.
 """
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from itertools import islice
 from typing import NamedTuple
+
+from servicekit.pagination import PAGE_SIZE_MAX
 
 from search.engines import Match
 from search.entries import PLACE_MAX, Entries, in_title
 from search.queries import Phrase
 from search.tables import LIVE
-from search.text import singular
+from search.text import fold, singular
 
-BLOCK = 100
+BLOCK = PAGE_SIZE_MAX
+TITLES, OTHERS, ALL = range(3)
 # Only the beginning of a long text counts.
 READ_MAX = 2000
 # As in BM25: further occurrences add less and less, and count less in a text that is longer than usual.
@@ -25,8 +30,8 @@ TITLE_WEIGHT = 3
 class Cursor(NamedTuple):
     """Where a page begins: behind the first `skipped` of the block whose newest match is at `place`."""
 
-    tier: int = 0
-    place: int = PLACE_MAX
+    tier: int
+    place: int
     skipped: int = 0
 
 
@@ -34,33 +39,44 @@ class Cursor(NamedTuple):
 Ranked = Iterator[tuple[int, Cursor]]
 
 
-def by_date(match: Match, start: Cursor, limit: int) -> Ranked:
-    for place in LIVE.engine.find(replace(match, highest=min(match.highest, start.place)), limit):
-        yield place, Cursor(0, place)
+def newest(match: Match) -> list[int]:
+    """One more than a block, if there are so many: enough to count, and to begin either order."""
+    return LIVE.engine.find(match, BLOCK + 1)
 
 
-def by_relevance(match: Match, phrases: Sequence[Phrase], start: Cursor) -> Ranked:
+def by_date(match: Match, first: list[int], start: Cursor | None) -> Ranked:
+    """`first`: what `newest` has returned. Enough for the largest page."""
+    for place in first if start is None else newest(replace(match, highest=min(match.highest, start.place))):
+        yield place, Cursor(ALL, place)
+
+
+def by_relevance(match: Match, phrases: Sequence[Phrase], first: list[int], start: Cursor | None) -> Ranked:
     """`match.phrases` begins with the terms of `phrases`; its others are filters."""
-    titled = [in_title(terms) for terms in match.phrases[: len(phrases)]]
-    tiers = [replace(match, phrases=[*titled, *match.phrases[len(phrases) :]]), replace(match, without=titled)]
     words = [singular(word) for phrase in phrases for word in phrase.folded.split()]
-    _, highest, skipped = start
-    for number, tier in list(enumerate(tiers))[start.tier :]:
-        while block := LIVE.engine.find(replace(tier, highest=min(tier.highest, highest)), BLOCK):
-            for rank, place in list(enumerate(_best_first(block, words)))[skipped:]:
-                yield place, Cursor(number, block[0], rank)
+    if start is None and len(first) <= BLOCK:
+        yield from _sorted(first, ALL, words)
+        return
+    titled = [in_title(terms) for terms in match.phrases[: len(phrases)]]
+    tiers = {
+        TITLES: replace(match, phrases=[*titled, *match.phrases[len(phrases) :]]),
+        OTHERS: replace(match, without=titled),
+        ALL: match,
+    }
+    begun, highest, skipped = start or Cursor(TITLES, PLACE_MAX)
+    for tier in (TITLES, OTHERS) if begun == TITLES else (begun,):
+        while block := LIVE.engine.find(replace(tiers[tier], highest=min(match.highest, highest)), BLOCK):
+            yield from islice(_sorted(block, tier, words), skipped, None)
             highest, skipped = block[-1] - 1, 0
             if len(block) < BLOCK:
                 break
         highest, skipped = PLACE_MAX, 0
 
 
-def _best_first(places: list[int], words: Sequence[str]) -> list[int]:
-    if len(places) == 1:
-        return places
-    found = Entries(LIVE).beginnings(places, READ_MAX)
-    scored = [(_score(title.lower(), content.lower(), words), place) for place, title, content in found]
-    return [place for _, place in sorted(scored, reverse=True)]
+def _sorted(block: list[int], tier: int, words: Sequence[str]) -> Ranked:
+    found = Entries(LIVE).beginnings(block, READ_MAX) if block else []
+    scored = sorted(((_score(fold(title), content.lower(), words), place) for place, title, content in found), reverse=True)
+    for rank, (_, place) in enumerate(scored):
+        yield place, Cursor(tier, block[0], rank)
 
 
 def _score(title: str, content: str, words: Sequence[str]) -> float:

@@ -4,7 +4,7 @@ Invariant: nothing is returned that was hidden, deleted or edited away more than
 that the log has, or the origins have confirmed the page.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from itertools import islice
@@ -13,13 +13,12 @@ from servicekit.problems import Unavailable
 
 from search import queries, ranking, text
 from search.engines import Match
-from search.entries import PLACE_MAX, Entries, Entry, filter_term, first_place
+from search.entries import PLACE_MAX, Entries, Entry, first_place
 from search.marking import Marked, Marker
 from search.positions import IndexPositions, Standing
 from search.ranking import Cursor
 from search.tables import LIVE
 
-COUNT_MAX = 1000
 # The consumer says about once a second that it is at the end. Without that for so long, results are checked.
 TRUSTED_MS = 1500
 # From here on people are told, and results that cannot be checked are refused.
@@ -40,11 +39,12 @@ class Hit:
 
 @dataclass(frozen=True)
 class Page:
-    """`count`: of all pages, up to COUNT_MAX + 1."""
+    """`count`: of all pages; `has_more`: there are more than that."""
 
     hits: list[Hit]
     next_cursor: Cursor | None
     count: int
+    has_more: bool
     standing: Standing
 
 
@@ -56,7 +56,7 @@ def state_of(standing: Standing) -> str:
 
 def search(
     typed: str,
-    filters: Mapping[str, object],
+    filters: Sequence[str],
     *,
     since: datetime | None,
     until: datetime | None,
@@ -64,19 +64,20 @@ def search(
     cursor: Cursor | None,
     size: int,
 ) -> Page:
-    """`filters`: values by `kind`, `board` and `writer`. Unavailable."""
+    """`filters`: see `entries.filter_terms`. Unavailable."""
     standing, phrases = IndexPositions(LIVE).standing(), queries.parse(typed)
     if not phrases:
-        return Page([], None, 0, standing)
-    wanted = [*(phrase.terms for phrase in phrases), *([filter_term(*one)] for one in filters.items())]
+        return Page([], None, 0, False, standing)
+    wanted = [*(phrase.terms for phrase in phrases), *([term] for term in filters)]
     match = Match(wanted, (), first_place(since) if since else 0, first_place(until) - 1 if until else PLACE_MAX)
-    start = cursor or Cursor()
-    ordered = ranking.by_date(match, start, size + 1) if sort == NEWEST else ranking.by_relevance(match, phrases, start)
+    first = ranking.newest(match)
+    ordered = ranking.by_date(match, first, cursor) if sort == NEWEST else ranking.by_relevance(match, phrases, first, cursor)
     ranked = list(islice(ordered, size + 1))
     places, next_cursor = [place for place, _ in ranked[:size]], ranked[size][1] if len(ranked) > size else None
-    count = len(places) if cursor is None and next_cursor is None else LIVE.engine.count(match, COUNT_MAX + 1)
     hits = _hits(places, phrases, standing) if places else []
-    return Page(hits, next_cursor, count if count > COUNT_MAX else max(0, count - len(places)) + len(hits), standing)
+    if len(first) > ranking.BLOCK:
+        return Page(hits, next_cursor, ranking.BLOCK, True, standing)
+    return Page(hits, next_cursor, max(0, len(first) - len(places)) + len(hits), False, standing)
 
 
 def _hits(places: Sequence[int], phrases: Sequence[queries.Phrase], standing: Standing) -> list[Hit]:

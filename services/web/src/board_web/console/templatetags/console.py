@@ -153,4 +153,4 @@ def _reader(reader: maps.Reader | None) -> str:
     if reader.lag is None:
         return f"<td>{number(reader.committed)}</td>"
     kind, sign = ("lag", f"−{number(reader.lag)}") if reader.lag else ("read", "✓")
-    return f'<td class="{kind}">{number(reader.committed)} {sign}</td>'
+    return f'<td class="{kind}"><span>{number(reader.committed)}</span> {sign}</td>'

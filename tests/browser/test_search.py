@@ -1,0 +1,33 @@
+"""Finding an old comment: by keyboard on a wide screen, and on a phone without JavaScript."""
+
+import secrets
+
+import pytest
+from browser.conftest import NewVisitor
+from playwright.sync_api import expect
+from running_board import EmbeddedBoard
+from waiting import wait_until
+
+pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
+
+
+@pytest.mark.parametrize(("script", "width"), [(True, 1280), (False, 360)])
+def test_a_comment_is_found_and_opened(visitor: NewVisitor, board: EmbeddedBoard, script: bool, width: int) -> None:
+    word, article_id = f"w{secrets.token_hex(6)}", board.post()["id"]
+    board.made("comment", "POST", "comments", {"article_id": article_id, "content": f"서울에서 {word}"})
+    wait_until(lambda: board.call("search", "GET", "search", q=word).json().get("items"), "the comment in the index")
+    one = visitor(script=script, width=width)
+    page = one.open("/b/free")
+    expect(page.get_by_role("searchbox")).to_be_in_viewport(ratio=0.99)
+    if script:
+        page.keyboard.press("/")
+    else:
+        page.get_by_role("searchbox").click()
+    page.keyboard.type(f"서울 {word}\n")
+    expect(page.locator(".found mark")).to_have_text(["서울", word])
+    page.get_by_label("게시판").select_option("kafka")
+    one.press("검색")
+    expect(page.get_by_text("찾은 결과가 없습니다")).to_be_visible()
+    page.go_back()
+    page.locator(".found .t a").click()
+    expect(page.locator(".thread li:target")).to_contain_text(word)

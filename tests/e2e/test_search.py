@@ -1,0 +1,26 @@
+"""What is written is found, and what is taken back is not: also while the worker of search stands still."""
+
+import secrets
+
+from running_board import EmbeddedBoard
+from waiting import wait_until
+
+
+def test_a_stopped_worker_shows_nothing_deleted_and_misses_nothing(own_board: EmbeddedBoard) -> None:
+    board, word = own_board, f"w{secrets.token_hex(6)}"
+
+    def found() -> set[str] | None:
+        """None when the origins have not answered in time."""
+        answer = board.call("search", "GET", "search", q=word)
+        return {one["comment_id"] or one["article_id"] for one in answer.json()["items"]} if answer.ok else None
+
+    kept, deleted, edited = (board.post(word)["id"] for _ in range(3))
+    comments = [board.made("comment", "POST", "comments", {"article_id": one, "content": word})["id"] for one in (kept, deleted)]
+    wait_until(lambda: found() == {kept, deleted, edited, *comments}, "all in the index")
+    with board.stopped("search worker"):
+        board.made("article", "DELETE", f"articles/{deleted}")
+        board.made("article", "PATCH", f"articles/{edited}", {"title": "another title"})
+        waiting = board.post(word)["id"]
+        wait_until(lambda: "뒤처져 있습니다" in board.page(f"/search?q={word}"), "the page to say what waits")
+        wait_until(lambda: found() == {kept, comments[0]}, "only what the origins still have")
+    wait_until(lambda: found() == {kept, comments[0], waiting}, "what was written meanwhile")
