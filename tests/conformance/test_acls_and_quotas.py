@@ -10,7 +10,11 @@ from confluent_kafka import admin as rd
 from peers.apache_kafka import tool
 from repeats import soak_after
 from tinykraft.cli.main import main
+from tinykraft.node.controller_channel import _envelope, _opened, _sender
+from tinykraft.principal import Principal
+from tinykraft.server.services import RequestContext
 from tinykraft_wire.protocol.messages.alter_client_quotas import AlterClientQuotasRequest
+from tinykraft_wire.protocol.messages.create_topics import CreateTopicsRequest
 from tinykraft_wire.protocol.messages.describe_client_quotas import DescribeClientQuotasRequest
 from tinykraft_wire.protocol.messages.fetch import FetchRequest
 from tinykraft_wire.protocol.messages.produce import ProduceRequest
@@ -100,6 +104,19 @@ def test_a_transaction_needs_its_id_and_nothing_of_the_cluster(broker: Guarded) 
     with pytest.raises(KafkaException) as refused:
         Producer(broker.settings("bob") | {"transactional.id": "carol-1"}).init_transactions(WAIT_S)
     assert refused.value.args[0].code() == KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+
+
+def test_a_controller_judges_the_client_that_our_envelope_names(broker: Guarded) -> None:
+    broker.grant(*(allow("지수", "CREATE", "TOPIC", "sent")._replace(host=host) for host in ("10.0.0.7", "0:0:0:0:0:0:0:1")))
+    topic = {"name": "sent", "num_partitions": 1, "replication_factor": 1}
+    request = built(CreateTopicsRequest, {"topics": [topic], "validate_only": True}, 7)
+    codes = []
+    with broker.raw("admin", "controller") as node:
+        for name, host in (("지수", "10.0.0.7"), ("지수", "::1"), ("지수", "10.0.0.8"), ("bob", "10.0.0.7")):
+            client = RequestContext(7, "client", host, "USERS", print, principal=Principal(name))
+            answer: Any = _opened(request, 7, node.ask(_envelope(request, 7, "client", *_sender(client))))
+            codes.append(answer.topics[0].error_code)
+    assert codes == [0, 0, KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.TOPIC_AUTHORIZATION_FAILED]
 
 
 def test_librdkafka_administers_acls(broker: Guarded) -> None:

@@ -152,3 +152,13 @@ def test_a_throttled_full_fetch_opens_no_session_and_a_follower_has_no_quota(nod
     )
     alter(node, {"user": None}, 1, CONSUMER_BYTE_RATE)
     assert User(node).ask(fetch("t", replica_id=2), 12).throttle_time_ms == 0
+
+
+def test_a_muted_client_may_not_keep_memory_that_others_wait_for(node: Node) -> None:
+    alter(node, {"user": None}, 1000)
+    alice, data = User(node), frame(produce_request("t", batch(bytes(200_000)), acks=1), 12)
+    alice.feed(data * 2)
+    assert node.broker.acceptor.budget.used_bytes > 0
+    assert alice.connection.is_slow(node.clock.now_ms)
+    alice.go()
+    assert node.broker.acceptor.budget.used_bytes == 0

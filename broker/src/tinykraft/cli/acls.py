@@ -97,11 +97,13 @@ def _is_confirmed(resource: Resource, entries: list[Entry]) -> bool:
 
 def _remove(node: Connection, resource: Resource, entries: list[Entry]) -> None:
     """Without `entries`, all ACLs of the resource."""
-    wanted = [AclFilter(*resource, *entry) for entry in entries] or [AclFilter(*resource)]
+    every = AclFilter(*resource)
+    wanted = [every._replace(**entry._asdict()) for entry in entries] or [every]
     request = DeleteAclsRequest(filters=[DeleteAclsFilter(**_filter_fields(one)) for one in wanted])
     results = node.ask(request, DeleteAclsResponse).filter_results
     for result in results:
-        for one in (result, *result.matching_acls):
+        check(result.error_code, "removing ACLs", result.error_message)
+        for one in result.matching_acls:
             check(one.error_code, "removing ACLs", one.error_message)
     if not any(result.matching_acls for result in results):
         # Kafka's tool says nothing, and people believe that a permission is gone.
