@@ -16,6 +16,9 @@ OK, NOT_FOUND = 200, 404
 class Neighbours:
     """A few open connections, shared by all threads."""
 
+    # Proxies in the environment are for other programs; urllib3 does not read them.
+    trust_env = False
+
     def __init__(self, connections: int, timeout_seconds: float | None = None) -> None:
         self._timeout_seconds = timeout_seconds
         self._http = urllib3.PoolManager(maxsize=connections, retries=False)
