@@ -13,6 +13,7 @@ from django.core.management import CommandError, call_command
 from django.db import connection
 from django.test import Client
 from reading_suite import consuming
+from repeats import soak_after
 from search import projection, rebuilding
 from search.consumer import make_consumer
 from search.tables import NEXT
@@ -23,6 +24,7 @@ from waiting import wait_until
 
 pytestmark = pytest.mark.full
 Publish = Callable[..., None]
+on_sqlite = pytest.mark.parametrize("database", soak_after(1, ["sqlite", "postgresql"]), indirect=True)
 
 
 @pytest.fixture(autouse=True)
@@ -71,6 +73,7 @@ def test_it_reads_from_the_beginning_and_follows_a_rebuild(index: Index, publish
     assert not [name for name in connection.introspection.table_names() if name.startswith(("next_", "former_"))]
 
 
+@on_sqlite
 def test_one_failing_event_of_a_batch_is_a_dead_letter_and_can_be_replayed(index: Index, publish: Publish, monkeypatch) -> None:
     article, created = post("서울")
     publish(created, article.update(title="부산"), article.like(), article.comment())
@@ -87,6 +90,7 @@ def test_one_failing_event_of_a_batch_is_a_dead_letter_and_can_be_replayed(index
 
 
 @pytest.mark.parametrize("how", ["of another log", "newer than the log", "older than a cut"])
+@on_sqlite
 def test_an_index_that_does_not_fit_the_log_starts_over(index: Index, publish: Publish, bootstrap_servers: str, how: str) -> None:
     index.write("its deletion is not in this log")
     store, first = index.indexing.store, PARTITIONS[0]
@@ -107,6 +111,7 @@ def test_an_index_that_does_not_fit_the_log_starts_over(index: Index, publish: P
         has(index, article.article_id)
 
 
+@on_sqlite
 def test_a_rebuild_that_cannot_be_complete_changes_nothing(index: Index) -> None:
     article = index.write("서울")
     index.indexing.store.skip(Step(*PARTITIONS[0], 0, 50))

@@ -1,7 +1,10 @@
-"""After `manage.py purge after`, no file of the database has a word of what was deleted or edited away."""
+"""After a purge no file of the database has a word of what was deleted or edited away, and a backup never has."""
 
 import io
+import os
 import random
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -11,6 +14,8 @@ from search.engines import run
 from search.projection import Indexing
 from search.tables import NEXT
 from searching import Index, post, saying
+from service_suite import database_at
+from servicekit import dumps
 
 pytestmark = pytest.mark.full
 
@@ -49,3 +54,13 @@ def test_deleted_words_are_in_no_file(index: Index, monkeypatch: pytest.MonkeyPa
     call_command("purge", "after", "--began", "2026-03-01T00:00:00Z", stdout=io.StringIO())
     assert left() == kept
     assert [len(index.found(word)) for word in (kept[0], kept[-1], edited[0])] == [1, 1, 0]
+
+
+def test_a_backup_has_no_entry_and_is_restored_as_an_empty_index(index: Index, tmp_path: Path) -> None:
+    index.write("서울")
+    rows, restored = b"".join(dumps.dump()), tmp_path / "restored"
+    assert "서울".encode() not in rows
+    command = [sys.executable, Path(__file__).parents[1] / "manage.py", "load_rows"]
+    subprocess.run(command, input=rows, env=os.environ | {"DATABASE_URL": f"sqlite:///{restored}"}, check=True, timeout=120)
+    with database_at(f"sqlite:///{restored}"):
+        assert (index.entries(), index.ask("서울")["index"]["state"]) == ([], "building")

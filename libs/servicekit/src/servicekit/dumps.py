@@ -61,6 +61,9 @@ def dump() -> Iterator[bytes]:
     if "log_standing" in tables and tables["log_standing"].filter(fault=Fault.LOST_DATABASE.value).exists():
         raise BadDump("it was lost, so a backup would be incomplete; restore an earlier backup, or republish with --accept-loss")
     yield _line({"migrations": migrations, "rows": sum(rows.count() for rows in tables.values())})
+    if not tables:
+        # A load begins with the second line.
+        yield _line({"table": None, "columns": []})
     for name, rows in tables.items():
         fields = _fields(rows.model)
         yield _line({"table": name, "columns": list(fields)})

@@ -47,7 +47,10 @@ class TopicChanged(Exception):
 
 
 class Continuity:
-    """See the module. `lost`: how many records of each partition were deleted unread, since this process started."""
+    """See the module. `lost`: how many records of each partition were deleted unread, since this process started.
+
+    It asks the cluster through a client of its own, never through `consumer`.
+    """
 
     def __init__(self, bootstrap_servers: str, group: str, store: PositionsWithIds) -> None:
         self._topics, self._store = Topics(bootstrap_servers, group), store
@@ -75,7 +78,7 @@ class Continuity:
             topic_id = topics[partition[0]].id
             if not stored_id:
                 # A position of an earlier release stays. A new one has lost nothing, wherever the log begins.
-                start = position or offsets_of(consumer, partition).start
+                start = position or self._offsets(partition).start
                 self._store.bind(Step(*partition, position, start), topic_id)
                 has_moved |= start != position
             elif stored_id != topic_id:
@@ -94,7 +97,7 @@ class Continuity:
 
         A gap within the log is no loss: compaction and transactions leave them.
         """
-        offsets = offsets_of(consumer, partition)
+        offsets = self._offsets(partition)
         if offsets.start <= position <= offsets.stop:
             return
         self._start_over(f"{partition[0]}-{partition[1]} has offsets {offsets.start} to {offsets.stop}, and not {position}")
@@ -110,6 +113,13 @@ class Continuity:
             )
         raise PositionMoved(f"{partition[0]}-{partition[1]} begins at {offsets.start}")
 
+    def _offsets(self, partition: Partition) -> range:
+        """DependencyDown."""
+        try:
+            return self._topics.offsets(*partition)
+        except KafkaException as error:
+            raise _no_offsets(partition, error) from error
+
     def _start_over(self, why: str) -> None:
         """TopicChanged if the store does. DependencyDown."""
         if isinstance(self._store, StartsOver):
@@ -122,4 +132,8 @@ def offsets_of(consumer: Consumer, partition: Partition) -> range:
     try:
         return range(*consumer.get_watermark_offsets(TopicPartition(*partition), timeout=TIMEOUT_SECONDS))
     except KafkaException as error:
-        raise DependencyDown(f"no broker tells the offsets of {partition[0]}-{partition[1]}: {error.args[0].str()}") from error
+        raise _no_offsets(partition, error) from error
+
+
+def _no_offsets(partition: Partition, error: KafkaException) -> DependencyDown:
+    return DependencyDown(f"no broker tells the offsets of {partition[0]}-{partition[1]}: {error.args[0].str()}")

@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from confluent_kafka import KafkaError, KafkaException, TopicCollection
-from confluent_kafka.admin import AdminClient
+from confluent_kafka import KafkaError, KafkaException, TopicCollection, TopicPartition
+from confluent_kafka.admin import AdminClient, OffsetSpec
 
 from servicekit.project import kafka_options
 
@@ -49,6 +49,13 @@ class Topics:
                 has_id = topic.topic_id.get_most_significant_bits() or topic.topic_id.get_least_significant_bits()
                 found[name] = Topic(str(topic.topic_id) if has_id else self._cluster_id(), len(topic.partitions))
         return found
+
+    def offsets(self, topic: str, number: int) -> range:
+        """From the start of a log to its end. A consumer's own request would wait behind its Fetch. KafkaException."""
+        partition = TopicPartition(topic, number)
+        specs = OffsetSpec.earliest(), OffsetSpec.latest()
+        asked = [self._admin.list_offsets({partition: spec}, request_timeout=TIMEOUT_SECONDS) for spec in specs]
+        return range(*(future.result().offset for futures in asked for future in futures.values()))
 
     def _cluster_id(self) -> str:
         """Brokers before Kafka 2.8 have no topic ids; another cluster can still be told."""
