@@ -31,11 +31,11 @@ class Command(BaseCommand):
             self.stdout.write("ready")
             self.stdout.flush()
             second = sys.stdin.buffer.readline()
-            if header.rows and not second:
+            if not second:
                 raise dumps.BadDump("no rows have come")
             if options["replace"]:
                 _drop()
-            dumps.load(header, itertools.chain([second] if second else [], sys.stdin.buffer))
+            dumps.load(header, itertools.chain([second], sys.stdin.buffer))
         except (dumps.BadDump, DatabaseError) as error:
             raise CommandError(" ".join(str(error).split())) from error
         except (ValueError, LookupError, TypeError, ValidationError) as error:
