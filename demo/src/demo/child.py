@@ -5,16 +5,17 @@ killed with -9 (on Linux; elsewhere it keeps running). `supervisor` decides when
 """
 
 import contextlib
+import http.client
 import os
 import signal
 import socket
 import subprocess
 import time
 from pathlib import Path
+from urllib.parse import urlsplit
 
-from demo.launching import ForkServer, Process, launch
+from demo.launching import Fork, Process, launch
 from demo.layout import HOST, ProcessSpec
-from demo.loopback import probe
 from demo.parenthood import PR_SET_PDEATHSIG, die_with_parent  # noqa: F401 - released under these names
 from demo.state import ProcessState
 
@@ -28,9 +29,9 @@ REFUSED_STATUS = 2
 class Child:
     """One process of the board through all its restarts."""
 
-    def __init__(self, spec: ProcessSpec, log_path: Path, forks: ForkServer | None = None) -> None:
+    def __init__(self, spec: ProcessSpec, log_path: Path, fork: Fork | None = None) -> None:
         self.spec = spec
-        self._forks = forks
+        self._fork = fork
         self.log_path = log_path
         self.state = ProcessState(spec.name)
         self.process: Process | None = None
@@ -48,7 +49,7 @@ class Child:
         self.spec.cwd.mkdir(parents=True, exist_ok=True)
         with self.log_path.open("ab") as log:
             self._log_begins = log.tell()
-            self.process = launch(self.spec, log, self._forks)
+            self.process = launch(self.spec, log, self._fork)
         self.started_at = time.monotonic()
         self.restart_at = None
         self.state.status, self.state.pid = "starting", self.process.pid
@@ -59,8 +60,14 @@ class Child:
             if self.spec.ready_url is None:
                 with socket.create_connection((HOST, self.spec.port), timeout=READY_PROBE_TIMEOUT_SECONDS):
                     return True
-            return probe(self.spec.ready_url, READY_PROBE_TIMEOUT_SECONDS).ok
-        except OSError:  # requests' exceptions are some
+            # Not `demo.loopback`: its library would be a quarter of the supervisor's memory.
+            url = urlsplit(self.spec.ready_url)
+            with contextlib.closing(http.client.HTTPConnection(url.netloc, timeout=READY_PROBE_TIMEOUT_SECONDS)) as connection:
+                connection.request("GET", url.path)
+                with connection.getresponse() as answer:
+                    answer.read()
+                    return answer.status < http.client.BAD_REQUEST
+        except (OSError, http.client.HTTPException):
             return False
 
     def end_of(self) -> str | None:

@@ -1,7 +1,7 @@
 """The libraries that the fork server imports for the services: what several of their processes would import each.
 
 A module belongs here only if importing it reads no Django setting, starts no thread, and opens nothing; a test holds that. So
-the views of the REST framework are missing. The board's own code is never here: a process that is started again has your edits.
+the views of the REST framework are missing. The board's own code is not here: a process that is started again has your edits.
 """
 
 MODULES = (
@@ -29,3 +29,5 @@ MODULES = (
     "urllib3",
     "waitress",
 )
+# For the fork server of the brokers.
+BROKER_MODULES = ("tinykraft.cli.main", "tinykraft.cli.start", "tinykraft.node.monitor")

@@ -13,8 +13,8 @@ from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic, Resourc
 
 from demo.child import LOG_TAIL_LINES
 from demo.errors import DemoError
-from demo.launching import ForkServer, launch
-from demo.layout import Layout, ProcessSpec
+from demo.launching import Fork, launch
+from demo.layout import Layout
 from demo.services import GROUPS, SERVICES, TOPICS, Service
 
 PARTITIONS = 3
@@ -196,28 +196,27 @@ def _wait(future: "Future[T]", check: Check) -> T:
     return future.result()
 
 
-def make_keys(layout: Layout, check: Check, forks: ForkServer | None = None) -> None:
+def make_keys(layout: Layout, check: Check, fork: Fork | None = None) -> None:
     """Create missing keys for signing and verifying tokens."""
     if all(path.exists() for path in (layout.public_key_file, *layout.private_key_files.values())):
         return
     for service in SERVICES.values():
         if service.keys:
             layout.public_key_file.parent.mkdir(mode=0o700, exist_ok=True)
-            _manage(layout, service, check, forks, "keys")
+            _manage(layout, service, check, fork, "keys")
 
 
-def migrate(layout: Layout, service: Service, check: Check, forks: ForkServer | None = None) -> None:
+def migrate(layout: Layout, service: Service, check: Check, fork: Fork | None = None) -> None:
     """Migrate the service's database to the newest schema."""
     (layout.data / service.name).mkdir(parents=True, exist_ok=True)
-    _manage(layout, service, check, forks, "migrate", "--no-input", "--verbosity", "0")
+    _manage(layout, service, check, fork, "migrate", "--no-input", "--verbosity", "0")
 
 
-def _manage(layout: Layout, service: Service, check: Check, forks: ForkServer | None, *arguments: str) -> None:
+def _manage(layout: Layout, service: Service, check: Check, fork: Fork | None, *arguments: str) -> None:
     """Run a service's manage.py; DemoError with its message when it fails."""
     what = f"manage.py {arguments[0]} of {service.name}"
-    directory, env = layout.service_directory(service), layout.service_env(service)
     with tempfile.TemporaryFile() as output:
-        process = launch(ProcessSpec(what, layout.manage(*arguments), directory, env, 0, 0, forked=True), output, forks)
+        process = launch(layout.manage_process(service, what, *arguments), output, fork)
         deadline = time.monotonic() + MANAGE_TIMEOUT_SECONDS
         try:
             while process.poll() is None:

@@ -19,8 +19,8 @@ from demo.child import Child
 from demo.control import Control
 from demo.drills import journal, turn
 from demo.errors import DemoError
+from demo.forks import Forks
 from demo.installation import PROGRAM
-from demo.launching import ForkServer
 from demo.layout import STOP_TIMEOUT_SECONDS, Layout
 from demo.preconditions import check_apache_kafka, check_brokers, check_data_directory, check_ports
 from demo.purging.record import interval_seconds
@@ -61,7 +61,7 @@ class Supervisor:
             brokers=layout.brokers,
             public_url=layout.public_url,
         )
-        self._forks = ForkServer(layout, self.raise_if_stopped, say)
+        self._forks = Forks(layout, self.raise_if_stopped, say)
         self._stop_requested = False
         self._state_is_written = True
 
@@ -111,9 +111,10 @@ class Supervisor:
         prepare.name_cluster(self.layout)
         origin.note(self.layout.data, self.layout.port_base)
         for spec in self.layout.processes():
-            self.children.append(Child(spec, self.layout.log_directory / f"{spec.name.replace(' ', '-')}.log", self._forks))
+            self.children.append(Child(spec, self.layout.log_directory / f"{spec.name.replace(' ', '-')}.log", self._forks.fork))
         if any(child.spec.forked for child in self.children):
-            self._forks.start()
+            self._forks.begin()
+        self._forks.prepare([child.spec for child in self.children if child.spec.stage == 0])
         self.state.processes = [child.state for child in self.children]
         self._save()
         for stage in sorted({child.spec.stage for child in self.children}):
@@ -122,17 +123,20 @@ class Supervisor:
                     self.say(f"starting {child.spec.name}")
                     child.start()
             if stage == 0:
-                prepare.make_keys(self.layout, self.raise_if_stopped, self._forks)
+                prepare.make_keys(self.layout, self.raise_if_stopped, self._forks.fork)
+                # Not before: settings read the keys.
+                self._forks.prepare([child.spec for child in self.children if child.spec.stage > 0])
                 for service in SERVICES.values():
                     if service.database:
                         self.say(f"migrating {service.name}")
-                        prepare.migrate(self.layout, service, self.raise_if_stopped, self._forks)
+                        prepare.migrate(self.layout, service, self.raise_if_stopped, self._forks.fork)
             self._wait_ready()
             if stage == 0:
                 self.say(f"creating topics on {self.layout.bootstrap_servers}")
                 prepare.create_topics(self.layout.bootstrap_servers, self.raise_if_stopped, self.say)
                 prepare.check_cluster(self.layout)
                 feature_levels.raise_levels(self.layout, self.raise_if_stopped, self.say)
+        self._forks.settle()
         prepare.spread_leaders(self.layout, self.raise_if_stopped)
         if self.layout.republish_marker.exists():
             # With `_tick`, a worker that dies meanwhile is started again.
