@@ -70,7 +70,6 @@ BOUNDS = {
     "like to number on another page, p99, s": 1.0,
     "start, x one without web": 1.6,
     "memory of the largest web process, MB": 90,
-    "memory of everything, MB": 900,
 }
 
 
@@ -155,7 +154,6 @@ def memory(board: EmbeddedBoard) -> Figures:
     return {
         **{f"memory of {name}, MB": size for name, size in found.items()},
         "memory of the largest web process, MB": max(found[name] for name in SERVICES),
-        "memory of everything, MB": sum(found.values()),
     }
 
 

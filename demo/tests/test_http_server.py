@@ -104,3 +104,15 @@ def test_connections_over_the_limit_are_closed_at_once(port: int) -> None:
         assert late.recv(1) == b""
     for client in silent:
         client.close()
+
+
+def test_a_bell_ends_the_wait() -> None:
+    bell, ringing = socket.socketpair()
+    server = Server("127.0.0.1", 0, lambda request: Answer(HTTPStatus.OK, {}))
+    with bell, ringing:
+        server.interrupt_by(bell)
+        ringing.send(b"ab")
+        server.serve(1_000_000)
+        server.close()
+        with pytest.raises(BlockingIOError):
+            bell.recv(1, socket.MSG_DONTWAIT)

@@ -4,8 +4,6 @@ import os
 import subprocess
 import sys
 
-import requests
-
 from demo.errors import DemoError
 from demo.inherited import inherited
 from demo.installation import PROGRAM
@@ -39,5 +37,5 @@ def variables_of(web_url: str) -> dict[str, str]:
     try:
         site = probe(f"{web_url}/v1/site", TIMEOUT_SECONDS).json()
         return {VARIABLE: site["url"]} if site["is_public"] else {VARIABLE: "", "BOARD_LOCAL_URL": site["url"]}
-    except (requests.RequestException, KeyError):
+    except (OSError, KeyError):  # requests' exceptions are some
         return {}

@@ -1,22 +1,26 @@
 """HTTP to the board's own processes: on this machine, without proxies or silent retries."""
 
-import requests
-from requests.adapters import HTTPAdapter
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    import requests
 
 CONNECTIONS = 4
 
 
-def new_session() -> requests.Session:
+def new_session() -> "requests.Session":
     """A session for the demo's HTTP requests; each thread has its own."""
+    import requests.adapters  # noqa: PLC0415 - the supervisor imports this module, and does without these 8 MB
+
     session = requests.Session()
     # http_proxy, ~/.netrc and the like are for other machines.
     session.trust_env = False
     # The ledger must record every attempt.
-    session.mount("http://", HTTPAdapter(max_retries=0, pool_maxsize=CONNECTIONS))
+    session.mount("http://", requests.adapters.HTTPAdapter(max_retries=0, pool_maxsize=CONNECTIONS))
     return session
 
 
-def probe(url: str, timeout_seconds: float) -> requests.Response:
+def probe(url: str, timeout_seconds: float) -> "requests.Response":
     """One GET on a new connection. requests.RequestException when there is no response."""
     with new_session() as session:
         return session.get(url, timeout=timeout_seconds)

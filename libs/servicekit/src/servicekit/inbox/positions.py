@@ -5,6 +5,7 @@ from datetime import timedelta
 
 from django.dispatch import Signal
 
+from servicekit import plain_sql
 from servicekit.consuming.positions import Partition, PositionMoved, Progress, Step
 from servicekit.inbox import outages
 from servicekit.inbox.models import ConsumedEvent, ConsumedPosition
@@ -41,8 +42,8 @@ class TablePositions:
 
     def with_ids(self, partitions: Sequence[Partition]) -> dict[Partition, tuple[int, str]]:
         with guarded():
-            rows = ConsumedPosition.objects.filter(topic__in={topic for topic, _ in partitions})
-            found = {(row.topic, row.partition): (row.next, row.topic_id) for row in rows}
+            rows = plain_sql.rows("SELECT p.topic, p.partition, p.next, p.topic_id FROM consumed_position p")
+        found = {(topic, number): (position, topic_id) for topic, number, position, topic_id in rows}
         return {partition: found[partition] for partition in partitions if partition in found}
 
     def take(self, step: Step, **changes: str) -> None:

@@ -6,6 +6,7 @@ which brokers are up, for the line on top of every page: every second while a pa
 
 import asyncio
 import logging
+import math
 import threading
 import time
 from contextlib import suppress
@@ -42,7 +43,7 @@ class Sampler:
         self._last: Look | None = None
         self._kept_ms = 0
         self._news_at = 0.0
-        self._asked_at = 0.0
+        self._asked_at = -math.inf
         self._unsettled_since = 0.0
 
     def run(self, stop: threading.Event) -> None:

@@ -1,0 +1,69 @@
+"""Short waits: a fetch waits long only while nothing happens, and only where that is asked for."""
+
+from collections.abc import Iterator
+
+import pytest
+from tinykraft.replication.lull import QUIET_AFTER_MS, SHORT_WAIT_MS
+
+from ..server.handlers.test_fetch import BY_NAME, request, wanted
+from ..server.world import Node, running
+from .test_fetcher import World
+
+LONG_MS = 8000
+
+
+@pytest.fixture
+def quiet() -> Iterator[Node]:
+    with running() as node:
+        node.services.replicas.lull.is_on = True
+        node.topic("read")
+        node.topic("other")
+        node.pass_time(QUIET_AFTER_MS)
+        yield node
+
+
+def waits(node: Node, milliseconds: int, *, min_bytes: int = 1) -> bool:
+    """Whether a fetch that asks for a long wait is answered after exactly so long."""
+    asked = node.send(request(wanted("read", 0), max_wait_ms=LONG_MS, min_bytes=min_bytes), BY_NAME)
+    node.pass_time(milliseconds - 1)
+    is_early = bool(asked.answers)
+    node.pass_time(1)
+    return not is_early and len(asked.answers) == 1
+
+
+def test_waits_are_short_for_a_while_after_a_record(quiet: Node) -> None:
+    assert waits(quiet, LONG_MS)
+    quiet.produce("other", b"a")
+    assert waits(quiet, SHORT_WAIT_MS)
+    quiet.pass_time(QUIET_AFTER_MS)
+    assert waits(quiet, LONG_MS)
+    assert not quiet.services.replicas.lull._waiting
+
+
+@pytest.mark.parametrize("is_on", [True, False])
+@pytest.mark.parametrize("event", ["record", "metadata"])
+def test_what_happens_elsewhere_ends_a_long_wait(quiet: Node, event: str, is_on: bool) -> None:
+    quiet.services.replicas.lull.is_on = is_on
+    asked = quiet.send(request(wanted("read", 0), max_wait_ms=LONG_MS), BY_NAME)
+    quiet.pass_time(1000)
+    if event == "record":
+        quiet.produce("other", b"a")
+    else:
+        quiet.topic("new")
+    quiet.pass_time(0)
+    assert len(asked.answers) == is_on
+    quiet.pass_time(LONG_MS)
+    assert len(asked.answers) == 1
+
+
+def test_who_waits_for_more_than_one_byte_is_not_hurried(quiet: Node) -> None:
+    quiet.produce("other", b"a")
+    assert waits(quiet, LONG_MS, min_bytes=2)
+
+
+def test_a_follower_asks_for_the_shortened_wait() -> None:
+    """Its leader may be Apache Kafka, which shortens nothing."""
+    world = World()
+    world.fetcher.wait_ms = lambda configured_ms: configured_ms // 10
+    world.follow(0)
+    assert world.asked[0][0].max_wait_ms == 50

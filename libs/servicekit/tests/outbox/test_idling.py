@@ -1,0 +1,90 @@
+"""What waits long while nothing happens is woken when something does."""
+
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+import pytest
+from django.db import transaction
+from fake_broker import FakeBroker
+from peers.valkey import valkey
+from servicekit import revocations
+from servicekit.outbox import relay, waking
+from servicekit.outbox.models import OutboxEvent
+from waiting import wait_until
+
+from .test_relay import running
+
+FOLLOWER = """
+import sys, time
+from django.conf import settings
+settings.configure(VALKEY_URL=sys.argv[1])
+from servicekit import revocations
+revocations.SILENCE_SECONDS, revocations.INTERVAL_SECONDS = 1000, 0.02
+revocations.known.follow()
+for user_id in (7, 8):
+    while not revocations.known.is_revoked(user_id, 0):
+        time.sleep(0.02)
+    print(user_id, flush=True)
+"""
+
+
+def test_a_revocation_is_heard_also_after_valkey_was_away(tmp_path: Path, settings: Any) -> None:
+    """In a process of its own, because nothing ends the thread that follows."""
+    with valkey(tmp_path) as server, server.client() as client:
+        settings.VALKEY_URL = server.url
+        with subprocess.Popen([sys.executable, "-c", FOLLOWER, server.url], stdout=subprocess.PIPE, text=True) as follower:
+            try:
+                assert follower.stdout is not None
+                wait_until(lambda: client.pubsub_numsub(revocations.KEY)[0][1] == 1, "the subscription")
+                revocations.announce({7: 1})
+                assert follower.stdout.readline() == "7\n"
+                server.kill()
+                server.start()
+                revocations._client.cache_clear()
+                revocations.announce({7: 1, 8: 1})
+                assert follower.stdout.readline() == "8\n"
+            finally:
+                follower.kill()
+
+
+@pytest.mark.usefixtures("database")
+def test_an_idle_relay_wakes_for_an_event_the_loss_of_valkey_and_its_stop(
+    tmp_path: Path, settings: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for module, name, value in (
+        (relay, "IDLE_POLL_SECONDS", 1000.0),
+        (relay, "IDLE_AFTER_SECONDS", 0.0),
+        (relay, "POLL_SECONDS", 0.02),
+    ):
+        monkeypatch.setattr(module, name, value)
+    monkeypatch.setattr(waking, "QUIET_SECONDS", 0.0)
+    monkeypatch.setattr(waking, "TIMEOUT_SECONDS", 30.0)
+    monkeypatch.setattr(waking, "_waker", waking._Waker())
+    broker, waits, wait = FakeBroker(), [0.0], waking.RelayBell.wait
+
+    def noted(bell: waking.RelayBell, seconds: float) -> None:
+        waits.append(seconds)
+        wait(bell, seconds)
+        waits.append(0.0)
+
+    def write_when_idle() -> None:
+        wait_until(lambda: waits[-1] == 1000.0, "a long wait")
+        with transaction.atomic():
+            OutboxEvent.objects.create(topic="article-topic", key="7", value=b"v")
+
+    monkeypatch.setattr(waking.RelayBell, "wait", noted)
+    with valkey(tmp_path) as server:
+        settings.VALKEY_URL = server.url
+        with running(relay.Relay(broker.make_producer)):
+            write_when_idle()
+            waking.wake_relay()
+            wait_until(lambda: len(broker.log) == 1, "the event after a ring")
+            write_when_idle()
+            server.kill()
+            wait_until(lambda: len(broker.log) == 2, "the event without a ring")
+            server.start()
+            monkeypatch.setattr(waking, "_waker", waking._Waker())
+            wait_until(lambda: waits[-1] == 1000.0, "a long wait")
+    assert waits[-1] == 0.0

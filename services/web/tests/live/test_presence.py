@@ -1,0 +1,47 @@
+"""The worker asks the cluster often only while a page is open."""
+
+import asyncio
+from typing import Any
+
+import pytest
+from board_web.console import kept, sampler
+from board_web.live import presence
+from board_web.live.feed import Feed
+from peers.valkey import ValkeyServer
+from redis import Redis
+from tinykraft_cluster.look import NoAnswer
+from waiting import wait_until
+
+
+class SilentWatch:
+    """Counts the questions."""
+
+    asked = 0
+
+    async def overview(self) -> None:
+        self.asked += 1
+        raise NoAnswer("silence")
+
+
+def test_an_open_page_is_known_to_the_sampler(server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    settings.VALKEY_URL = server.url
+    monkeypatch.setattr(sampler, "UNSEEN_SECONDS", 1e9)
+    monkeypatch.setattr(kept, "sleep", lambda client, seconds, brokers: False)
+
+    async def scenario(client: Redis) -> None:
+        feed, watch, worker = Feed(1), SilentWatch(), sampler.Sampler()
+        announcing = asyncio.create_task(presence.Presence(feed).run())
+        for _ in range(3):
+            await worker._idle(watch)
+        assert watch.asked == 1
+        with feed.viewer(0):
+            await asyncio.to_thread(wait_until, lambda: kept.has_viewers(client), "the key")
+            await worker._idle(watch)
+            assert watch.asked == 2 and client.ttl(presence.KEY) > 0
+        assert not feed.has_viewers.is_set()
+        announcing.cancel()
+        await asyncio.wait([announcing])
+
+    with Redis.from_url(server.url) as client:
+        client.delete(presence.KEY)
+        asyncio.run(asyncio.wait_for(scenario(client), 60))
