@@ -29,6 +29,7 @@ def test_an_answer_shows_in_its_authors_badge_and_keys_lead_to_the_new_comments(
     expect(page.locator("[data-unseen]")).to_be_empty()
     found = Axe().run(page, options={"runOnly": RULES})
     assert found.violations_count == 0, found.generate_report()
+    page.locator(".me .person").evaluate("name => name.textContent = '가'.repeat(20)")
     assert page.evaluate("document.documentElement.scrollWidth") <= 360
 
     row = page.locator(".posts li", has_text=title)

@@ -26,7 +26,7 @@ RETRY_SECONDS = 1.0
 # A consumer is behind with more records than this before it in a partition, or when it says nothing for so long.
 LAG_MAX, SILENCE_SECONDS = 200, 20.0
 # Changes that come faster are announced together.
-PAUSE_SECONDS = 0.05
+PAUSE_SECONDS = 0.1
 # For what changes without a word: old rows are removed, and Valkey may lose its last second.
 COMPARE_SECONDS = 600.0
 
