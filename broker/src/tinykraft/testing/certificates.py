@@ -3,9 +3,11 @@
 Keys are on the curve P-256: every client takes them, and one is made in under a millisecond. Needs `tinykraft[tls]`.
 """
 
+import base64
 import ipaddress
 import os
 import re
+import textwrap
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -15,6 +17,7 @@ try:
     from cryptography import x509
     from cryptography.hazmat.primitives import hashes, serialization
     from cryptography.hazmat.primitives.asymmetric import ec
+    from cryptography.hazmat.primitives.serialization import pkcs12
     from cryptography.x509.oid import ExtendedKeyUsageOID
 except ImportError as error:
     raise ImportError("certificates are made with the library cryptography: pip install 'tinykraft[tls]'") from error
@@ -24,6 +27,8 @@ VALID_DAYS = 365
 # A certificate is valid from a day before it is made, for clocks that differ.
 BACKDATED = timedelta(days=1)
 _PEM = serialization.Encoding.PEM
+# The identifier of pkcs8ShroudedKeyBag (RFC 7292) in DER.
+_KEY_BAG = bytes.fromhex("060b2a864886f70d010c0a0102")
 
 
 @dataclass(frozen=True)
@@ -76,7 +81,8 @@ class CertificateAuthority:
     ) -> Certificate:
         """A certificate for servers at `hosts` and for clients. Issuing a name again replaces its files, as a renewal does.
 
-        `subject`: in RFC 2253, by default CN=name. With negative `days` it has expired. `password` encrypts the key.
+        `subject`: in RFC 2253, by default CN=name. With negative `days` it has expired. `password` encrypts the key;
+        give it to the holder as `ssl.key.password`.
         """
         key = ec.generate_private_key(ec.SECP256R1())
         owner = x509.Name.from_rfc4514_string(subject) if subject else _common_name(name)
@@ -85,8 +91,7 @@ class CertificateAuthority:
         if hosts:
             builder = builder.add_extension(x509.SubjectAlternativeName([_host(host) for host in hosts]), critical=False)
         certificate = builder.sign(self._key, hashes.SHA256()).public_bytes(_PEM)
-        encryption = serialization.BestAvailableEncryption(password.encode()) if password else serialization.NoEncryption()
-        key_text = key.private_bytes(_PEM, serialization.PrivateFormat.PKCS8, encryption)
+        key_text = _key_text(key, password)
         stem = re.sub(r"[^\w.-]", lambda found: f"%{ord(found[0]):02x}", name)
         paths = [self.directory / f"{stem}.{ending}" for ending in ("pem", "cert.pem", "key.pem")]
         for path, content in zip(paths, (key_text + certificate, certificate, key_text), strict=True):
@@ -104,6 +109,22 @@ class CertificateAuthority:
             .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
             .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key()), critical=False)
         )
+
+
+def _key_text(key: ec.EllipticCurvePrivateKey, password: str) -> bytes:
+    """Apache Kafka on Java 17 opens no key that is encrypted with PBES2, the library's only way for PEM.
+
+    For PKCS12 the library has an older one, and the encrypted key in such a store is that of PKCS #8.
+    """
+    if not password:
+        return key.private_bytes(_PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+    builder = serialization.PrivateFormat.PKCS12.encryption_builder()
+    encryption = builder.key_cert_algorithm(pkcs12.PBES.PBESv1SHA1And3KeyTripleDESCBC).build(password.encode())
+    bag = pkcs12.serialize_key_and_certificates(None, key, None, None, encryption).partition(_KEY_BAG)[2]
+    # A tag, and a length of 128 to 255 in two bytes.
+    encrypted = bag[3 : 3 + bag[2]]
+    lines = textwrap.fill(base64.b64encode(encrypted).decode(), 64)
+    return f"-----BEGIN ENCRYPTED PRIVATE KEY-----\n{lines}\n-----END ENCRYPTED PRIVATE KEY-----\n".encode()
 
 
 def _common_name(name: str) -> x509.Name:

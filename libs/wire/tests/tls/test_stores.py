@@ -1,5 +1,6 @@
 """Key stores and trust stores as people have them, and what is said of those that cannot be used."""
 
+import base64
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -114,3 +115,9 @@ def test_parts_that_do_not_fit(own: Certificate, authority: CertificateAuthority
     assert refusal({TRUST_STORE: str(authority.path)}).startswith("there is no key store")
     assert "is damaged" in refusal({TRUSTED: other.replace("MII", "AAA", 1)})
     assert key.splitlines()[1] not in refusal({KEY_STORE: key})
+
+
+def test_an_issued_key_is_encrypted_in_the_way_that_java_17_opens(tmp_path: Path) -> None:
+    key = CertificateAuthority(tmp_path).issue("alice", password="s3cret").key_path.read_text()
+    # The identifier of pbeWithSHAAnd3-KeyTripleDES-CBC.
+    assert bytes.fromhex("2a864886f70d010c0103") in base64.b64decode(key.split("-----")[2])
