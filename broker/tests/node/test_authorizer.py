@@ -2,6 +2,7 @@
 
 import pytest
 from tinykraft.authorizer.port import CREATE_TOPIC
+from tinykraft.authorizer.standard import StandardAuthorizer
 from tinykraft.principal import Principal
 from tinykraft.server.services import RequestContext
 from tinykraft_wire.protocol.messages.create_acls import CreateAclsRequest
@@ -53,3 +54,22 @@ def test_nodes_that_are_no_super_users_form_no_cluster_and_the_log_says_why(capl
     assert "denied CLUSTER_ACTION on CLUSTER 'kafka-cluster' to 'User:ANONYMOUS' at b1" in caplog.text
     assert "it serves only super.users" in caplog.text
     assert len(caplog.records) < 50
+
+
+def test_a_controller_that_has_not_loaded_the_acls_lets_the_broker_ask_again() -> None:
+    """A node may lead the quorum before its own broker is registered. A denial would end the client's call for good."""
+    machines = Machines(**GUARDED)
+    machines.start()
+    follower = next(one for one in IDS if one != machines.controller)
+    assert codes(machines.ask(follower, CreateAclsRequest(creations=[acl("CREATE", "TOPIC", "*")])).results) == ["NONE"]
+    controller = machines[machines.controller].broker
+    starting = controller.services.authorizer = controller.controller._authorizer = StandardAuthorizer(
+        controller.config, machines.time
+    )
+    request = CreateTopicsRequest(topics=[CreatableTopic(name="t", num_partitions=1, replication_factor=1)], timeout_ms=5000)
+    answers: list[CreateTopicsResponse] = []
+    machines[follower].broker.channel.submit(request, 7, answers.append, caller("alice", "10.0.0.7"))
+    machines.run(1000)
+    starting.follow(controller.metadata.image, controller.metadata.image)
+    machines.until(lambda: bool(answers))
+    assert codes(answers[0].topics) == ["NONE"]

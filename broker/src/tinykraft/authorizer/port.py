@@ -10,7 +10,7 @@ from typing import NamedTuple
 from tinykraft_wire.protocol.acls import CLUSTER_NAME, OPERATIONS, AclOperation, ResourceType, bits
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
-from tinykraft.principal import Caller
+from tinykraft.principal import Caller, Principal
 
 # The words are Kafka's, since its tools print them.
 DENIALS = {
@@ -75,6 +75,10 @@ class Authorizer:
 
     def allows(self, caller: Caller, permission: Permission, name: str = CLUSTER_NAME, *, quiet: bool = False) -> bool:
         """`quiet`: a no refuses nothing that was asked for, as in a listing, so it is neither logged nor counted."""
+        return True
+
+    def can_judge(self, principal: Principal) -> bool:
+        """False while it would deny this principal everything only because it has not loaded the ACLs."""
         return True
 
     def allows_some(self, caller: Caller, permission: Permission) -> bool:

@@ -59,6 +59,9 @@ class StandardAuthorizer(Authorizer):
             self._log.note(caller, permission, name, NOT_LOADED if self._acls is None else "")
         return False
 
+    def can_judge(self, principal: Principal) -> bool:
+        return self._acls is not None or str(principal) in self._super_users
+
     def allows_some(self, caller: Caller, permission: Permission) -> bool:
         # No ACL has an empty name, so this asks about super users, wildcards and `allow.everyone.if.no.acl.found`.
         return self.allows(caller, permission, "", quiet=True) or self._rules.allow_some(

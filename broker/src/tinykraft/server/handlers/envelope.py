@@ -30,6 +30,9 @@ def handle(request: EnvelopeRequest, context: RequestContext, broker: BrokerServ
         return EnvelopeResponse(error_code=ErrorCode.NOT_CONTROLLER)
     try:
         principal, host = _sender(request) if broker.authorizer.is_enabled else (ANONYMOUS, context.client_host)
+        if not broker.authorizer.can_judge(principal):
+            # The broker asks again, whereas a denial would end the client's call.
+            raise KafkaError(ErrorCode.NOT_CONTROLLER)
         key, version, correlation_id = peek_api(request.request_data)
         api = _forwarded(key, version, broker)
         header, position = decode_request_header(request.request_data, api.flexible_from)
