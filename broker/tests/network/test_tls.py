@@ -150,6 +150,16 @@ def test_a_handshake_waits_for_its_turn(stage: Stage) -> None:
     stage.until(lambda: stage.server.received == b"early")
 
 
+def test_a_handshake_does_not_stand_still_while_it_waits_for_its_turn(stage: Stage) -> None:
+    held = stage.held = []
+    stage.connect(tls=False)
+    stage.client.transport.write(HEAD)
+    stage.run(HANDSHAKE_MS + 2000)
+    assert (len(held), stage.server.lost) == (1, False)
+    stage.run(HANDSHAKE_MS_MAX)
+    assert stage.failures == [TOO_SLOW]
+
+
 def test_a_silent_newcomer_has_its_time_and_no_more(stage: Stage) -> None:
     stage.connect(tls=False)
     stage.run(HANDSHAKE_MS - 500)

@@ -10,8 +10,9 @@ from tinykraft.client import ClientConnection, LinkSecurity
 from tinykraft.config import BrokerConfig, ConfigError
 from tinykraft.config.sources import SHIPPED
 from tinykraft.network.tls import NO_TLS, Side, TlsLayer
+from tinykraft.server.authentication import LOGIN_MS
 from tinykraft.server.certificates import LOOK_MS, tls_settings
-from tinykraft.server.connection_quotas import SECURED_NEWCOMER_MS
+from tinykraft.server.connection_quotas import NEWCOMERS_MAX, SECURED_NEWCOMER_MS
 from tinykraft.server.tls_listener import BACKOFF_MS
 from tinykraft.testing.certificates import Certificate, CertificateAuthority
 from tinykraft_wire.client.exchange import RequestFailed
@@ -27,6 +28,7 @@ from tinykraft_wire.record.builder import build_batch
 from tinykraft_wire.tls.contexts import client_context
 from tinykraft_wire.tls.stores import FILE_BYTES_MAX, KEY_STORE, TRUST_STORE
 
+from ..network.test_tls import End
 from .machines import IDS, Machines
 
 STORE = "/broker.pem"
@@ -137,7 +139,7 @@ def test_a_node_with_a_certificate_for_another_host_is_not_taken_for_dead(
     cluster.install(3, cluster.authority.issue("b3", ["elsewhere"]))
     cluster.start(1, 2)
     cluster[3].start()
-    link = cluster[1].broker._to_controllers
+    link = cluster[1].broker.security.to_controllers
     answers: list[object] = []
     connection = ClientConnection(cluster[1].network, cluster[1].clock, "b3", 9093, "peer", security=link)
     took_ms = 0
@@ -272,3 +274,36 @@ def test_stores_are_changed_as_kafka_configs_does_it(cluster: Secured, caplog: p
     cluster.start(1)
     assert cluster.certificate() == renewed
     assert "s3cret" not in f"{caplog.text}{refusals}"
+
+
+def test_sockets_without_a_handshake_displace_nobody_who_has_shown_a_certificate(tmp_path: Path) -> None:
+    cluster = Secured(tmp_path, {"max.connections": "2"})
+    cluster.start()
+    cluster.ask(1, MetadataRequest(topics=[]))
+    cluster.run(SECURED_NEWCOMER_MS)
+    for _ in range(NEWCOMERS_MAX + 50):
+        cluster.client.connect("b1", 9092, End, lambda error: None)
+    cluster.run(2000)
+    assert "User:CN=Alice,OU=shop" in cluster.principals()
+    assert sum(one.is_stranger for one in cluster[1].broker.acceptor.connections) == NEWCOMERS_MAX
+
+
+def test_the_time_for_a_login_begins_with_the_end_of_the_handshake(tmp_path: Path) -> None:
+    protocols = "PLAINTEXT:SASL_SSL,CONTROLLER:SSL"
+    jaas = "org.apache.kafka.common.security.plain.PlainLoginModule required username=n password=p user_n=p;"
+    sasl = {"sasl.enabled.mechanisms": "PLAIN", "sasl.mechanism.inter.broker.protocol": "PLAIN", "sasl.jaas.config": jaas}
+    cluster = Secured(tmp_path, {"listener.security.protocol.map": protocols, **sasl})
+    cluster.start()
+    connections = cluster[1].broker.acceptor.connections
+    # Its greeting comes late, and then it says nothing.
+    side = Side(
+        cluster.time,
+        memoryview(bytearray(1 << 17)),
+        lambda: client_context(cluster.alice),
+        lambda step: cluster.time.call_at(cluster.time.now_ms + 4000, lambda: next(step, None)),
+    )
+    layer = TlsLayer(End(), side, cluster.failures.append, on_secured=cluster.shown.append, host="b1")
+    cluster.client.connect("b1", 9092, lambda: layer, lambda error: None)
+    cluster.until(lambda: bool(cluster.shown))
+    (stranger,) = (one for one in connections if one.is_stranger)
+    assert LOGIN_MS <= cluster.until(lambda: stranger not in connections) < LOGIN_MS + 100

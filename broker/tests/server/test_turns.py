@@ -2,8 +2,8 @@
 
 import pytest
 from tinykraft.log.decoding import DECOMPRESSED_PER_STEP_BYTES
-from tinykraft.server.connection import REQUESTS_PER_TURN
 from tinykraft.server.handlers.fetch import FILLED_PER_TURN
+from tinykraft.server.pace import REQUESTS_PER_TURN
 from tinykraft_wire.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest, CreateTopicsResponse
 from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from tinykraft_wire.protocol.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData

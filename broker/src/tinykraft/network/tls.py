@@ -153,17 +153,23 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
     # The handshake.
 
     def _allow_time(self) -> None:
-        """From each step on: in a crowd, handshakes that all advance must not all be given up shortly before their end."""
+        """From each step on: in a crowd, handshakes that all advance must not all be given up shortly before their end.
+
+        One whose step waits for its turn here does not stand still.
+        """
         if self._handshake_timer is not None:
             self._handshake_timer.cancel()
         clock = self._side.clock
-        deadline_ms = min(clock.monotonic_ms() + HANDSHAKE_MS, self._began_ms + HANDSHAKE_MS_MAX)
+        deadline_ms = self._began_ms + HANDSHAKE_MS_MAX
+        if not self._step_due:
+            deadline_ms = min(deadline_ms, clock.monotonic_ms() + HANDSHAKE_MS)
         self._handshake_timer = clock.call_at(deadline_ms, lambda: self._fail(TOO_SLOW))
 
     def _take_part(self, data: bytes) -> None:
         """A step costs up to milliseconds, and hundreds of clients may come at once: nothing more is read until it is done."""
         self._handshake_bytes += len(data)
         self._step_due = True
+        self._allow_time()
         self._side.add_work(self._step(data))
         self._steer_reading()
 

@@ -12,7 +12,6 @@ from dataclasses import dataclass, field
 from tinykraft_wire.protocol.messages.broker_registration import BrokerRegistrationRequest
 from tinykraft_wire.protocol.types import UUID
 
-from tinykraft.authorizer.port import Authorizer
 from tinykraft.client import PEER_CONNECT_MS, ClientConnection
 from tinykraft.clock.port import Clock
 from tinykraft.clock.randomness import Randomness
@@ -41,7 +40,7 @@ from tinykraft.node.lifecycle import Lifecycle, Phase
 from tinykraft.node.metadata_log import METADATA_TOPIC_ID, MetadataLogConfig
 from tinykraft.node.origin import check_origin
 from tinykraft.node.registration import ControllerRegistration, controller_registration_request, registration_request
-from tinykraft.node.security import link_security, sasl_listeners, tls_listeners
+from tinykraft.node.security import NodeSecurity
 from tinykraft.node.upkeep import Upkeep
 from tinykraft.peers import Peers
 from tinykraft.raft.driver import RaftDriver
@@ -99,19 +98,17 @@ class Broker:
         self.logs = LogManager(self.world.storage, self.world.clock, self.config.log_directory, self._log_directory_failed)
         self.disk_watch = DiskWatch(self.world.storage, self.world.clock, self.config.log_directory, self.logs.fail)
         self.metadata = MetadataPublisher()
-        self.authorizer = self._make_authorizer()
         self._slices = Slices(self.world.clock)
-        self._tls = tls_listeners(self.config, self._slices, self.world.storage)
-        self._sasl = sasl_listeners(self.config, self.world.clock, self.world.randomness, lambda: self.metadata.image)
-        self._to_brokers = link_security(self.config.inter_broker_listener_name, self._tls, self.config, self.world.randomness)
-        self._to_controllers = link_security(self.config.quorum_listener_name, self._tls, self.config, self.world.randomness)
+        # Its authorizer is the first subscriber of the metadata: the others may answer requests that have waited.
+        self.security = NodeSecurity(self.config, self._slices, self.world.storage, self.world.randomness, self.metadata)
+        self.authorizer = self.security.authorizer
         self.peers = Peers(
             self.config,
             self.world.network,
             self.world.clock,
             self.metadata,
             lambda request, on_done: run_locally(request, on_done, self.services),
-            security=self._to_brokers,
+            security=self.security.to_brokers,
         )
         self.metadata.subscribe(self.peers.follow)
         self._on_ready: Callable[[], None] = lambda: None
@@ -119,16 +116,6 @@ class Broker:
         self._begun = False
         self._served = False
         self._stopping = False
-
-    def _make_authorizer(self) -> Authorizer:
-        if not self.config.value("authorizer.class.name"):
-            return Authorizer()
-        from tinykraft.authorizer.standard import StandardAuthorizer  # noqa: PLC0415 - most brokers never need it
-
-        authorizer = StandardAuthorizer(self.config, self.world.clock)
-        # The first subscriber: the others may answer requests that have waited.
-        self.metadata.subscribe(authorizer.follow)
-        return authorizer
 
     # Starting.
 
@@ -167,7 +154,7 @@ class Broker:
             slices=self._slices,
             on_peer_lost=self._peer_lost,
             snapshot=lambda: image_batches(self.metadata.image),
-            security=self._to_controllers,
+            security=self.security.to_controllers,
         )
         self.controller = ControllerManager(
             config,
@@ -188,7 +175,7 @@ class Broker:
             local=self.controller,
             client_id=f"broker-{config.node_id}",
             on_lost=self._peer_lost,
-            security=self._to_controllers,
+            security=self.security.to_controllers,
         )
         for listener in (self.metadata, self.controller, self):
             self.driver.register(listener)
@@ -246,12 +233,14 @@ class Broker:
             on_peer_lost=self._peer_lost,
             in_doubt=self.doors.in_doubt,
             authorizer=self.authorizer,
-            check_stores=self._check_stores,
+            check_stores=self.security.check_stores,
             intercept=world.intercept,
         )
         self.metadata.subscribe(self.services.lately_fenced.follow)
         self._make_transactions(replicas)
-        self.acceptor = Acceptor(config, world.clock, world.network, self.services, tls=self._tls, sasl=self._sasl)
+        self.acceptor = Acceptor(
+            config, world.clock, world.network, self.services, tls=self.security.tls, sasl=self.security.sasl
+        )
         self._make_upkeep(replicas)
 
     def _make_transactions(self, replicas: ReplicaManager) -> None:
@@ -291,7 +280,7 @@ class Broker:
             on_lost=lambda reason: self._peer_lost(leader_id),
             connect_ms=PEER_CONNECT_MS,
             reuse_buffer=True,
-            security=self._to_brokers,
+            security=self.security.to_brokers,
         )
         limits = FetchLimits(
             config.replica_fetch_max_bytes,
@@ -357,9 +346,6 @@ class Broker:
             self.upkeep.reconfigure(changed)
             self.acceptor.reconfigure(changed)
             self.services.verifier.reconfigure(changed)
-
-    def _check_stores(self, listener: str, changed: BrokerConfig) -> None:
-        self._tls[listener].check(changed)
 
     # Nodes that are gone.
 

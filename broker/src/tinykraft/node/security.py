@@ -1,14 +1,19 @@
-"""What secures the listeners of a node, and its connections to other nodes. A node without TLS or SASL imports neither."""
+"""What secures a node: TLS and SASL of its listeners and of its connections to other nodes, and its authorizer.
 
-from collections.abc import Callable, Mapping
+A node imports only those of the three that it uses.
+"""
+
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from tinykraft.authorizer.port import Authorizer
 from tinykraft.client import LinkSecurity
 from tinykraft.clock.port import Clock
 from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.slices import Slices
 from tinykraft.config import BrokerConfig
 from tinykraft.metadata.image import MetadataImage
+from tinykraft.metadata.publisher import MetadataPublisher
 from tinykraft.storage.port import Storage
 
 if TYPE_CHECKING:
@@ -16,8 +21,43 @@ if TYPE_CHECKING:
     from tinykraft.server.tls_listener import TlsListener
 
 
-def tls_listeners(config: BrokerConfig, slices: Slices, storage: Storage) -> "dict[str, TlsListener]":
-    """Those that have TLS, by name. ConfigError when the stores of one cannot be used."""
+class NodeSecurity:
+    """See the module. `tls` and `sasl` are by the name of the listener. ConfigError when stores or users cannot be used."""
+
+    def __init__(
+        self, config: BrokerConfig, slices: Slices, storage: Storage, randomness: Randomness, metadata: MetadataPublisher
+    ) -> None:
+        self.authorizer = _authorizer(config, slices.clock, metadata)
+        self.tls = _tls_listeners(config, slices, storage)
+        self.sasl = _sasl_listeners(config, slices.clock, randomness, lambda: metadata.image)
+        self.to_brokers = self._link(config.inter_broker_listener_name, config, randomness)
+        self.to_controllers = self._link(config.quorum_listener_name, config, randomness)
+
+    def check_stores(self, listener: str, changed: BrokerConfig) -> None:
+        """ConfigError when the listener could not use the stores of these settings."""
+        self.tls[listener].check(changed)
+
+    def _link(self, listener: str, config: BrokerConfig, randomness: Randomness) -> LinkSecurity:
+        """For connections to this listener of other nodes: as in Kafka, with the settings that it has on this node."""
+        login = None
+        if listener in self.sasl:
+            from tinykraft.sasl.listeners import login_of  # noqa: PLC0415 - see the module
+
+            login = login_of(config, listener, randomness)
+        return LinkSecurity(self.tls[listener].connected if listener in self.tls else None, login)
+
+
+def _authorizer(config: BrokerConfig, clock: Clock, metadata: MetadataPublisher) -> Authorizer:
+    if not config.value("authorizer.class.name"):
+        return Authorizer()
+    from tinykraft.authorizer.standard import StandardAuthorizer  # noqa: PLC0415 - see the module
+
+    authorizer = StandardAuthorizer(config, clock)
+    metadata.subscribe(authorizer.follow)
+    return authorizer
+
+
+def _tls_listeners(config: BrokerConfig, slices: Slices, storage: Storage) -> "dict[str, TlsListener]":
     if not config.tls_listener_names:
         return {}
     from tinykraft.server.tls_listener import TlsListener  # noqa: PLC0415 - see the module
@@ -25,23 +65,12 @@ def tls_listeners(config: BrokerConfig, slices: Slices, storage: Storage) -> "di
     return {name: TlsListener(name, config, slices, storage) for name in config.tls_listener_names}
 
 
-def sasl_listeners(
+def _sasl_listeners(
     config: BrokerConfig, clock: Clock, randomness: Randomness, image: Callable[[], MetadataImage]
 ) -> "dict[str, SaslListener]":
-    """Those that have SASL, by name. ConfigError when the mechanisms or users of one cannot be used."""
     if not config.sasl_listener_names:
         return {}
     from tinykraft.sasl.listeners import offers_of  # noqa: PLC0415 - see the module
     from tinykraft.server.authentication import SaslListener  # noqa: PLC0415
 
     return {name: SaslListener(name, offers_of(config, name, clock, randomness, image)) for name in config.sasl_listener_names}
-
-
-def link_security(listener: str, tls: "Mapping[str, TlsListener]", config: BrokerConfig, randomness: Randomness) -> LinkSecurity:
-    """For connections to this listener of other nodes: as in Kafka, with the settings that it has on this node."""
-    login = None
-    if listener in config.sasl_listener_names:
-        from tinykraft.sasl.listeners import login_of  # noqa: PLC0415 - see the module
-
-        login = login_of(config, listener, randomness)
-    return LinkSecurity(tls[listener].connected if listener in tls else None, login)

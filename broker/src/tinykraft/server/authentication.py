@@ -37,8 +37,6 @@ from tinykraft.server.services import BrokerServices, CloseConnection, RequestCo
 log = logging.getLogger("tinykraft.connection")
 # Kafka's clients give up a connection that is not set up after this long, too.
 LOGIN_MS = 10_000
-# The time counts from the accept, and in a crowd the handshake of TLS may take 30 s of it.
-LOGIN_WITH_TLS_MS = 40_000
 # For the large frames of all who have not logged in on one listener; they take nothing from the budget of requests.
 STRANGERS_BYTES = 4 << 20
 # A token costs little to decode, but as many bytes of tagged fields would hold the loop.
@@ -104,8 +102,11 @@ class Session:
         self._ends_ms: int | None = None
         self._renewable_ms = 0
         self._timer: Timer | None = None
-        self._login_ms = LOGIN_WITH_TLS_MS if broker.config.security_protocol(listener.name).uses_tls else LOGIN_MS
-        self._deadline = self._call_in(self._login_ms, self._too_slow)
+        self._deadline: Timer | None = None
+
+    def allow_time(self) -> None:
+        """The time for a login begins. With TLS that is after the handshake, which has a limit of its own."""
+        self._deadline = self._call_in(LOGIN_MS, self._too_slow)
 
     def takes(self, frame: Buffer) -> bool:
         """Whether a frame belongs to a login. CloseConnection for a request after the end of the session."""
@@ -131,7 +132,7 @@ class Session:
     def close(self) -> None:
         """The connection has ended."""
         self._client = None
-        self._deadline.cancel()
+        self._stop_time()
         if self._timer is not None:
             self._timer.cancel()
 
@@ -193,7 +194,7 @@ class Session:
         if self.principal is not None:
             if name != self._mechanism_name:
                 raise _Failure(f"{self.principal} changes the mechanism from {self._mechanism_name} to {name}", reply)
-            self._deadline = self._call_in(self._login_ms, self._too_slow)
+            self.allow_time()
         self._mechanism_name, self._mechanism, self._is_raw = name, offers[name].begin(), received.version == 0
         return reply
 
@@ -231,7 +232,7 @@ class Session:
         return outcome.reply
 
     def _begin_session(self, proven: Proven) -> None:
-        self._deadline.cancel()
+        self._stop_time()
         limits = [self._listener.offers[self._mechanism_name].session_ms or None]
         if proven.expires_ms is not None:
             limits.append(max(1, proven.expires_ms - self._clock.wall_ms()))
@@ -245,15 +246,19 @@ class Session:
     def _reason_of(self, error: Rejected) -> str:
         return f"{self._mechanism_name} with {error}"
 
+    def _stop_time(self) -> None:
+        if self._deadline is not None:
+            self._deadline.cancel()
+
     def _too_slow(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
         self._count_failure()
-        self._end(_Failure(f"the client has not logged in within {self._login_ms} ms"))
+        self._end(_Failure(f"the client has not logged in within {LOGIN_MS} ms"))
 
     def _fail(self, failure: _Failure) -> None:
         """The delay slows down whoever guesses passwords."""
-        self._deadline.cancel()
+        self._stop_time()
         self._count_failure()
         delay_ms = self._broker.config.value("connection.failed.authentication.delay.ms")
         reason, response = str(failure), failure.response

@@ -22,14 +22,14 @@ from tinykraft_wire.protocol.pieces import long_array
 from tinykraft_wire.protocol.types import Buffer
 
 from tinykraft.authorizer.port import CLUSTER_ACTION
-from tinykraft.clock.port import Clock, Timer
+from tinykraft.clock.port import Clock
 from tinykraft.clock.slices import Steps
 from tinykraft.config import BrokerConfig
 from tinykraft.log.file_slice import FileSlice
 from tinykraft.metrics import RequestFigures
 from tinykraft.network.port import Network
 from tinykraft.principal import ANONYMOUS, Principal
-from tinykraft.server import frames, requests
+from tinykraft.server import frames, pace, requests
 from tinykraft.server.api_table import NODES
 from tinykraft.server.frames import FrameReader
 from tinykraft.server.missing import NotServed
@@ -47,8 +47,6 @@ log = logging.getLogger("tinykraft.connection")
 # parts of files holds no memory, so its client has `connections.max.idle.ms`.
 WRITE_STALL_MS = 60_000
 FRAME_MS = 60_000
-# After so many requests, or so much time for them, a connection lets the others have their turn: one read may bring thousands.
-REQUESTS_PER_TURN, BUSY_MS_PER_TURN = 250, 20
 
 
 class Server(Protocol):
@@ -80,6 +78,7 @@ class Connection(asyncio.BufferedProtocol):
         self.client_host = "?"
         # Until a TLS handshake or a login has proven another.
         self.principal = ANONYMOUS
+        self.in_handshake = False
         self._frames = FrameReader(
             acceptor.scratch, acceptor.budget, acceptor.clock, acceptor.config.socket_request_max_bytes, self._throttle
         )
@@ -97,11 +96,7 @@ class Connection(asyncio.BufferedProtocol):
         self._sasl = sasl
         self._session: Session | None = None
         self._in_login = False
-        # Since the others last had their turn.
-        self._requests_run = self._busy_ms = 0
-        self._gives_way = False
-        # While the client waits for its quota (KIP-219).
-        self._muted: Timer | None = None
+        self._pace = pace.Pace(acceptor.clock, self._advance)
         # While the frames of one read are cut.
         self._cutting = False
         # The id of the node at the other end, once known, and whether the other end is a node at all.
@@ -121,7 +116,15 @@ class Connection(asyncio.BufferedProtocol):
             self._session = self._sasl.session(self, self._acceptor.services)
             bytes_max = self._acceptor.config.listener_value(self.listener_name, "sasl.server.max.receive.size")
             self._frames.limits = frames.before_login(bytes_max, self._sasl.budget)
+            if not self.in_handshake:
+                self._session.allow_time()
         self._acceptor.opened(self)
+
+    def secured(self, principal: Principal) -> None:
+        """The handshake of TLS is complete."""
+        self.in_handshake, self.principal = False, principal
+        if self._session is not None:
+            self._session.allow_time()
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._transport = None
@@ -192,8 +195,8 @@ class Connection(asyncio.BufferedProtocol):
             or self.transfer
             or self._in_steps
             or self._in_login
-            or self._gives_way
-            or self._muted
+            or self._pace.gives_way
+            or self._pace.muted
             or len(self._slots) >= self._acceptor.config.queued_max_requests
         ):
             return False
@@ -207,7 +210,7 @@ class Connection(asyncio.BufferedProtocol):
         began_ms = self._acceptor.clock.monotonic_ms()
         try:
             self._run(frame, arrived_ms, queued_ms)
-            self._count_work(began_ms)
+            self._pace.count(began_ms)
         except (MalformedMessage, CloseConnection):
             raise
         except Exception as error:
@@ -219,19 +222,6 @@ class Connection(asyncio.BufferedProtocol):
                 self._steps_share = share or self._frames.share_of_copy(frame)
             elif share is not None:
                 share.give_back()
-
-    def _count_work(self, began_ms: int) -> None:
-        clock = self._acceptor.clock
-        self._requests_run += 1
-        self._busy_ms += clock.monotonic_ms() - began_ms
-        if not self._gives_way and (self._requests_run >= REQUESTS_PER_TURN or self._busy_ms >= BUSY_MS_PER_TURN):
-            self._gives_way = True
-            clock.call_soon(self._next_turn)
-
-    def _next_turn(self) -> None:
-        self._requests_run = self._busy_ms = 0
-        self._gives_way = False
-        self._advance()
 
     def _run(self, frame: Buffer, arrived_ms: int, queued_ms: int) -> None:
         if self._session is not None and self._session.takes(frame):
@@ -278,13 +268,9 @@ class Connection(asyncio.BufferedProtocol):
         self._peer_id = node_id
 
     def _mute(self, milliseconds: int) -> None:
-        if self._transport is not None and self._muted is None:
-            self._muted = self._acceptor.clock.call_at(self._acceptor.clock.monotonic_ms() + milliseconds, self._unmute)
+        if self._transport is not None:
+            self._pace.mute(milliseconds)
             self._throttle()
-
-    def _unmute(self) -> None:
-        self._muted = None
-        self._advance()
 
     def _handle(self, handler: object, request: object, context: RequestContext, slot: Slot) -> None:
         try:
@@ -419,7 +405,7 @@ class Connection(asyncio.BufferedProtocol):
     def is_held(self) -> bool:
         """Whether reading is paused."""
         share = self._frames.share
-        is_busy = self._in_steps or self._in_login or self._muted
+        is_busy = self._in_steps or self._in_login or self._pace.muted
         return bool(self._waiting or self._write_paused or is_busy or (share and share.is_waiting))
 
     @property
@@ -444,12 +430,12 @@ class Connection(asyncio.BufferedProtocol):
 
     @property
     def is_stranger(self) -> bool:
-        """Whether it has yet to log in."""
-        return self._session is not None and self._session.principal is None
+        """Whether it has yet to complete its handshake, or to log in."""
+        return self.in_handshake or (self._session is not None and self._session.principal is None)
 
     def is_slow(self, now_ms: int) -> bool:
         """Whether it holds room in the budget for a frame that arrives too slowly, or that waits for its client's quota."""
-        if self._muted:
+        if self._pace.muted:
             return self._frames.share is not None or any(share is not None for _, share, _ in self._waiting)
         return not self.is_held and self._frames.is_slow(now_ms)
 
@@ -457,8 +443,7 @@ class Connection(asyncio.BufferedProtocol):
         """Drop all received frames that have not run, and a login that is under way."""
         if self._session is not None:
             self._session.close()
-        if self._muted:
-            self._muted.cancel()
+        self._pace.close()
         shares = [share for _, share, _ in self._waiting if share is not None]
         self._waiting.clear()
         self._frames.close()
@@ -493,3 +478,4 @@ LENGTH, LENGTH_BYTES, FRAME_BYTES_MIN = frames.LENGTH, frames.LENGTH_BYTES, fram
 FRAME_ROOM_BYTES, SMALL_FRAME_BYTES = frames.FRAME_ROOM_BYTES, frames.SMALL_FRAME_BYTES
 WAITING_BYTES_MIN, SLOW_BYTES_PER_MS, SLOW_AFTER_MS = frames.WAITING_BYTES_MIN, frames.SLOW_BYTES_PER_MS, frames.SLOW_AFTER_MS
 FETCH_CONSUMER, OTHER_REQUEST_BYTES_MAX = requests.FETCH_CONSUMER, requests.OTHER_REQUEST_BYTES_MAX
+REQUESTS_PER_TURN, BUSY_MS_PER_TURN = pace.REQUESTS_PER_TURN, pace.BUSY_MS_PER_TURN

@@ -97,8 +97,10 @@ def _limit(clients: list[Client], limit: int, settled_ms: int, name: str) -> Non
     # Who has not logged in displaces nobody who has.
     strangers = [one for one in clients if one.is_stranger]
     clients = [one for one in clients if not one.is_stranger]
-    for one in strangers[: -max(limit - len(clients), NEWCOMERS_MAX)]:
-        one.abort(f"there are more connections than {name}, and this one has not logged in")
+    room = max(limit - len(clients), 0)
+    for newer, one in enumerate(reversed(strangers)):
+        if newer >= room and (newer >= NEWCOMERS_MAX or one.opened_ms <= settled_ms):
+            one.abort(f"there are more connections than {name}, and this one has not completed its handshake or login")
     excess = len(clients) - limit
     if excess <= 0:
         return

@@ -15,7 +15,7 @@ from tinykraft_wire.tls.subjects import subject_of
 from tinykraft.clock.slices import Slices, WorkPool
 from tinykraft.config import BrokerConfig
 from tinykraft.network.tls import Side, TlsLayer
-from tinykraft.principal import Principal
+from tinykraft.principal import ANONYMOUS, Principal
 from tinykraft.server import principal_rules
 from tinykraft.server.certificates import ListenerCertificates
 from tinykraft.server.connection import Connection
@@ -54,6 +54,7 @@ class TlsListener:
 
     def accepted(self, connection: Connection) -> asyncio.BufferedProtocol:
         """The protocol for a socket of this listener."""
+        connection.in_handshake = True
         on_failure = partial(connection.abort, once=True)
         return TlsLayer(connection, self._accepting, on_failure, on_secured=partial(self._identify, connection))
 
@@ -74,6 +75,7 @@ class TlsListener:
 
     def _identify(self, connection: Connection, certificate: bytes | None) -> None:
         if certificate is None or not self._names_clients:
+            connection.secured(ANONYMOUS)
             return
         try:
             subject = subject_of(certificate)
@@ -84,7 +86,7 @@ class TlsListener:
         if name is None:
             connection.abort(f"no rule of {principal_rules.SETTING} applies to the subject {subject!r}", once=True)
         else:
-            connection.principal = Principal(name)
+            connection.secured(Principal(name))
 
     def _failed(self, address: str, reason: str) -> None:
         now, text = self._clock.monotonic_ms(), f"TLS with {address} on {self._name} has failed: {reason}"
