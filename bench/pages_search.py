@@ -25,6 +25,7 @@ from board_events import BEGIN, History
 from board_topics import create_topics
 from brokers import cpu_seconds
 from confluent_kafka import Producer
+from demo.api import Board
 from demo.groups import wait_for_groups
 from demo.services import SERVICES
 from events.topics import ARTICLE_TOPIC
@@ -61,20 +62,33 @@ BOUNDS = {**{GROWTH.format(name): 3 for name in QUERIES}, OF_RARE: 10, LATENCY.f
 
 def measure(board: EmbeddedBoard, rounds: int) -> list[Figures]:
     """From just before the request that writes to the answer that has the post."""
+    word, took, reader = f"w{secrets.token_hex(8)}", list[float](), Board(board.urls)
+    # Id -> when it was created, and when its request began.
+    unseen: dict[str, tuple[str, float]] = {}
     board.post()
 
-    def write_and_find(due: float) -> float:
+    def write(due: float) -> None:
         time.sleep(max(0.0, due - time.monotonic()))
-        word, began = f"w{secrets.token_hex(8)}", time.monotonic()
-        board.post(word)
-        # Asking sooner and more often would be most of the load.
-        time.sleep(0.05)
-        wait_until(lambda: board.made("search", "GET", "search", q=word)["items"], "the post in the index")
-        return time.monotonic() - began
+        began = time.monotonic()
+        post = board.post(word)
+        unseen[post["id"]] = post["created_at"], began
+
+    def look() -> bool:
+        """One reader for all: one for each post would be most of the load."""
+        if waiting := unseen.copy():
+            query = {"q": word, "sort": "newest", "since": min(waiting.values())[0]}
+            for hit in reader.pages("search", "search", **query):
+                if hit["article_id"] in waiting:
+                    took.append(time.monotonic() - unseen.pop(hit["article_id"])[1])
+        return len(took) == RATE * SECONDS
 
     start = time.monotonic() + 1
-    with ThreadPoolExecutor(2 * RATE) as pool:
-        took = list(pool.map(write_and_find, [start + number / RATE for number in range(RATE * SECONDS)]))
+    with ThreadPoolExecutor(RATE) as pool:
+        written = pool.map(write, [start + number / RATE for number in range(RATE * SECONDS)])
+        try:
+            wait_until(look, "all posts in the index")
+        finally:
+            list(written)
     return [{LATENCY.format(share): statistics.quantiles(took, n=100)[share - 1] for share in (50, 99)}]
 
 

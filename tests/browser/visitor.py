@@ -155,7 +155,7 @@ class Visitor:
             "person": person,
             "comments": f"{person}/comments",
             "popular": "/popular",
-            "search": "/search?q=카프카",
+            "search": "/search?q=컨슈머",
             "console": "/console",
             "lessons": "/learn",
             "lesson": "/learn/12",
