@@ -86,9 +86,12 @@ def test_each_reader_has_their_own_likes_blocks_and_links(join: Join, guest: Vis
 
 def test_what_is_hidden_is_not_shared(join: Join, guest: Visitor, services: BoardServices) -> None:
     boss, post, hidden = join("boss", is_staff=True), services.article(), services.article(hidden_reason="spam")
-    services.comment(post["id"], content="secret", hidden_reason="spam")
-    path = crowd(boss, services, post)
-    assert "secret" in boss.get(path).text and "secret" not in guest.get(path).html
+    minji = join("minji")
+    services.comment(post["id"], content="secret", hidden_reason="spam", writer_id=minji.id)
+    for reader in (boss, minji):
+        path = crowd(reader, services, post)
+        assert "secret" in reader.get(path).text
+    assert "secret" not in guest.get(path).html
     assert guest.get(crowd(boss, services, hidden)).status == 403
 
 
@@ -105,3 +108,14 @@ def test_a_page_of_comments_is_used_again_when_its_service_says_so(database: Any
     monkeypatch.setattr(kept_threads, "_kept", LRUCache(1))
     found = [kept_threads.ask_for_page("comments", None, {})["items"][0].pop("content") for _ in pages]
     assert (found, sent) == (["one", "one", "two", "two"], [None, "a", "a", "b"])
+
+
+def test_who_may_read_a_hidden_post_does_not_share_it_while_read_view_is_behind(
+    join: Join, guest: Visitor, services: BoardServices
+) -> None:
+    minji = join("minji")
+    for reader in (minji, join("boss", is_staff=True)):
+        post = services.article(writer_id=minji.id)
+        services.hold()
+        post["hidden_reason"] = "spam"
+        assert guest.get(crowd(reader, services, post)).status == 403

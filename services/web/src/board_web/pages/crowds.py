@@ -69,9 +69,12 @@ class Visit:
         """None when they have to be asked for."""
         return _copy(self._answers[1]) if self._answers is not None else None
 
-    def share(self, article: Json, comments: Json) -> None:
-        """Offer the services' answers, before anything is added to them."""
+    def share(self, article: Json, comments: Json, user: User | None) -> None:
+        """Offer what the services answered to this reader, before anything is added to it."""
         if not self._is_shared or self._page.answers is not None or article.get("event") is None:
+            return
+        # They get the comments of a hidden post. While read-view is behind, that refusal is all that keeps others out.
+        if user is not None and (user.is_staff or str(user.id) == article["writer_id"]):
             return
         if not any(one.get("hidden_reason") for one in (article, *comments["items"])):
             self._page.answers = dict(article), _copy(comments)

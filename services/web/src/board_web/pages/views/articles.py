@@ -79,7 +79,7 @@ def _read(
     article = None if version or moderation else visit.article(user)
     article = article or board.article(article_id, user=user, at_least=version, moderation_at_least=moderation)
     if thread is not None and (comments := part_or_none(thread)) is not None:
-        visit.share(article, comments)
+        visit.share(article, comments, user)
     return own.complete(article), comments
 
 
