@@ -1,6 +1,7 @@
 """What programs read: feeds, the sitemap, robots.txt, and the preview of a link."""
 
 import re
+import time
 from collections.abc import Callable
 from html import unescape
 from typing import Any
@@ -10,14 +11,20 @@ from xml.etree.ElementTree import Element, fromstring
 import pytest
 from board_services import BoardServices
 from board_web.accounts.models import User
-from board_web.discovery import crawlers
+from board_web.discovery import crawlers, documents
 from board_web.personal import leaving
+from django.utils.http import parse_http_date
 from page_visitor import Visitor
 
 Join = Callable[..., Visitor]
 ATOM, SITEMAP = "{http://www.w3.org/2005/Atom}", "{http://www.sitemaps.org/schemas/sitemap/0.9}"
 PUBLIC = "https://board.example.org"
 DOCUMENTS = ("/feed.atom", "/b/free.atom", "/popular.atom", "/sitemap.xml")
+
+
+@pytest.fixture(autouse=True)
+def _no_earlier_answers() -> None:
+    documents._dates.clear()
 
 
 def entries(visitor: Visitor, path: str) -> list[Element]:
@@ -69,6 +76,15 @@ def test_a_document_is_sent_again_only_when_it_has_changed(guest: Visitor, servi
     hidden["hidden_reason"] = "spam"
     for again in (guest.client.get(path, headers=one) for one in conditions):
         assert again.status_code == 200 and f"/a/{hidden['id']}" not in again.text
+
+
+def test_a_feed_that_changes_all_the_time_has_no_date_in_the_future(guest: Visitor, services: BoardServices) -> None:
+    dates = []
+    for _ in range(10):
+        services.article()
+        dates.append(guest.get("/feed.atom").response.get("Last-Modified"))
+    given = list(map(parse_http_date, filter(None, dates)))
+    assert given == sorted(set(given)) and given[-1] <= time.time()
 
 
 def test_they_have_nothing_that_guests_may_not_read(join: Join, services: BoardServices) -> None:

@@ -48,7 +48,8 @@ def document(media_type: str) -> Callable[[View], View]:
         def show(request: HttpRequest, **path: Any) -> HttpResponse:
             response = kept(request, **path)
             response["Content-Type"] = f"{media_type}; charset=utf-8"
-            response["Last-Modified"] = http_date(_since(request.path, response.content))
+            if (since := _since(request.path, response.content)) is not None:
+                response["Last-Modified"] = http_date(since)
             return response
 
         return show
@@ -56,13 +57,15 @@ def document(media_type: str) -> Callable[[View], View]:
     return decorate
 
 
-def _since(path: str, content: bytes) -> int:
+def _since(path: str, content: bytes) -> int | None:
     """When this process first gave this answer. The time of the newest post would miss that one was hidden or deleted."""
     key, digest = (path, get_language()), hashlib.sha256(content).digest()
     with _lock:
         known, since = _dates.get(key, (b"", 0))
         if digest != known:
-            # The header has whole seconds, and two changes may fall into one.
-            since = max(int(time.time()), since + 1)
+            before, since = since, int(time.time())
+            # The header has whole seconds. Within one, only the first answer gets a date; the others have their ETag.
+            if since <= before:
+                return None
             _dates[key] = digest, since
     return since
