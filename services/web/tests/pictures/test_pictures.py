@@ -320,3 +320,11 @@ def test_two_uploads_cannot_share_the_last_room(
     Picture.objects.update(stored_bytes=990_000)
     monkeypatch.setattr("board_web.pictures.adding._make_room", lambda owner, needed: None)
     assert upload(mina).json()["code"] == "over_quota" and stored(uploads) == {path}
+
+
+def test_a_download_makes_no_copy_of_the_pictures(mina: Visitor, uploads: Path) -> None:
+    path = upload(mina).json()["url"]
+    response = program(mina).get("/v1/accounts/me/data")
+    shutil.rmtree(uploads)
+    assert [(one["url"], one["base64"]) for one in json.loads(response.getvalue())["pictures"]] == [(path, None)]
+    assert "Content-Length" not in response

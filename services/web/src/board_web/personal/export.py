@@ -1,6 +1,7 @@
 """A person's data as one JSON file that people and programs can read.
 
-It is written to a temporary file without a name, a page at a time, and sent only when it is complete.
+It is written to a temporary file without a name, a page at a time, and sent only when it is complete. Pictures follow
+straight from their storage: a copy for each download would take more of the disk than the account's quota.
 """
 
 import base64
@@ -9,7 +10,7 @@ import tempfile
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack
 from itertools import chain
-from typing import IO
+from typing import IO, Any
 
 from django.conf import settings
 from django.core.files.storage import default_storage
@@ -42,6 +43,7 @@ PIECE_BYTES = 1 << 16
 def download(user: User) -> FileResponse:
     """Unavailable, limits.TooMany."""
     limits.count_download(user)
+    pictures = list(Picture.objects.filter(owner=user).order_by("created_at"))
     with ExitStack() as until_complete:
         file = until_complete.enter_context(tempfile.TemporaryFile())
         try:
@@ -53,10 +55,13 @@ def download(user: User) -> FileResponse:
     name = f"{user.name}-{timezone.localdate()}.json"
     response = FileResponse(file, as_attachment=True, filename=name, headers={"Cache-Control": "no-store"})
     response.block_size = PIECE_BYTES
+    response.streaming_content = _with_pictures(response.streaming_content, pictures)
+    del response["Content-Length"]
     return response
 
 
 def _write(user: User, file: IO[bytes]) -> None:
+    """All that comes before the pictures."""
     lists = {
         "posts": (post | {"board": _slug(post["board_id"])} for post in _fields(writings.articles(user), POST)),
         "comments": _fields(writings.comments(user), COMMENT),
@@ -75,15 +80,14 @@ def _write(user: User, file: IO[bytes]) -> None:
             file.write(f"{comma}\n    {_json(item, depth=2)}".encode())
             comma = ","
         file.write(b"\n  ]" if comma else b"]")
-    _write_pictures(user, file)
-    file.write(b"\n}\n")
 
 
-def _write_pictures(user: User, file: IO[bytes]) -> None:
+def _with_pictures(beginning: Any, pictures: list[Picture]) -> Iterator[bytes]:
     """Each with its whole file in Base64, since its address ends with the account; null if the file is lost."""
-    file.write(b',\n  "pictures": [')
+    yield from beginning
+    yield b',\n  "pictures": ['
     comma = ""
-    for picture in Picture.objects.filter(owner=user).order_by("created_at"):
+    for picture in pictures:
         fields = {
             "url": picture.address.path,
             "media_type": MEDIA_TYPES[picture.ending],
@@ -91,11 +95,11 @@ def _write_pictures(user: User, file: IO[bytes]) -> None:
             "base64": None,
         }
         before, _, after = _json(fields, depth=2).rpartition("null")
-        file.write(f"{comma}\n    {before}".encode())
-        file.writelines(_base64(picture.file_name(picture.address.path)))
-        file.write(after.encode())
+        yield f"{comma}\n    {before}".encode()
+        yield from _base64(picture.file_name(picture.address.path))
+        yield after.encode()
         comma = ","
-    file.write(b"\n  ]" if comma else b"]")
+    yield b"\n  ]\n}\n" if comma else b"]\n}\n"
 
 
 def _base64(name: str) -> Iterator[bytes]:
