@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 if TYPE_CHECKING:
-    from tinykraft.testing import BrokerProcess, Cluster, Faults
+    from tinykraft.testing import BrokerProcess, ClientSettings, Cluster, Faults, Security
 
 SETTINGS = "tinykraft_settings"
 SETTINGS_ALIAS, OPTION_ALIAS = "kafka_settings", "--kafka-setting"
@@ -28,6 +28,8 @@ INI_NAMES = pytest.StashKey[list[str]]()
 CLUSTER_BROKERS = 3
 # A topic's name has 249 characters at most; the rest is for the number behind the test's name.
 NAME_CHARACTERS = 200
+# A test that has several of these gets its topics, faults and users on the first.
+BROKER_FIXTURES = ("kafka_secure_cluster", "kafka_cluster", "kafka_secure_broker", "kafka_broker")
 MakeTopic = Callable[..., str]
 
 
@@ -104,13 +106,51 @@ def kafka_cluster(_kafka_cluster_of_the_session: Cluster) -> Iterator[Cluster]:
     _kafka_cluster_of_the_session.mend()
 
 
-def _brokers_of(request: pytest.FixtureRequest) -> BrokerProcess | Cluster:
-    """`kafka_cluster` in a test that uses that; otherwise `kafka_broker`, which is started again if a test has ended it."""
+@pytest.fixture(scope="session")
+def kafka_security() -> Security:
+    """Of the secured fixtures: SASL_SSL, SCRAM-SHA-512, alice and bob. Override it in a conftest.py to have production's."""
+    from tinykraft.testing import Security  # noqa: PLC0415 - as above
+
+    return Security()
+
+
+@pytest.fixture(scope="session")
+def kafka_secure_broker(
+    kafka_settings: dict[str, str], kafka_security: Security, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[BrokerProcess]:
+    """As `kafka_broker`, with the protocol, the users and the ACLs of `kafka_security`."""
     from tinykraft.testing import BrokerProcess  # noqa: PLC0415 - as above
 
-    target: BrokerProcess | Cluster = request.getfixturevalue(
-        "kafka_cluster" if "kafka_cluster" in request.fixturenames else "kafka_broker"
-    )
+    with BrokerProcess(kafka_settings, tmp_path_factory.mktemp("kafka-secure-broker"), security=kafka_security) as broker:
+        yield broker
+
+
+@pytest.fixture(scope="session")
+def _kafka_secure_cluster_of_the_session(
+    kafka_settings: dict[str, str], kafka_security: Security, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Cluster]:
+    from tinykraft.testing import Cluster  # noqa: PLC0415 - as above
+
+    directory = tmp_path_factory.mktemp("kafka-secure-cluster")
+    with Cluster(CLUSTER_BROKERS, kafka_settings, directory, partitionable=True, security=kafka_security) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def kafka_secure_cluster(_kafka_secure_cluster_of_the_session: Cluster) -> Iterator[Cluster]:
+    """As `kafka_cluster`, with the protocol, the users and the ACLs of `kafka_security`."""
+    _kafka_secure_cluster_of_the_session.mend()
+    yield _kafka_secure_cluster_of_the_session
+    _kafka_secure_cluster_of_the_session.mend()
+
+
+def _brokers_of(request: pytest.FixtureRequest) -> BrokerProcess | Cluster:
+    """The brokers that the test uses, or else one broker. That is started again if a test has ended it."""
+    from tinykraft.testing import BrokerProcess  # noqa: PLC0415 - as above
+
+    otherwise = "kafka_secure_broker" if "kafka_user" in request.fixturenames else "kafka_broker"
+    name = next((name for name in BROKER_FIXTURES if name in request.fixturenames), otherwise)
+    target: BrokerProcess | Cluster = request.getfixturevalue(name)
     if isinstance(target, BrokerProcess):  # a conftest.py may have put something else there
         target.mend()
     return target
@@ -120,12 +160,15 @@ def _brokers_of(request: pytest.FixtureRequest) -> BrokerProcess | Cluster:
 def kafka_topic(request: pytest.FixtureRequest) -> Iterator[MakeTopic]:
     """`kafka_topic(partitions=1, **settings)` makes a topic of the test's own and gives its name.
 
-    With `name="orders"` it has that name, is empty, and is deleted after the test. It is made on `kafka_cluster` in a test that
-    uses that, on `kafka_broker` otherwise. Settings are Kafka's, with `_` for `.`: `retention_ms=1000`.
+    With `name="orders"` it has that name, is empty, and is deleted after the test. It is made on the cluster or the broker
+    that the test uses. Settings are Kafka's, with `_` for `.`: `retention_ms=1000`.
     """
-    from tinykraft.testing import BrokerProcess, Cluster, topics  # noqa: PLC0415 - as above
+    from tinykraft.testing import BrokerProcess, Cluster, topics  # noqa: PLC0415
+    from tinykraft_wire.client.security import PLAINTEXT  # noqa: PLC0415 - as above
 
     target = _brokers_of(request)
+    is_ours = isinstance(target, BrokerProcess | Cluster)
+    security = target.client().for_tinykraft if is_ours else PLAINTEXT
     prefix = re.sub(r"[^a-zA-Z0-9._-]+", "-", request.node.name)[:NAME_CHARACTERS]
     named: list[str] = []
 
@@ -136,18 +179,39 @@ def kafka_topic(request: pytest.FixtureRequest) -> Iterator[MakeTopic]:
                 f"it chooses the topic's name itself and returns it, unless you write kafka_topic(name={partitions!r})"
             )
         if name is None:
-            return topics.create_topic(target.bootstrap_servers, prefix, partitions, settings)
+            return topics.create_topic(target.bootstrap_servers, prefix, partitions, settings, security)
         if name in named:
             raise ValueError(f"this test has made the topic {name!r} already; making it again would delete its records")
-        topics.replace_topic(target.bootstrap_servers, name, partitions, settings)
+        topics.replace_topic(target.bootstrap_servers, name, partitions, settings, security)
         named.append(name)
         return name
 
     yield make
-    if named and isinstance(target, BrokerProcess | Cluster):
+    if named and is_ours:
         target.mend()
     for name in named:
-        topics.delete_topic(target.bootstrap_servers, name)
+        topics.delete_topic(target.bootstrap_servers, name, security)
+
+
+@pytest.fixture
+def kafka_user(request: pytest.FixtureRequest) -> Iterator[Callable[..., ClientSettings]]:
+    """`kafka_user("alice", "write topic orders")` gives a user of `kafka_security` more rights, and returns its settings.
+
+    After the test the ACLs are as they were before it.
+    """
+    target = _brokers_of(request)
+    if target.credentials is None:
+        raise pytest.UsageError("kafka_user needs kafka_secure_broker or kafka_secure_cluster, in place of the plain ones")
+    before = target.acls()
+
+    def settings_of(user: str, *rights: str) -> ClientSettings:
+        target.grant(user, *rights)
+        return target.client(user)
+
+    yield settings_of
+    target.mend()
+    after = target.acls()
+    target.change_acls(add=before - after, remove=after - before)
 
 
 @pytest.fixture

@@ -150,6 +150,49 @@ def test_a_named_topic_and_faults_end_with_their_test(pytester: pytest.Pytester)
     run(pytester).assert_outcomes(passed=3)
 
 
+@pytest.mark.full
+def test_a_secured_cluster_is_broken_as_a_plain_one_and_rights_end_with_their_test(pytester: pytest.Pytester) -> None:
+    pytester.makeconftest(
+        """
+        import pytest
+        from tinykraft.testing import Security
+
+        @pytest.fixture(scope="session")
+        def kafka_security():
+            return Security(users={"shop": "describe topic orders", "guest": ""})
+        """
+    )
+    pytester.makepyfile(
+        """
+        from confluent_kafka import KafkaError, Producer
+
+        def send(settings):
+            producer, errors = Producer(settings.confluent_kafka), []
+            producer.produce("orders", b"x", on_delivery=lambda error, _: errors.append(error))
+            producer.flush(60)
+            return errors[0]
+
+        def test_it_is_broken(kafka_secure_cluster, kafka_topic, kafka_user, kafka_faults):
+            cluster = kafka_secure_cluster
+            kafka_topic(name="orders")
+            shop = kafka_user("shop", "write topic orders")
+            fault = kafka_faults.fail("Produce", "NOT_ENOUGH_REPLICAS")
+            assert send(shop) is None and fault.hits == 1
+            assert {request.principal for request in kafka_faults.requests()} == {"User:shop"}
+            assert {cluster.controller_id(), cluster.transaction_coordinator_of("t")} <= {1, 2, 3}
+            cluster.kill(cluster.leader_of("orders", 0))
+            assert send(shop) is None
+            cluster.partition([1], [2, 3])
+
+        def test_it_is_whole(kafka_secure_cluster, kafka_topic):
+            assert kafka_secure_cluster.isr_of(kafka_topic(name="orders"), 0) == [1, 2, 3]
+            assert len(kafka_secure_cluster.acls()) == 1
+            assert send(kafka_secure_cluster.client("shop")).code() == KafkaError.TOPIC_AUTHORIZATION_FAILED
+        """
+    )
+    run(pytester).assert_outcomes(passed=2)
+
+
 def test_a_name_instead_of_a_number_of_partitions_is_refused(pytester: pytest.Pytester) -> None:
     pytester.makepyfile("def test_topic(kafka_topic):\n    kafka_topic('orders')")
     result = run(pytester)

@@ -21,6 +21,8 @@ from tinykraft.cli.failures import UsageError, check
 from tinykraft.cli.options import client_settings, connect, run
 from tinykraft.cli.wire import Connection
 
+EVERY_ACL = AclFilter()
+
 
 def main(argv: list[str]) -> int:
     return run(parser(__doc__), argv, _run)
@@ -42,7 +44,7 @@ def _run(options: argparse.Namespace) -> int:
 
 
 def _list(node: Connection, wanted: list[Resource], principals: list[str]) -> None:
-    found = {acl for one in [AclFilter(*resource) for resource in wanted] or [AclFilter()] for acl in _describe(node, one)}
+    found = {acl for one in [AclFilter(*resource) for resource in wanted] or [EVERY_ACL] for acl in describe_acls(node, one)}
     if not principals:
         _print(found)
     for principal in principals:
@@ -58,7 +60,7 @@ def _print(acls: Iterable[Acl]) -> None:
         print(f"Current ACLs for resource `{_resource_text(resource)}`:\n{_lines(entries)}\n")
 
 
-def _describe(node: Connection, wanted: AclFilter) -> list[Acl]:
+def describe_acls(node: Connection, wanted: AclFilter = EVERY_ACL) -> list[Acl]:
     response = node.ask(DescribeAclsRequest(**_filter_fields(wanted)), DescribeAclsResponse)
     check(response.error_code, "listing ACLs", response.error_message)
     return [
@@ -69,7 +71,7 @@ def _describe(node: Connection, wanted: AclFilter) -> list[Acl]:
 
 
 def _add(node: Connection, resource: Resource, entries: list[Entry]) -> None:
-    existing = {Entry(*acl[3:]) for acl in _describe(node, AclFilter(*resource))}
+    existing = {Entry(*acl[3:]) for acl in describe_acls(node, AclFilter(*resource))}
     for entry in entries:
         if entry in existing:
             print(f"Acl (pattern={_resource_text(resource)}, entry={_entry_text(entry)}) already exists.")
@@ -77,11 +79,12 @@ def _add(node: Connection, resource: Resource, entries: list[Entry]) -> None:
     if not new:
         return
     print(f"Adding ACLs for resource `{_resource_text(resource)}`: \n {_lines(new)}\n")
-    kind, name, pattern_type = resource
-    creations = [
-        AclCreation(resource_type=kind, resource_name=name, resource_pattern_type=pattern_type, **entry._asdict())
-        for entry in new
-    ]
+    create_acls(node, [Acl(*resource, *entry) for entry in new])
+
+
+def create_acls(node: Connection, acls: Iterable[Acl]) -> None:
+    names = [field.name for field in AclCreation.FIELDS]
+    creations = [AclCreation(**dict(zip(names, acl, strict=True))) for acl in acls]
     for result in node.ask(CreateAclsRequest(creations=creations), CreateAclsResponse).results:
         check(result.error_code, "adding ACLs", result.error_message)
 
@@ -99,18 +102,23 @@ def _remove(node: Connection, resource: Resource, entries: list[Entry]) -> None:
     """Without `entries`, all ACLs of the resource."""
     every = AclFilter(*resource)
     wanted = [every._replace(**entry._asdict()) for entry in entries] or [every]
+    if not delete_acls(node, wanted):
+        # Kafka's tool says nothing, and people believe that a permission is gone.
+        print(f"tinykraft acls: no ACL of `{_resource_text(resource)}` matched, so none was removed", file=sys.stderr)
+
+
+def delete_acls(node: Connection, wanted: Iterable[Acl | AclFilter]) -> bool:
+    """Whether any matched."""
     request = DeleteAclsRequest(filters=[DeleteAclsFilter(**_filter_fields(one)) for one in wanted])
     results = node.ask(request, DeleteAclsResponse).filter_results
     for result in results:
         check(result.error_code, "removing ACLs", result.error_message)
         for one in result.matching_acls:
             check(one.error_code, "removing ACLs", one.error_message)
-    if not any(result.matching_acls for result in results):
-        # Kafka's tool says nothing, and people believe that a permission is gone.
-        print(f"tinykraft acls: no ACL of `{_resource_text(resource)}` matched, so none was removed", file=sys.stderr)
+    return any(result.matching_acls for result in results)
 
 
-def _filter_fields(wanted: AclFilter) -> dict[str, Any]:
+def _filter_fields(wanted: Acl | AclFilter) -> dict[str, Any]:
     """Both messages have the fields of a filter, in its order."""
     return {field.name: value for field, value in zip(DeleteAclsFilter.FIELDS, wanted, strict=True)}
 

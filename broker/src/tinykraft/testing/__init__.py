@@ -1,5 +1,5 @@
 """Brokers for tests: `BrokerThread` (in this process), `BrokerProcess` (of its own), `Cluster` (several, to be broken).
-All three have `faults()`, which gives `Faults`.
+All three have `faults()`, which gives `Faults`, and `client()`, which gives `ClientSettings`; `Security` secures them.
 
 Each is loaded when it is first asked for. The fixtures for pytest are in `pytest_tinykraft`.
 """
@@ -8,13 +8,22 @@ import importlib
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from tinykraft.testing.clients import ClientSettings
     from tinykraft.testing.cluster import Cluster
     from tinykraft.testing.faults.control import Faults
     from tinykraft.testing.process import BrokerProcess
+    from tinykraft.testing.security import Security
     from tinykraft.testing.thread import BrokerThread
 
-__all__ = ["BrokerProcess", "BrokerThread", "Cluster", "Faults"]
-_MODULES = {"BrokerProcess": "process", "BrokerThread": "thread", "Cluster": "cluster", "Faults": "faults.control"}
+__all__ = ["BrokerProcess", "BrokerThread", "ClientSettings", "Cluster", "Faults", "Security"]
+_MODULES = {
+    "BrokerProcess": "process",
+    "BrokerThread": "thread",
+    "Cluster": "cluster",
+    "Faults": "faults.control",
+    "ClientSettings": "clients",
+    "Security": "security",
+}
 
 
 def __getattr__(name: str) -> object:

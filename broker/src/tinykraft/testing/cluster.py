@@ -23,15 +23,16 @@ from tinykraft_wire.protocol.messages.describe_quorum import (
 from tinykraft_wire.protocol.messages.metadata import MetadataResponse
 from tinykraft_wire.protocol.types import uuid_to_base64
 
-from tinykraft.cli.cluster import Cluster as Connections
 from tinykraft.cli.failures import Failure
 from tinykraft.clock.randomness import Randomness
 from tinykraft.metadata.topic_names import CLUSTER_METADATA
+from tinykraft.testing.access import Access
 from tinykraft.testing.faults.control import Faults
 from tinykraft.testing.ports import free_ports
 from tinykraft.testing.process import BrokerProcess
 from tinykraft.testing.proxies import Proxies
-from tinykraft.testing.settings import CLIENT_ID, HOST
+from tinykraft.testing.security import Security
+from tinykraft.testing.settings import HOST
 
 WAIT_TIMEOUT_S = 60.0
 POLL_S = 0.05
@@ -44,7 +45,7 @@ class _Brokers(dict[int, BrokerProcess]):
         raise KeyError(f"no broker has the node id {node_id!r}; the brokers are {', '.join(map(str, self))}")
 
 
-class Cluster:
+class Cluster(Access):
     """A context manager: entering starts all brokers, leaving stops them.
 
     >>> with Cluster(3) as cluster:
@@ -61,12 +62,14 @@ class Cluster:
         directory: Path | str | None = None,
         *,
         partitionable: bool = False,
+        security: Security | None = None,
     ) -> None:
         self._temporary: tempfile.TemporaryDirectory[str] | None = None
         if directory is None:
             self._temporary = tempfile.TemporaryDirectory(prefix="broker-cluster-")
             directory = self._temporary.name
         self.directory = Path(directory)
+        super().__init__(security, self.directory)
         self.ids = list(range(1, brokers + 1))
         self._cluster_id = uuid_to_base64(Randomness().uuid4())
         ports = free_ports(2 * brokers)
@@ -82,6 +85,7 @@ class Cluster:
                 port=self._client_ports[one],
                 cluster_id=self._cluster_id,
                 faults_directory=self.directory / "faults",
+                security=self.credentials,
             )
 
     # Making it.
@@ -128,6 +132,7 @@ class Cluster:
             self._proxies.start()
         try:
             self._all(lambda one: self.brokers[one].start())
+            self._grant_first_rights()
         except BaseException:
             self.__exit__(None, None, None)
             raise
@@ -239,7 +244,7 @@ class Cluster:
 
     def metadata(self, *topics: str) -> MetadataResponse:
         """As any broker that answers has it."""
-        with Connections(self.bootstrap_servers, CLIENT_ID) as connections:
+        with self._connect() as connections:
             return connections.metadata(list(topics) if topics else None)
 
     def leader_of(self, topic: str, partition: int, timeout_s: float = WAIT_TIMEOUT_S) -> int:
@@ -292,7 +297,7 @@ class Cluster:
 
         def look() -> bool:
             nonlocal found
-            with Connections(self.bootstrap_servers, CLIENT_ID) as connections:
+            with self._connect() as connections:
                 found = connections.transaction_coordinator(transactional_id).node_id
             # For a moment after a kill, the others still name the dead one.
             return self.brokers[found].running
@@ -303,7 +308,7 @@ class Cluster:
     def controller_seen_by(self, bootstrap_servers: str) -> int:
         """Whom the first of these brokers that answers takes for the active controller; -1 for nobody."""
         topic = TopicData(topic_name=CLUSTER_METADATA, partitions=[PartitionData(partition_index=0)])
-        with Connections(bootstrap_servers, CLIENT_ID) as connections:
+        with self._connect(bootstrap_servers) as connections:
             response = connections.any().ask(DescribeQuorumRequest(topics=[topic]), DescribeQuorumResponse)
         states = [state for one in response.topics for state in one.partitions if state.error_code == ErrorCode.NONE]
         return states[0].leader_id if states else -1

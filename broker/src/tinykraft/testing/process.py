@@ -10,9 +10,11 @@ from collections.abc import Mapping
 from pathlib import Path
 from types import TracebackType
 
+from tinykraft.testing.access import Access
 from tinykraft.testing.disk import throw_switch
 from tinykraft.testing.faults.control import Faults
 from tinykraft.testing.ports import free_ports
+from tinykraft.testing.security import Credentials, Security
 from tinykraft.testing.settings import HOST, test_settings
 
 # Variables of the shell that configure a broker: several would get the same.
@@ -22,7 +24,7 @@ STOP_TIMEOUT_S = 30.0
 LOG_LINES_SHOWN = 40
 
 
-class BrokerProcess:
+class BrokerProcess(Access):
     """A context manager: entering starts it, leaving stops it. It also ends when the process that started it is killed.
 
     >>> with BrokerProcess() as broker:
@@ -40,12 +42,14 @@ class BrokerProcess:
         port: int = 0,
         cluster_id: str | None = None,
         faults_directory: Path | None = None,
+        security: Security | Credentials | None = None,
     ) -> None:
         self._temporary: tempfile.TemporaryDirectory[str] | None = None
         if directory is None:
             self._temporary = tempfile.TemporaryDirectory(prefix="broker-")
             directory = self._temporary.name
         self.directory = Path(directory)
+        super().__init__(security, self.directory)
         self.data = self.directory / "data"
         self.log_path = self.directory / "broker.log"
         self._disk_switch = self.directory / "disk-is-full"
@@ -70,7 +74,8 @@ class BrokerProcess:
     @property
     def settings(self) -> dict[str, str]:
         """Those of its server.properties, if it had one: Apache Kafka starts with them on this directory as well."""
-        return test_settings(self.data, self.port, self._overrides)
+        settings = test_settings(self.data, self.port, self._overrides)
+        return settings if self.credentials is None else self.credentials.secure(settings)
 
     @property
     def running(self) -> bool:
@@ -85,6 +90,8 @@ class BrokerProcess:
         """Start, and return when clients are served. A second start finds the same port and directory."""
         if not self._disk_switch.exists():
             self.free_disk()
+        if self.credentials is not None:
+            self.credentials.format(self.settings, self._cluster_id)
         command = [sys.executable, "-m", "tinykraft.testing.start", str(self._disk_switch), str(os.getpid())]
         command.append(str(self._faults_directory))
         for name, value in self.settings.items():
@@ -95,6 +102,11 @@ class BrokerProcess:
         with self.log_path.open("a", encoding="utf-8") as output:
             self._process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=output, env=environment, text=True)
         self.port = self._ready_port()
+        try:
+            self._grant_first_rights()
+        except BaseException:
+            self.kill()
+            raise
         return self
 
     def _ready_port(self) -> int:

@@ -12,41 +12,59 @@ from tinykraft.config import BrokerConfig
 from tinykraft.config.sources import SHIPPED
 from tinykraft.node.broker import Broker, World
 from tinykraft.node.runtime import real_world, run_loop, serve
+from tinykraft.testing.access import Access
 from tinykraft.testing.faults.control import Faults
 from tinykraft.testing.faults.interceptor import Interceptor
+from tinykraft.testing.security import Security
 from tinykraft.testing.settings import test_settings
 
 START_TIMEOUT_S = 60.0
 STOP_TIMEOUT_S = 30.0
 
 
-class BrokerThread:
+class BrokerThread(Access):
     """A context manager: entering starts it, leaving stops it.
 
     >>> with BrokerThread() as broker:
     ...     print(broker.bootstrap_servers)
     """
 
-    def __init__(self, overrides: Mapping[str, str] | None = None, directory: Path | str | None = None) -> None:
+    def __init__(
+        self, overrides: Mapping[str, str] | None = None, directory: Path | str | None = None, *, security: Security | None = None
+    ) -> None:
         self._temporary: tempfile.TemporaryDirectory[str] | None = None
         if directory is None:
             self._temporary = tempfile.TemporaryDirectory(prefix="broker-")
             directory = self._temporary.name
-        self._config = BrokerConfig(SHIPPED | test_settings(Path(directory) / "data", 0, overrides))
+        super().__init__(security, Path(directory))
+        settings = test_settings(Path(directory) / "data", 0, overrides)
+        self._settings = settings if self.credentials is None else self.credentials.secure(settings)
+        self._config = BrokerConfig(SHIPPED | self._settings)
         self._faults_directory = Path(directory) / "faults"
         self._thread = threading.Thread(target=self._run, name="broker", daemon=True)
         self._ready = threading.Event()
         self._error: Exception | None = None
         self._loop: asyncio.AbstractEventLoop | None = None
         self._stop: asyncio.Event | None = None
-        self.bootstrap_servers = ""
+        self._bootstrap_servers = ""
+
+    @property
+    def bootstrap_servers(self) -> str:
+        return self._bootstrap_servers
 
     def __enter__(self) -> "BrokerThread":
+        if self.credentials is not None:
+            self.credentials.format(self._settings)
         self._thread.start()
         if not self._ready.wait(START_TIMEOUT_S):
             raise RuntimeError(f"the broker did not start within {START_TIMEOUT_S} s")
         if self._error is not None:
             raise self._error
+        try:
+            self._grant_first_rights()
+        except BaseException as error:
+            self.__exit__(type(error), error, None)
+            raise
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
@@ -79,5 +97,5 @@ class BrokerThread:
         await serve(self._config, None, self._on_ready, self._stop, self._world)
 
     def _on_ready(self, broker: Broker) -> None:
-        self.bootstrap_servers = broker.bootstrap_servers
+        self._bootstrap_servers = broker.bootstrap_servers
         self._ready.set()

@@ -3,6 +3,7 @@
 import secrets
 from collections.abc import Mapping
 
+from tinykraft_wire.client.security import PLAINTEXT, ClientSecurity
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.create_topics import (
     CreatableTopic,
@@ -24,29 +25,33 @@ SUFFIX_BYTES = 4
 TRIES = 5
 
 
-def create_topic(bootstrap_servers: str, prefix: str, partitions: int, settings: Mapping[str, object]) -> str:
+def create_topic(
+    bootstrap_servers: str, prefix: str, partitions: int, settings: Mapping[str, object], security: ClientSecurity = PLAINTEXT
+) -> str:
     """Create a topic with the default replication factor, wait until it exists, and return its name.
 
     `settings` are Kafka's, with `_` for `.`. A refusal is a `tinykraft.cli.failures.Failure` that says why.
     """
     name = f"{prefix}-{secrets.token_hex(SUFFIX_BYTES)}"
-    with Connections(bootstrap_servers, CLIENT_ID) as connections:
+    with Connections(bootstrap_servers, CLIENT_ID, security=security) as connections:
         _create(connections, name, partitions, settings)
     return name
 
 
-def replace_topic(bootstrap_servers: str, name: str, partitions: int, settings: Mapping[str, object]) -> None:
+def replace_topic(
+    bootstrap_servers: str, name: str, partitions: int, settings: Mapping[str, object], security: ClientSecurity = PLAINTEXT
+) -> None:
     """As `create_topic`, with exactly this name. A topic that has it is deleted: a client may have made it by asking for it."""
-    with Connections(bootstrap_servers, CLIENT_ID) as connections:
+    with Connections(bootstrap_servers, CLIENT_ID, security=security) as connections:
         for tries_left in reversed(range(TRIES)):
             _delete(connections, name)
             if _create(connections, name, partitions, settings, may_exist=tries_left > 0):
                 return
 
 
-def delete_topic(bootstrap_servers: str, name: str) -> None:
+def delete_topic(bootstrap_servers: str, name: str, security: ClientSecurity = PLAINTEXT) -> None:
     """Delete it if it exists, with the offsets that groups have in it."""
-    with Connections(bootstrap_servers, CLIENT_ID) as connections:
+    with Connections(bootstrap_servers, CLIENT_ID, security=security) as connections:
         _delete(connections, name)
 
 

@@ -1,0 +1,96 @@
+"""What a broker and a cluster have in common: the settings of their clients, and the rights of their users.
+
+A change of ACLs returns when every live broker has it, so that the test's next request meets it.
+"""
+
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Collection, Iterable
+from pathlib import Path
+
+from tinykraft_wire.protocol.acls import Acl
+
+from tinykraft.cli.acls import create_acls, delete_acls, describe_acls
+from tinykraft.cli.cluster import Cluster as Connections
+from tinykraft.cli.failures import Unavailable
+from tinykraft.testing.clients import ClientSettings
+from tinykraft.testing.rights import acls_of
+from tinykraft.testing.security import ADMIN, Credentials, Security
+from tinykraft.testing.settings import CLIENT_ID
+
+TIMEOUT_S = 60.0
+POLL_S = 0.01
+# A controller takes 10,000 records in one step.
+ACLS_PER_REQUEST = 1000
+
+
+class Access(ABC):
+    """`security`: a `Security`, whose files are made in `directory`, or `Credentials` that somebody else has made."""
+
+    def __init__(self, security: Security | Credentials | None, directory: Path) -> None:
+        self._files_directory = directory
+        self._first_acls = security.acls if isinstance(security, Security) else []
+        self.credentials = security if isinstance(security, Credentials | None) else Credentials(security, directory)
+
+    @property
+    @abstractmethod
+    def bootstrap_servers(self) -> str: ...
+
+    def client(self, user: str = ADMIN, *, password: str | None = None) -> ClientSettings:
+        """The settings of a user's clients. With a `password`, which may be wrong, the user need not exist."""
+        if self.credentials is None and user == ADMIN and password is None:
+            return ClientSettings(self.bootstrap_servers, self._files_directory)
+        return self._secured().client(self.bootstrap_servers, user, password)
+
+    def grant(self, user: str, *rights: str) -> None:
+        """`grant("alice", "read topic orders", "read group billing")`; see `testing.rights`."""
+        self._secured().security.check_user(user)
+        self.change_acls(add=acls_of(user, rights))
+
+    def revoke(self, user: str, *rights: str) -> None:
+        """Take back rights as they were given; all of the user's if none is named. LookupError for one that it has not."""
+        self._secured().security.check_user(user)
+        held, named = {acl for acl in self.acls() if acl.principal == f"User:{user}"}, set(acls_of(user, rights))
+        if not named <= held:
+            raise LookupError(f"{user!r} was not given all of {rights}; a right is revoked in the words that granted it")
+        self.change_acls(remove=named if rights else held)
+
+    def acls(self) -> set[Acl]:
+        with self._connect() as connections:
+            return set(describe_acls(connections.any()))
+
+    def change_acls(self, add: Iterable[Acl] = (), remove: Iterable[Acl] = ()) -> None:
+        """TimeoutError when a broker does not learn of it."""
+        added, removed = sorted(set(add)), sorted(set(remove))
+        if not added and not removed:
+            return
+        with self._connect() as connections:
+            for change, acls in ((delete_acls, removed), (create_acls, added)):
+                for start in range(0, len(acls), ACLS_PER_REQUEST):
+                    change(connections.any(), acls[start : start + ACLS_PER_REQUEST])
+            deadline = time.monotonic() + TIMEOUT_S
+            while not _is_known(connections, added, set(removed).difference(added)):
+                if time.monotonic() > deadline:
+                    raise TimeoutError(f"after {TIMEOUT_S} s: not every broker has the changed ACLs")
+                time.sleep(POLL_S)
+
+    def _grant_first_rights(self) -> None:
+        """Once: a later start does not bring back what the test has revoked."""
+        self.change_acls(add=self._first_acls)
+        self._first_acls = []
+
+    def _connect(self, bootstrap_servers: str | None = None) -> Connections:
+        return Connections(bootstrap_servers or self.bootstrap_servers, CLIENT_ID, security=self.client().for_tinykraft)
+
+    def _secured(self) -> Credentials:
+        if self.credentials is None:
+            raise ValueError("these brokers have no users; use security=Security(), or the fixture kafka_secure_broker")
+        return self.credentials
+
+
+def _is_known(connections: Connections, present: Collection[Acl], absent: Collection[Acl]) -> bool:
+    try:
+        known = [set(describe_acls(connections.node(node_id))) for node_id in connections.node_ids()]
+    except Unavailable:  # For a moment after a kill, the others still name the dead one.
+        return False
+    return all(acls.issuperset(present) and acls.isdisjoint(absent) for acls in known)

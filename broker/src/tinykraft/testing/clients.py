@@ -1,0 +1,98 @@
+"""The settings with which one user reaches brokers, in the spelling of each client library."""
+
+import hashlib
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from tinykraft_wire.client.jaas import render_module
+from tinykraft_wire.client.login import PLAIN
+from tinykraft_wire.client.properties import render_properties
+from tinykraft_wire.client.security import ClientSecurity
+
+if TYPE_CHECKING:
+    from tinykraft.testing.certificates import Certificate
+
+PLAIN_MODULE = "org.apache.kafka.common.security.plain.PlainLoginModule"
+SCRAM_MODULE = "org.apache.kafka.common.security.scram.ScramLoginModule"
+
+
+@dataclass(frozen=True)
+class ClientSettings:
+    """What `client()` of a broker or a cluster gives. Each property is a new dict. `directory` is for `properties_file`."""
+
+    bootstrap_servers: str
+    directory: Path
+    protocol: str = "PLAINTEXT"
+    mechanism: str | None = None
+    user: str | None = None
+    password: str | None = field(default=None, repr=False)
+    authority_path: Path | None = None
+    certificate: "Certificate | None" = None
+
+    @property
+    def confluent_kafka(self) -> dict[str, Any]:
+        """`Producer(settings.confluent_kafka)`; also for other clients on librdkafka."""
+        login = {"sasl.mechanism": self.mechanism, "sasl.username": self.user, "sasl.password": self.password}
+        return _given(
+            {"bootstrap.servers": self.bootstrap_servers, "security.protocol": self.protocol}
+            | (login if self.mechanism else {})
+            | self._files("ssl.ca.location", "ssl.certificate.location", "ssl.key.location")
+        )
+
+    @property
+    def kafka_python(self) -> dict[str, Any]:
+        """`KafkaProducer(**settings.kafka_python)`."""
+        return self._keywords() | _given(self._files("ssl_cafile", "ssl_certfile", "ssl_keyfile"))
+
+    @property
+    def aiokafka(self) -> dict[str, Any]:
+        """`AIOKafkaProducer(**settings.aiokafka)`."""
+        context = self.for_tinykraft.tls
+        return self._keywords() | ({} if context is None else {"ssl_context": context})
+
+    @property
+    def java(self) -> dict[str, str]:
+        """The properties of Kafka's Java clients."""
+        found = {"bootstrap.servers": self.bootstrap_servers, "security.protocol": self.protocol}
+        if self.mechanism is not None:
+            login = {"username": self.user or "", "password": self.password or ""}
+            found |= {"sasl.mechanism": self.mechanism, "sasl.jaas.config": login_module(self.mechanism, login)}
+        if self.authority_path is not None:
+            found |= {"ssl.truststore.type": "PEM", "ssl.truststore.location": str(self.authority_path)}
+        return found | ({} if self.certificate is None else self.certificate.settings)
+
+    @property
+    def properties_file(self) -> Path:
+        """`java` as a file, for `--command-config` of Kafka's tools and of `tinykraft`."""
+        text = render_properties(self.java).encode()
+        # Named by its content: a file with a wrong password must not replace the one with the right password.
+        path = self.directory / f"client-{hashlib.sha256(text).hexdigest()[:12]}.properties"
+        if not path.exists():
+            path.touch(0o600)
+            path.write_bytes(text)
+        return path
+
+    @property
+    def for_tinykraft(self) -> ClientSecurity:
+        """For the client of `tinykraft_wire`."""
+        return ClientSecurity.of(self.java)
+
+    def _keywords(self) -> dict[str, Any]:
+        login = {"sasl_mechanism": self.mechanism, "sasl_plain_username": self.user, "sasl_plain_password": self.password}
+        return {"bootstrap_servers": self.bootstrap_servers, "security_protocol": self.protocol} | (
+            login if self.mechanism else {}
+        )
+
+    def _files(self, authority: str, certificate: str, key: str) -> dict[str, Path | None]:
+        own = self.certificate
+        return {authority: self.authority_path} | ({} if own is None else {certificate: own.certificate_path, key: own.key_path})
+
+
+def login_module(mechanism: str, options: dict[str, str]) -> str:
+    """A value of `sasl.jaas.config`."""
+    return render_module(PLAIN_MODULE if mechanism == PLAIN else SCRAM_MODULE, options)
+
+
+def _given(settings: dict[str, Any]) -> dict[str, Any]:
+    return {name: str(value) for name, value in settings.items() if value is not None}

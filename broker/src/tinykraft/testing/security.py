@@ -1,0 +1,199 @@
+"""Secured brokers for tests. `Security` says what is wanted; `Credentials` has the certificates, and gives Kafka's settings.
+
+Every listener has the one protocol, also between brokers. The quorum logs in with PLAIN where the others use SCRAM, whose users
+are in the quorum's own log. Leaves out: storing the ACLs, which needs a running broker (`access`).
+"""
+
+import asyncio
+import base64
+import re
+import secrets
+from collections.abc import Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from tinykraft_wire.client.login import PLAIN
+from tinykraft_wire.client.scram import ITERATIONS_MIN, SCRAMS
+from tinykraft_wire.protocol.types import uuid_to_base64
+
+from tinykraft.cli.scram_options import SALT_BYTES, parse_add_scram
+from tinykraft.clock.randomness import Randomness
+from tinykraft.clock.real import RealClock
+from tinykraft.config import BrokerConfig
+from tinykraft.config.security import STANDARD_AUTHORIZER, SecurityProtocol
+from tinykraft.config.sources import SHIPPED
+from tinykraft.controller.scram import record_of
+from tinykraft.log.log_manager import LogManager
+from tinykraft.node.identity import format_directory
+from tinykraft.storage.real import RealStorage
+from tinykraft.testing.clients import ClientSettings, login_module
+from tinykraft.testing.rights import Rights, acls_of
+
+if TYPE_CHECKING:
+    from tinykraft.testing.certificates import Certificate
+
+# The super users: one for the test, and one for the brokers among each other.
+ADMIN, NODE = "admin", "node"
+PROTOCOLS = ("SASL_SSL", "SSL", "SASL_PLAINTEXT")
+MECHANISMS = ("SCRAM-SHA-512", "SCRAM-SHA-256", PLAIN)
+USERS_BY_DEFAULT = {"alice": "", "bob": ""}
+# What needs no escape as the name of a JAAS option, and in the subject of a certificate.
+USER_NAME = re.compile(r"[a-zA-Z0-9._-]{1,64}")
+
+
+class Security:
+    """For `security=` of a broker or a cluster. ValueError for what cannot be had.
+
+    >>> Security("SASL_SSL", "SCRAM-SHA-512", users={"shop": "write topic orders", "guest": ""})
+
+    `protocol` SSL knows users by their certificates, and has no `mechanism`. `users`: each with its rights (`testing.rights`);
+    by default alice and bob, who have none. `admin` may do everything. A password is NAME-secret unless `passwords` has another.
+    """
+
+    def __init__(
+        self,
+        protocol: str = PROTOCOLS[0],
+        mechanism: str | None = None,
+        *,
+        users: Mapping[str, Rights] | None = None,
+        passwords: Mapping[str, str] | None = None,
+    ) -> None:
+        self.protocol = SecurityProtocol(_chosen(protocol, PROTOCOLS, "protocol"))
+        if not self.protocol.uses_sasl and (mechanism or passwords):
+            raise ValueError("SSL knows users by their certificates; a mechanism or passwords need SASL_SSL or SASL_PLAINTEXT")
+        self.mechanism = _chosen(mechanism or MECHANISMS[0], MECHANISMS, "mechanism") if self.protocol.uses_sasl else None
+        users = USERS_BY_DEFAULT if users is None else users
+        _check_users(users)
+        self.acls = [acl for user, rights in users.items() for acl in acls_of(user, rights)]
+        self.passwords = {user: f"{user}-secret" for user in (NODE, ADMIN, *users)}
+        for user, password in (passwords or {}).items():
+            self.check_user(user)
+            if not isinstance(password, str) or not password or "\0" in password:
+                raise ValueError(f"the password of {user!r} must be a text that is not empty and has no NUL")
+            if password[0].isspace():
+                raise ValueError(f"the password of {user!r} begins with a blank, which librdkafka drops")
+            self.passwords[user] = password
+
+    def check_user(self, user: str) -> None:
+        if user not in self.passwords:
+            known = ", ".join(name for name in self.passwords if name != NODE)
+            raise ValueError(f"there is no user {user!r}, only {known}; name it in Security(users=...)")
+
+
+class Credentials:
+    """A `Security` with its certificates, which are made in `directory`. Many nodes can share it, also Apache Kafka's."""
+
+    def __init__(self, security: Security, directory: Path | str) -> None:
+        if not isinstance(security, Security):
+            raise TypeError(f"security takes a tinykraft.testing.Security, such as Security('SASL_SSL'); not {security!r}")
+        self.security = security
+        self.directory = Path(directory).absolute()
+        self.directory.mkdir(parents=True, exist_ok=True)
+        self._certificates: dict[str, Certificate] = {}
+        if security.protocol.uses_tls:
+            from tinykraft.testing.certificates import CertificateAuthority  # noqa: PLC0415 - it needs an extra
+
+            authority = CertificateAuthority(self.directory / "certificates")
+            self._certificates[NODE] = authority.issue(NODE)
+            if not security.protocol.uses_sasl:
+                self._certificates |= {user: authority.issue(user, ()) for user in security.passwords if user != NODE}
+
+    def client(self, bootstrap_servers: str, user: str = ADMIN, password: str | None = None) -> ClientSettings:
+        """With a `password`, which may be wrong, the user need not exist."""
+        security = self.security
+        if password is None:
+            security.check_user(user)
+            password = security.passwords[user] if security.mechanism else None
+        elif security.mechanism is None:
+            raise ValueError("SSL knows users by their certificates; a password needs SASL_SSL or SASL_PLAINTEXT")
+        authority = self._certificates[NODE].authority_path if self._certificates else None
+        own = None if security.mechanism else self._certificates[user]
+        return ClientSettings(
+            bootstrap_servers, self.directory, security.protocol.value, security.mechanism, user, password, authority, own
+        )
+
+    def secure(self, settings: Mapping[str, str]) -> dict[str, str]:
+        """The settings of a plain node, with all listeners secured; the one named PLAINTEXT gets the name of the protocol.
+
+        What `settings` say about security wins, but `super.users` are added to ours.
+        """
+        protocol = self.security.protocol.value
+        given = {"inter.broker.listener.name": "PLAINTEXT", **settings}
+        for name in {"listeners", "advertised.listeners", "inter.broker.listener.name"} & given.keys():
+            given[name] = re.sub(r"(?<![^,\s])PLAINTEXT(?=://|$)", protocol, given[name])
+        listeners = [listener.partition("://")[0].strip() for listener in given["listeners"].split(",")]
+        found = {
+            "listener.security.protocol.map": ",".join(f"{listener}:{protocol}" for listener in listeners),
+            "authorizer.class.name": STANDARD_AUTHORIZER,
+        }
+        if self._certificates:
+            found |= self._certificates[NODE].settings
+        if self.security.mechanism is None:
+            found |= {"ssl.client.auth": "required", "ssl.principal.mapping.rules": "RULE:^CN=([^,]*)$/$1/,DEFAULT"}
+        else:
+            controllers = (SHIPPED | given)["controller.listener.names"].replace(" ", "").split(",")
+            found |= self._sasl(self.security.mechanism, listeners, controllers)
+        super_users = [f"User:{NODE}", f"User:{ADMIN}", *filter(None, given.get("super.users", "").split(";"))]
+        return found | given | {"super.users": ";".join(dict.fromkeys(super_users))}
+
+    def _sasl(self, mechanism: str, listeners: list[str], controllers: list[str]) -> dict[str, str]:
+        passwords = self.security.passwords
+        found = {
+            "sasl.enabled.mechanisms": mechanism,
+            "sasl.mechanism.inter.broker.protocol": mechanism,
+            "sasl.mechanism.controller.protocol": PLAIN,
+        }
+        for listener in listeners:
+            prefix, own = f"listener.name.{listener.lower()}", PLAIN if listener in controllers else mechanism
+            options = {"username": NODE, "password": passwords[NODE]}
+            if own == PLAIN:
+                options |= {f"user_{user}": password for user, password in passwords.items()}
+            if own != mechanism:
+                found[f"{prefix}.sasl.enabled.mechanisms"] = own
+            found[f"{prefix}.{own.lower()}.sasl.jaas.config"] = login_module(own, options)
+        return found
+
+    def scram_users(self) -> list[str]:
+        """The values for `--add-scram` of `kafka-storage.sh format`; salted, since that takes no password with a comma."""
+        if (scram := SCRAMS.get(self.security.mechanism or "")) is None:
+            return []
+        options = []
+        for user, password in self.security.passwords.items():
+            salt = secrets.token_bytes(SALT_BYTES)
+            salted = scram.salted_password(password, salt, ITERATIONS_MIN)
+            keys = f'salt="{base64.b64encode(salt).decode()}",saltedpassword="{base64.b64encode(salted).decode()}"'
+            options.append(f"{scram.name}=[name={user},iterations={ITERATIONS_MIN},{keys}]")
+        return options
+
+    def format(self, settings: Mapping[str, str], cluster_id: str | None = None) -> None:
+        """Give a new log directory the SCRAM users. One that has been used keeps those that it has."""
+        if self.security.mechanism not in SCRAMS:
+            return
+        config, loop = BrokerConfig(SHIPPED | dict(settings)), asyncio.new_event_loop()
+        storage = RealStorage(loop.call_soon_threadsafe)
+        logs = LogManager(storage, RealClock(loop), config.log_directory, lambda failure: None)
+        try:
+            logs.claim()
+            if logs.meta is None:
+                users = [record_of(parse_add_scram(option)) for option in self.scram_users()]
+                cluster_id = cluster_id or uuid_to_base64(Randomness().uuid4())
+                format_directory(logs, storage, cluster_id, config.node_id, Randomness(), users=users)
+        finally:
+            logs.release()
+            loop.close()
+
+
+def _chosen(value: str, known: tuple[str, ...], what: str) -> str:
+    if (name := str(value).strip().upper()) not in known:
+        raise ValueError(f"the {what} is one of {', '.join(known)}; not {value!r}")
+    return name
+
+
+def _check_users(users: Mapping[str, Rights]) -> None:
+    if not isinstance(users, Mapping):
+        raise TypeError(f"users are names with their rights, as in {{'shop': 'write topic orders', 'guest': ''}}; not {users!r}")
+    for user in users:
+        if user in (ADMIN, NODE):
+            raise ValueError(f"{user!r} is a super user that every secured broker has, and no ACL binds it; choose another name")
+        if not isinstance(user, str) or not USER_NAME.fullmatch(user):
+            raise ValueError(f"the name of a user has 1 to 64 of the characters a-z A-Z 0-9 . _ -; not {user!r}")

@@ -1,0 +1,120 @@
+"""Secured brokers for tests, with each client library that gets settings for them."""
+
+import asyncio
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import aiokafka
+import confluent_kafka
+import kafka
+import pytest
+from tinykraft.cli import topics as topics_command
+from tinykraft.testing import BrokerProcess, BrokerThread, ClientSettings, Security
+from tinykraft.testing.topics import create_topic
+
+WAIT_S = 60
+USERS = {"shop": "write topic orders-*", "guest": ""}
+PASSWORD = {"shop": 'a "b", c=\\d; 비밀 ${e}'}
+CHOICES = {
+    "scram": Security(users=USERS, passwords=PASSWORD),
+    "plain": Security("sasl_ssl", "plain", users=USERS, passwords=PASSWORD),
+    "certificates": Security("SSL", users=USERS),
+    "without tls": Security("SASL_PLAINTEXT", "SCRAM-SHA-256", users=USERS),
+}
+
+
+@pytest.fixture(scope="module", params=CHOICES)
+def broker(request: pytest.FixtureRequest) -> Iterator[BrokerThread]:
+    with BrokerThread(security=CHOICES[request.param]) as running:
+        yield running
+
+
+def new_topic(broker: BrokerThread | BrokerProcess) -> str:
+    return create_topic(broker.bootstrap_servers, "orders", 1, {}, broker.client().for_tinykraft)
+
+
+def with_confluent_kafka(settings: ClientSettings, topic: str) -> None:
+    producer, errors = confluent_kafka.Producer(settings.confluent_kafka), []
+    producer.produce(topic, b"x", on_delivery=lambda error, _: errors.append(error))
+    producer.flush(WAIT_S)
+    if errors[0] is not None:
+        raise confluent_kafka.KafkaException(*errors)
+
+
+def with_kafka_python(settings: ClientSettings, topic: str) -> None:
+    with closing(kafka.KafkaProducer(**settings.kafka_python, enable_idempotence=False)) as producer:
+        producer.send(topic, b"x").get(WAIT_S)
+
+
+def with_aiokafka(settings: ClientSettings, topic: str) -> None:
+    async def send() -> None:
+        async with aiokafka.AIOKafkaProducer(**settings.aiokafka) as producer:
+            await producer.send_and_wait(topic, b"x")
+
+    asyncio.run(send())
+
+
+@pytest.mark.parametrize("send", [with_confluent_kafka, with_kafka_python, with_aiokafka])
+def test_only_a_user_with_the_right_writes(broker: BrokerThread, send: Any) -> None:
+    topic = new_topic(broker)
+    with broker.faults() as faults:
+        send(broker.client("shop"), topic)
+        assert [request.principal for request in faults.requests("Produce")] == ["User:shop"]
+    with pytest.raises(Exception, match=r"TOPIC_AUTHORIZATION_FAILED|TopicAuthorizationFailed"):
+        send(broker.client("guest"), topic)
+
+
+def test_the_properties_file_serves_a_command(broker: BrokerThread, capsys: pytest.CaptureFixture[str]) -> None:
+    topic = new_topic(broker)
+    for user, is_seen in (("shop", True), ("guest", False)):
+        options = ["--bootstrap-server", broker.bootstrap_servers, "--command-config", str(broker.client(user).properties_file)]
+        assert topics_command.main([*options, "--list"]) == 0
+        assert (topic in capsys.readouterr().out) == is_seen
+
+
+def test_rights_are_changed_and_outlive_the_process(tmp_path: Path) -> None:
+    security = Security(users=USERS, passwords=PASSWORD)
+    with BrokerProcess({"super.users": "User:other"}, tmp_path, security=security) as broker:
+        topic = new_topic(broker)
+        broker.grant("guest", f"write topic {topic}")
+        with pytest.raises(LookupError, match="in the words that granted it"):
+            broker.revoke("shop", f"write topic {topic}")
+        broker.revoke("shop")
+        broker.kill()
+        broker.mend()
+        with_confluent_kafka(broker.client("guest"), topic)
+        with pytest.raises(confluent_kafka.KafkaException, match="TOPIC_AUTHORIZATION_FAILED"):
+            with_confluent_kafka(broker.client("shop"), topic)
+        with pytest.raises(ValueError, match="no user 'carol', only admin, shop, guest"):
+            broker.client("carol")
+    with BrokerThread(directory=tmp_path, security=security) as again:
+        with_confluent_kafka(again.client("shop"), topic)
+
+
+def test_a_plain_broker_has_settings_but_no_users() -> None:
+    with BrokerThread() as broker:
+        for send in (with_confluent_kafka, with_kafka_python, with_aiokafka):
+            send(broker.client(), new_topic(broker))
+        with pytest.raises(ValueError, match="have no users"):
+            broker.client("alice")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "said"),
+    [
+        ({"protocol": "TLS"}, "one of SASL_SSL, SSL, SASL_PLAINTEXT"),
+        ({"mechanism": "GSSAPI"}, "one of SCRAM-SHA-512"),
+        ({"protocol": "SSL", "mechanism": "PLAIN"}, "by their certificates"),
+        ({"users": ["alice"]}, "names with their rights"),
+        ({"users": {"admin": "read topic orders"}}, "super user"),
+        ({"users": {"User:alice": ""}}, "the name of a user"),
+        ({"passwords": {"carol": "x"}}, "no user 'carol'"),
+        ({"passwords": {"alice": ""}}, "not empty"),
+        ({"passwords": {"alice": " x"}}, "librdkafka drops"),
+    ],
+)
+def test_what_cannot_be_had_is_refused_before_a_start(arguments: dict[str, Any], said: str) -> None:
+    with pytest.raises((TypeError, ValueError), match=said):
+        Security(**arguments)
