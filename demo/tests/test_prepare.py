@@ -14,7 +14,7 @@ from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic, ResourceType
 from demo.errors import DemoError
 from demo.layout import Layout
-from demo.services import SERVICES, TOPICS
+from demo.services import GROUPS, SERVICES, TOPICS
 from tinykraft.testing import BrokerThread, Cluster
 
 from demo import prepare
@@ -38,7 +38,7 @@ def test_topics_are_made_once_and_events_are_kept_for_ever() -> None:
             prepare.create_topics(broker.bootstrap_servers, go_on)
         admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
         topics = {name: len(topic.partitions) for name, topic in admin.list_topics(timeout=30).topics.items() if name[0] != "_"}
-        events = [f"{topic}{suffix}" for topic in TOPICS for suffix in ("", ".popular.dlt", ".read-view.dlt")]
+        events = [f"{topic}{suffix}" for topic in TOPICS for suffix in ("", *(f".{group}.dlt" for group in GROUPS))]
         queues = ["popular-jobs", "read-view-jobs"]
         assert topics == dict.fromkeys(events, 3) | dict.fromkeys(queues, 1)
         resources = [ConfigResource(ResourceType.TOPIC, name) for name in topics]

@@ -12,7 +12,7 @@ from demo.commands import status
 from demo.groups import BrokerSilent
 from demo.installation import PROGRAM
 from demo.layout import Layout
-from demo.services import GROUPS
+from demo.services import SERVICES
 from demo.state import ProcessState, State
 from tinykraft_cluster.values import Position
 
@@ -59,7 +59,8 @@ def run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Callable[..., int]:
 def test_all_is_well(run: Callable[..., int], capsys: pytest.CaptureFixture[str]) -> None:
     assert run() == 0
     out = capsys.readouterr().out
-    assert len(out.splitlines()) == 1 + len(Layout(Path("/data")).processes()) + 1 + len(GROUPS) + 1
+    compared = sum(service.jobs for service in SERVICES.values())
+    assert len(out.splitlines()) == 1 + len(Layout(Path("/data")).processes()) + 1 + compared + 1
     assert "groups: total lag 2" in out
     assert "read-view and its origins: compared at http://127.0.0.1:8004" in out
     assert out.endswith("healthy\n")

@@ -113,6 +113,7 @@ def test_while_it_is_behind_only_what_the_origins_confirm_is_shown(index: Index,
     page = index.ask("댓글")
     titles = {one["comment_id"] or one["article_id"]: one["title"]["text"] for one in page["items"]}
     assert (titles, page["count"]) == ({kept.article_id: "댓글", "1001": "댓글", "2001": "고침"}, 3)
+    assert index.ask("댓글", cursor="2-0-0")["count"] == 0
 
 
 def test_far_behind_and_without_origins_it_refuses(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,6 +8,8 @@ FACTS = {
     "log_ms": Text("토픽으로 보내기까지 {value} ms", "sent to the topic after {value} ms"),
     "popular_ms": Text("popular가 읽고 커밋하기까지 {value} ms 이내", "popular had read and committed it within {value} ms"),
     "read-view_ms": Text("조회용 서비스 read-view는 {value} ms 이내", "read-view, which serves the pages, within {value} ms"),
+    "search_ms": Text("검색 서비스 search는 {value} ms 이내", "search within {value} ms"),
+    "notification_ms": Text("알림 서비스 notification은 {value} ms 이내", "notification within {value} ms"),
     "article-topic": Text("댓글로 article-topic에 생긴 레코드 {value}개", "records of the comment in article-topic: {value}"),
     "comment-topic": Text("댓글로 comment-topic에 생긴 레코드 {value}개", "records of the comment in comment-topic: {value}"),
     "taken": Text("저장 {value}개", "{value} accepted"),

@@ -84,7 +84,7 @@ class IndexOutput(serializers.Serializer[Any]):
 class SearchOutput(serializers.Serializer[Any]):
     items = HitOutput(many=True)
     next_cursor = serializers.CharField(allow_null=True, help_text="Also a page with few or no items may have one.")
-    count = serializers.IntegerField(help_text=f"Of all pages, up to {BLOCK}.")
+    count = serializers.IntegerField(help_text=f"Of all pages, up to {BLOCK}; of this page while the index is not up to date.")
     has_more = serializers.BooleanField(help_text="Whether there are more than `count`.")
     index = IndexOutput()
 

@@ -35,7 +35,7 @@ class Match:
 
 
 def run(statement: str, values: Sequence[Any] | None = None) -> list[Any]:
-    """The rows of one statement."""
+    """The rows of one statement; unlike `servicekit.plain_sql.rows` also of one that returns none."""
     with connection.cursor() as cursor:
         cursor.execute(statement, values)
         return cursor.fetchall() if cursor.description else []

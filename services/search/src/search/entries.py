@@ -7,6 +7,8 @@ from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
 
+from servicekit import plain_sql
+
 from search import text
 from search.engines import run
 from search.tables import Generation
@@ -91,7 +93,7 @@ class Entries:
 
     def at(self, places: Sequence[int]) -> list[Entry]:
         """Those that everybody may read, in this order."""
-        found = {one.place: one for one in self._where(f"board_id IS NOT NULL AND place IN ({_marks(places)})", places)}
+        found = {one.place: one for one in self._where(f"board_id IS NOT NULL AND place IN ({plain_sql.places(places)})", places)}
         return [found[place] for place in places if place in found]
 
     def below(self, place: int, limit: int) -> list[Entry]:
@@ -101,11 +103,11 @@ class Entries:
     def beginnings(self, places: Sequence[int], length: int) -> list[tuple[int, str, str]]:
         """The place, the title and the beginning of the text of each, in any order."""
         columns = f"place, coalesce(title, ''), coalesce(substr(content, 1, {length:d}), '')"
-        return run(f"SELECT {columns} FROM {self._table} WHERE place IN ({_marks(places)})", places)
+        return run(f"SELECT {columns} FROM {self._table} WHERE place IN ({plain_sql.places(places)})", places)
 
     def headings(self, article_ids: Sequence[int]) -> dict[int, tuple[str, int]]:
         """The title and the writer of those that everybody may read."""
-        condition = f"comment_id = 0 AND board_id IS NOT NULL AND article_id IN ({_marks(article_ids)})"
+        condition = f"comment_id = 0 AND board_id IS NOT NULL AND article_id IN ({plain_sql.places(article_ids)})"
         found = run(f"SELECT article_id, title, writer_id FROM {self._table} WHERE {condition}", article_ids)
         return {article_id: (title, writer_id) for article_id, title, writer_id in found}
 
@@ -121,7 +123,7 @@ class Entries:
         """A republish states everything again, and leaves the terms as they are."""
         if before == after:
             return
-        insert = f"INSERT INTO {self._table} ({_COLUMNS}) VALUES ({_marks(after)})"
+        insert = f"INSERT INTO {self._table} ({_COLUMNS}) VALUES ({plain_sql.places(after)})"
         run(f"{insert} ON CONFLICT (article_id, comment_id) DO UPDATE SET {_REPLACED}", after)
         if before._replace(version=after.version) == after:
             return
@@ -129,7 +131,3 @@ class Entries:
             self._engine.remove(before.place, _terms(before))
         if after.board_id is not None and after.place is not None:
             self._engine.add(after.place, _terms(after))
-
-
-def _marks(values: Sequence[object]) -> str:
-    return ", ".join(["%s"] * len(values)) or "NULL"

@@ -1,7 +1,7 @@
 """Searching: a page of results, the same for everybody.
 
-Invariant: nothing is returned that was hidden, deleted or edited away more than a moment ago. Either the index has just had all
-that the log has, or the origins have confirmed the page.
+Invariant: nothing is returned that the log has called hidden, deleted or edited for more than a moment. Either the index has just
+had all that the log has, or the origins have confirmed the page. What still waits in an outbox is not known here.
 """
 
 from collections.abc import Sequence
@@ -39,7 +39,7 @@ class Hit:
 
 @dataclass(frozen=True)
 class Page:
-    """`count`: of all pages; `has_more`: there are more than that."""
+    """`count`: of all pages, or of this one while the index is behind; `has_more`: there are more than that."""
 
     hits: list[Hit]
     next_cursor: Cursor | None
@@ -75,9 +75,14 @@ def search(
     ranked = list(islice(ordered, size + 1))
     places, next_cursor = [place for place, _ in ranked[:size]], ranked[size][1] if len(ranked) > size else None
     hits = _hits(places, phrases, standing) if places else []
-    if len(first) > ranking.BLOCK:
-        return Page(hits, next_cursor, ranking.BLOCK, True, standing)
-    return Page(hits, next_cursor, max(0, len(first) - len(places)) + len(hits), False, standing)
+    if not _is_trusted(standing):
+        # Matches on other pages are not confirmed, and may be hidden by now.
+        return Page(hits, next_cursor, len(hits), bool(cursor or next_cursor), standing)
+    return Page(hits, next_cursor, min(len(first), ranking.BLOCK), len(first) > ranking.BLOCK, standing)
+
+
+def _is_trusted(standing: Standing) -> bool:
+    return standing.age_ms is not None and standing.age_ms <= TRUSTED_MS
 
 
 def _hits(places: Sequence[int], phrases: Sequence[queries.Phrase], standing: Standing) -> list[Hit]:
@@ -95,7 +100,7 @@ def _readable(places: Sequence[int], standing: Standing) -> tuple[list[Entry], d
     """The entries, and the title and writer of their articles. Unavailable."""
     entries = Entries(LIVE)
     found = entries.at(places)
-    if standing.age_ms is None or standing.age_ms > TRUSTED_MS:
+    if not _is_trusted(standing):
         from search.origins import confirm  # noqa: PLC0415 - a process that is never behind needs no HTTP client
 
         try:

@@ -28,8 +28,11 @@ _IGNORED = re.compile("[\u115f\u1160\ufe00-\ufe0f]")
 _HALF_WIDTH_KANA = re.compile("[\uff66-\uff9d][\uff9e\uff9f]")
 # Every pattern is bounded, so that a text is read in linear time.
 _LINK = re.compile(r"(!?)\[([^\[\]\n]{0,1000})\]\(([^()\n]{0,2000})\)")
-_MARKUP = re.compile(r"\\([!-/:-@\[-`{-~])|\*\*|~~|`|^ {0,3}(?:#{1,6}|>{1,9}|[-+*]) ", re.MULTILINE)
-_EMPHASIS = re.compile(r"(?<![*0-9A-Za-z])\*([^*\s][^*\n]{0,200})(?<!\s)\*")
+_LINE_MARKS = re.compile(r"^ {0,3}(?:#{1,6}|>{1,9}|[-+*]) ", re.MULTILINE)
+_CODE = re.compile(r"(```.*?```|`[^`\n]+`)", re.DOTALL)
+_ESCAPE = re.compile(r"\\([!-/:-@\[-`{-~])")
+# Only pairs around words: not `2**10`, `홍*동` or `안녕~~`. What stays of a mark separates words, as all punctuation does.
+_EMPHASIS = re.compile(r"((?<![*0-9A-Za-z])\*{2,3}|(?<![*\w])\*|(?<![~\w])~~)([^*~\s][^*~\n]{0,500})(?<!\s)\1")
 
 
 class _Folding(dict[int, str]):
@@ -63,9 +66,14 @@ def composed(text: str) -> str:
 
 def plain(markdown: str) -> str:
     """What a reader sees of it, roughly, in one line. A picture is its alternative text; a link keeps its address."""
+    parts = _CODE.split(_LINE_MARKS.sub("", markdown))
+    parts[::2], parts[1::2] = map(_prose, parts[::2]), (code.strip("`") for code in parts[1::2])
+    return composed(" ".join("".join(parts).split()))
+
+
+def _prose(markdown: str) -> str:
     text = _LINK.sub(lambda link: f" {link[2]} " if link[1] else f"{link[2]} ({link[3]})", markdown)
-    text = _EMPHASIS.sub(r"\1", _MARKUP.sub(r"\1", text))
-    return composed(" ".join(text.split()))
+    return _ESCAPE.sub(r"\1", _EMPHASIS.sub(r"\2", text))
 
 
 def fold(text: str) -> str:
