@@ -51,7 +51,8 @@ class Member:
         return str(self.ask("comment", "POST", "comments", {"article_id": article_id, "content": content})["id"])
 
     def all(self) -> list[Any]:
-        return list(self.ask("notification", "GET", "notifications/all")["items"])
+        """Without their texts, which an answer leaves out while the worker is behind."""
+        return [one | {"title": "", "excerpt": ""} for one in self.ask("notification", "GET", "notifications/all")["items"]]
 
     def wait_for_badge(self, shown: str) -> None:
         wait_until(lambda: f"<span data-unseen>{shown}</span>" in self.get("/rules").text, f"the badge {shown!r}")

@@ -138,12 +138,16 @@ def test_while_the_worker_is_stopped_or_behind_the_list_says_so_and_shows_no_tex
         found = board.ask(MINJI, "get", "notifications")
         return found["delayed"], found["items"][0]["title"], found["items"][0]["excerpt"]
 
-    for progress, is_delayed in ((Progress(0, 0, False), True), (Progress(0, 5000, False), True), (Progress(9, 9, True), False)):
-        announcer.hear_progress({("topic", 0): progress})
+    for position, end, is_delayed in ((7, 7, True), (7, 5000, True), (4990, 5000, False), (5000, 5000, False)):
+        announcer.hear_progress({("topic", 0): Progress(position, end, is_at_end=False)})
         announcer.turn(set())
-        assert shown() == ((True, "", "") if is_delayed else (False, "제목", "댓글"))
+        assert shown() == ((True, None, None) if is_delayed else (False, "제목", "댓글"))
+    (line,) = board.lines(MINJI)
     badges.valkey().delete(badges.ALIVE)
-    assert shown() == (True, "", "")
+    assert shown() == (True, None, None)
+    answers = [board.ask(MINJI, "put", path) for path in (f"mutes/{line['article_id']}", f"notifications/{line['id']}/read")]
+    answers += [board.ask(MINJI, "get", path)["items"][0] for path in ("mutes", "notifications/all")]
+    assert {answer.get(name) for answer in answers for name in ("title", "excerpt")} == {None}
 
 
 def test_counts_that_were_missed_are_corrected(board: Any, settings: Any) -> None:

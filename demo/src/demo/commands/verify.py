@@ -125,6 +125,12 @@ def _compare_notifications(layout: Layout, log: LogView, differences: Difference
         left = who_has_left(layout, some)
         tokens |= {person: token for person, token in tokens_of(layout, some).items() if person not in left}
     with closing(Board.of(layout, tokens)) as board:
+        # The worker says a moment later than its group that it has caught up, and until then the answers have no texts.
+        given_up_at, anybody = time.monotonic() + QUIET_SECONDS, next(iter(tokens), None)
+        while anybody and board.call("notification", "GET", "notifications", by=anybody).json()["delayed"]:
+            if time.monotonic() > given_up_at:
+                break
+            time.sleep(POLL_SECONDS)
         asked = progress.track(tokens, description="comparing the notifications")
         compare_notifications(
             log.causes, asked, lambda one: board.pages("notification", "notifications/all", by=one), differences

@@ -90,7 +90,8 @@ def _compare_item(causes: Causes, person: str, item: Json, differences: Differen
     title = article.beginning if article is not None and article.writer_id not in causes.left else None
     differences.expect(f"{name}, title", title or "", item["title"])
     beginning = text.beginning if text is not None and item["comment_id"] and _is_shown(causes, text) else None
-    differences.expect(f"{name}, excerpt", beginning or "", item["excerpt"][: len(beginning)] if beginning else item["excerpt"])
+    excerpt = item["excerpt"] and item["excerpt"][: len(beginning) if beginning else None]
+    differences.expect(f"{name}, excerpt", beginning or "", excerpt)
     if item["kind"] == "decision":
         differences.expect(f"{name}, the writer of its text", (text and text.writer_id) or person, person)
         return

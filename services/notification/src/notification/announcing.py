@@ -21,7 +21,7 @@ from notification.models import KEEP, Decision, Notification
 
 log = logging.getLogger(__name__)
 BEAT_SECONDS = 5.0
-ALIVE_SECONDS = 8
+ALIVE_SECONDS = 12
 RETRY_SECONDS = 1.0
 # A consumer is behind with more records than this before it in a partition, or when it says nothing for so long.
 LAG_MAX, SILENCE_SECONDS = 200, 20.0
@@ -41,10 +41,13 @@ class Announcer:
         self._beat_at = self._compared_at = -math.inf
         self._trouble: str | None = None
         self._current_at, self._said = -math.inf, b""
+        self._fetched: set[Partition] = set()
 
     def hear_progress(self, progress: Mapping[Partition, Progress], **_: object) -> None:
         """In the consumer's thread."""
-        is_current = all(one.is_at_end or 0 < one.end - one.position <= LAG_MAX for one in progress.values())
+        # Before its first fetch, the end of a partition is given as the position.
+        self._fetched = {key for key, one in progress.items() if one.is_at_end or one.end > one.position or key in self._fetched}
+        is_current = all(key in self._fetched and one.end - one.position <= LAG_MAX for key, one in progress.items())
         self._current_at = time.monotonic() if progress and is_current else -math.inf
         if self._state() != self._said:
             badges.touched.wake()

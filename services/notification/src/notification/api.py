@@ -18,12 +18,13 @@ from notification import badges, selectors, services
 from notification.models import Kind, Notification, Text
 
 Json = dict[str, Any]
-WITHOUT_TEXTS = {"title": "", "excerpt": ""}
 
 
 class ArticleOutput(serializers.Serializer[Any]):
     article_id = IdField(allow_null=True, help_text="Null for a decision about all texts of the caller.")
-    title = serializers.CharField(help_text="Of the article; empty if that is deleted or hidden, or its writer has left.")
+    title = serializers.CharField(
+        allow_null=True, help_text="Empty if the article is deleted or hidden, or its writer has left; null while `delayed`."
+    )
     article_shown = serializers.BooleanField(help_text="False if the article is deleted or hidden.")
     muted = serializers.BooleanField(help_text="Whether the caller has muted the article.")
 
@@ -34,7 +35,9 @@ class NotificationOutput(ArticleOutput):
     created_at = TimeField(help_text="The time of its cause.")
     comment_id = IdField(allow_null=True, help_text="Null if it is about the article itself.")
     actor_id = IdField(allow_null=True, help_text="Who wrote the cause; null for a decision.")
-    excerpt = serializers.CharField(help_text="The beginning of the comment, in Markdown; empty if it cannot be read.")
+    excerpt = serializers.CharField(
+        allow_null=True, help_text="The beginning of the comment, in Markdown; empty if it cannot be read; null while `delayed`."
+    )
     action = serializers.CharField(help_text="Of a decision, as in the log of decisions; else empty.")
     reason = serializers.CharField(help_text="Of a decision; else empty.")
     seen = serializers.BooleanField(help_text="Whether it was in a list that the caller opened.")
@@ -58,9 +61,7 @@ class CountsOutput(serializers.Serializer[Any]):
 class EntryListOutput(CountsOutput):
     items = EntryOutput(many=True)
     next_cursor = serializers.CharField(allow_null=True)
-    delayed = serializers.BooleanField(
-        help_text="Whether events wait in the log. One may be a deletion, so every `title` and `excerpt` is empty then."
-    )
+    delayed = serializers.BooleanField(help_text="Whether events may be waiting in the log, a deletion among them.")
 
 
 class CauseListOutput(serializers.Serializer[Any]):
@@ -128,6 +129,14 @@ def _entries(member_id: int, entries: Sequence[selectors.Entry]) -> list[Json]:
 class OwnView(APIView):
     permission_classes = (IsAuthenticated,)
 
+    def answer(self, output: type[serializers.Serializer[Any]], body: Json) -> Response:
+        """For every answer with people's words: it has none while a deletion may be waiting in the log."""
+        body["delayed"] = badges.is_delayed()
+        if body["delayed"]:
+            for item in body.get("items", [body]):
+                item["title"] = item["excerpt"] = None
+        return Response(output(body).data)
+
 
 class NotificationsView(OwnView):
     """The list as a member reads it."""
@@ -140,10 +149,8 @@ class NotificationsView(OwnView):
         counts = selectors.counts(member_id)
         found = selectors.entries(member_id, after=query["cursor"], limit=query["page_size"] + 1)
         entries, next_cursor = page(found, query["page_size"], lambda entry: entry.position)
-        is_delayed = badges.is_delayed()
-        items = [item | (WITHOUT_TEXTS if is_delayed else {}) for item in _entries(member_id, entries)]
-        body = listed(items, next_cursor) | counts | {"delayed": is_delayed}
-        return Response(EntryListOutput(body).data)
+        body = listed(_entries(member_id, entries), next_cursor) | counts
+        return self.answer(EntryListOutput, body)
 
 
 class CausesView(OwnView):
@@ -155,7 +162,7 @@ class CausesView(OwnView):
         query, member_id = query_of(request, IdQuery), caller_of(request).id
         found = selectors.causes(member_id, before_id=query["cursor"], limit=query["page_size"] + 1)
         items, next_cursor = page(found, query["page_size"], lambda one: str(one.id))
-        return Response(CauseListOutput(listed(_notifications(member_id, items), next_cursor)).data)
+        return self.answer(CauseListOutput, listed(_notifications(member_id, items), next_cursor))
 
 
 class CountsView(OwnView):
@@ -182,7 +189,7 @@ class ReadView(OwnView):
         """Mark a notification as read, with the earlier ones that are folded into it."""
         member_id = caller_of(request).id
         (entry,) = _entries(member_id, [services.read(member_id, notification_id)])
-        return Response(EntryOutput(entry | {"seen": True, "read": True}).data)
+        return self.answer(EntryOutput, entry | {"seen": True, "read": True})
 
 
 class MutesView(OwnView):
@@ -193,9 +200,7 @@ class MutesView(OwnView):
         found = selectors.mutes(caller_of(request).id, before_id=query["cursor"], limit=query["page_size"] + 1)
         ids, next_cursor = page([mute.article_id for mute in found], query["page_size"], str)
         articles = selectors.articles(ids)
-        return Response(
-            MuteListOutput(listed([_article(one, articles.get(one), is_muted=True) for one in ids], next_cursor)).data
-        )
+        return self.answer(MuteListOutput, listed([_article(one, articles.get(one), is_muted=True) for one in ids], next_cursor))
 
 
 class MuteView(OwnView):
@@ -204,8 +209,8 @@ class MuteView(OwnView):
     @extend_schema(responses=ArticleOutput)
     def get(self, request: Request, article_id: int) -> Response:
         is_muted = bool(selectors.muted_among(caller_of(request).id, [article_id]))
-        return Response(
-            ArticleOutput(_article(article_id, selectors.articles([article_id]).get(article_id), is_muted=is_muted)).data
+        return self.answer(
+            ArticleOutput, _article(article_id, selectors.articles([article_id]).get(article_id), is_muted=is_muted)
         )
 
     @extend_schema(request=None, responses=ArticleOutput)

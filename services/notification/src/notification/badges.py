@@ -116,8 +116,8 @@ def try_to_announce(member_id: int) -> None:
 
 
 def is_delayed() -> bool:
-    """Whether the worker is stopped, or behind the log; False when nobody knows."""
+    """Whether the worker is stopped, or behind the log, or nobody knows."""
     try:
         return valkey().get(ALIVE) != CURRENT
     except RedisError:
-        return False
+        return True
