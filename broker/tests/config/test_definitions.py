@@ -4,6 +4,7 @@ import re
 from pathlib import Path
 
 import pytest
+import tinykraft_wire
 from tinykraft import config
 from tinykraft.config.broker import attribute
 from tinykraft.config.definitions import (
@@ -208,7 +209,9 @@ SOURCES = Path(config.__file__).parents[1]
 @pytest.mark.full
 def test_what_nothing_reads_says_why_and_stands_in_the_readme() -> None:
     """A setting that is taken has an effect, or a reason in the one place that lists those without."""
-    elsewhere = [path for path in SOURCES.rglob("*.py") if path.name not in ("definitions.py", "later.py")]
+    tables = [SOURCES / "config" / name for name in ("definitions.py", "later.py", "security.py")]
+    wire = Path(tinykraft_wire.__file__).parent
+    elsewhere = [path for root in (SOURCES, wire / "tls", wire / "client") for path in root.rglob("*.py") if path not in tables]
     text = "\n".join(path.read_text(encoding="utf-8") for path in elsewhere)
     # What Kafka's shipped file says is not read by being written down.
     text = re.sub(r"SHIPPED = \{.*?\n\}", "", text, flags=re.DOTALL).replace(f'BOOTSTRAP_SERVERS = "{BOOTSTRAP_SERVERS}"', "")
@@ -220,6 +223,8 @@ def test_what_nothing_reads_says_why_and_stands_in_the_readme() -> None:
         names = {setting.name, attribute(setting.name)} | ({attribute(setting.topic)} if setting.topic else set())
         is_read = any(re.search(rf"[\"._]{re.escape(name)}\b", _without_annotations(text)) for name in names)
         is_read |= any(one.coarser == setting.name for one in BROKER_SETTINGS)
+        # Their choices are the classes that are built in.
+        is_read |= setting.name.endswith(".callback.handler.class")
         assert is_read == (not setting.without_effect), setting.name
 
 

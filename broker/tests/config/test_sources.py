@@ -239,3 +239,14 @@ def test_no_setting_is_both_there_and_to_come() -> None:
     # One is ours, and two are read by Kafka's authorizer, not by its broker.
     others = {"unclean.recovery.timeout.ms", "super.users", "allow.everyone.if.no.acl.found"}
     assert len((LATER | BY_NAME.keys()) - others) == 359, "Apache Kafka 4.3 has so many, and broker.id"
+
+
+def test_a_line_of_jaas_that_has_lost_its_backslash_is_not_shown() -> None:
+    with pytest.raises(ConfigError, match=r"given was username=\[hidden\]"):
+        BrokerConfig(combine('node.id=1\n  username="admin" user_admin="s3cret";', {}, []))
+
+
+def test_time_outs_of_sasl_and_leftovers_of_kerberos_are_named_and_stop_nothing() -> None:
+    environment = {"KAFKA_SASL_KERBEROS_SERVICE_NAME": "kafka", "KAFKA_SASL_LOGIN_CONNECT_TIMEOUT_MS": "15000"}
+    (line,) = BrokerConfig(combine(None, environment, [])).without_effect()
+    assert line.endswith("sasl.kerberos.service.name, sasl.login.connect.timeout.ms")

@@ -89,18 +89,20 @@ max.connection.creation.rate max.connections.per.ip.overrides
 principal.builder.class remote.log.storage.system.enable security.providers ssl.engine.factory.class ssl.provider
 """
 LATER = frozenset(_NAMES.split())
-TUNING = frozenset(name for name in LATER if not name.startswith("sasl.")).difference(_RELIED_ON.split())
+# Of SASL, only time-outs and retries are tuning, and the settings of Kerberos, which no listener can have.
+_SASL_TUNING = (
+    *("sasl.kerberos.", "sasl.login.connect.", "sasl.login.read.", "sasl.login.refresh.", "sasl.login.retry."),
+    "sasl.oauthbearer.jwks.endpoint.retry.",
+)
+TUNING = frozenset(name for name in LATER if not name.startswith("sasl.") or name.startswith(_SASL_TUNING))
+TUNING -= frozenset(_RELIED_ON.split())
 # Kafka's defaults of the refused settings, where they are not empty.
 _DEFAULTS = """
 controller.quorum.auto.join.enable=false max.connection.creation.rate=2147483647
 principal.builder.class=org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder
-remote.log.storage.system.enable=false sasl.kerberos.kinit.cmd=/usr/bin/kinit sasl.kerberos.min.time.before.relogin=60000
-sasl.kerberos.principal.to.local.rules=DEFAULT sasl.kerberos.ticket.renew.jitter=0.05
-sasl.kerberos.ticket.renew.window.factor=0.8 sasl.login.refresh.buffer.seconds=300 sasl.login.refresh.min.period.seconds=60
-sasl.login.refresh.window.factor=0.8 sasl.login.refresh.window.jitter=0.05 sasl.login.retry.backoff.max.ms=10000
-sasl.login.retry.backoff.ms=100 sasl.oauthbearer.assertion.algorithm=RS256 sasl.oauthbearer.assertion.claim.exp.seconds=300
-sasl.oauthbearer.assertion.claim.jti.include=false sasl.oauthbearer.assertion.claim.nbf.seconds=60
-sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms=10000 sasl.oauthbearer.jwks.endpoint.retry.backoff.ms=100
+remote.log.storage.system.enable=false sasl.oauthbearer.assertion.algorithm=RS256
+sasl.oauthbearer.assertion.claim.exp.seconds=300 sasl.oauthbearer.assertion.claim.jti.include=false
+sasl.oauthbearer.assertion.claim.nbf.seconds=60
 sasl.oauthbearer.jwt.retriever.class=org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever
 sasl.oauthbearer.jwt.validator.class=org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator
 """

@@ -6,9 +6,9 @@ import sys
 from dataclasses import dataclass, field
 from typing import Any
 
-# Signs of a password in a name or a value; `user_` begins a line of JAAS, and an @ ends the password in a URL.
+# Signs of a password in a name or a value; `user_` begins an option of JAAS, and an @ ends the password in a URL.
 _SECRET = re.compile(
-    r"passw|passphrase|secret|jaas|token|credential|certificate|keystore\.key|^user_|PRIVATE KEY|@", re.IGNORECASE
+    r"passw|passphrase|secret|jaas|token|credential|certificate|keystore\.key|\buser_|PRIVATE KEY|@", re.IGNORECASE
 )
 HIDDEN = "[hidden]"
 

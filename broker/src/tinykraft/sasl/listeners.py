@@ -138,8 +138,14 @@ def _bearer(value: Callable[[str], Any], listener: str, clock: Clock) -> Callabl
         raise ConfigError("OAUTHBEARER needs PyJWT and cryptography: install tinykraft[oauth]") from None
     except (OSError, ValueError) as error:
         raise ConfigError(f"{JWKS_URL}={value(JWKS_URL)} cannot be used: {error}") from None
-    names = ("expected.audience", "expected.issuer", "clock.skew.seconds", "sub.claim.name")
-    return partial(BearerMechanism, Expectations(keys, *(value(f"sasl.oauthbearer.{name}") for name in names)), clock)
+    expected = Expectations(
+        keys,
+        audiences=value("sasl.oauthbearer.expected.audience"),
+        issuer=value("sasl.oauthbearer.expected.issuer"),
+        clock_skew_s=value("sasl.oauthbearer.clock.skew.seconds"),
+        user_claim=value("sasl.oauthbearer.sub.claim.name"),
+    )
+    return partial(BearerMechanism, expected, clock)
 
 
 def _login(config: BrokerConfig, listener: str, mechanism: str, randomness: Randomness) -> SaslLogin:
