@@ -6,6 +6,7 @@ The password is salted here, so no broker sees it. An error never repeats the op
 import base64
 import re
 import secrets
+from collections.abc import Mapping
 
 from tinykraft_wire.client.scram import ITERATIONS_MAX, ITERATIONS_MIN, SCRAMS
 from tinykraft_wire.protocol.messages.alter_user_scram_credentials import ScramCredentialUpsertion
@@ -31,11 +32,15 @@ def parse_add_scram(option: str) -> ScramCredentialUpsertion:
 
 def upsertion(mechanism: str, text: str, name: str | None = None) -> ScramCredentialUpsertion:
     """`text` is what stands between the brackets; it names the user unless `name` does. UsageError."""
+    given = _pairs(text)
+    return upsertion_of(mechanism, name or given.get("name"), given)
+
+
+def upsertion_of(mechanism: str, name: str | None, given: Mapping[str, str]) -> ScramCredentialUpsertion:
+    """`given` has some of `KEYS`. UsageError."""
     scram = SCRAMS.get(mechanism.upper())
     if scram is None:
         raise UsageError(f"the mechanism is not one of {', '.join(SCRAMS)}")
-    given = _pairs(text)
-    name = name or given.get("name")
     if not name:
         raise UsageError(f"the name of the user is missing, as in '{EXAMPLE}'")
     count = given.get("iterations", str(ITERATIONS_MIN))
@@ -65,7 +70,7 @@ def _pairs(text: str) -> dict[str, str]:
     return given
 
 
-def _decoded(given: dict[str, str], key: str) -> bytes:
+def _decoded(given: Mapping[str, str], key: str) -> bytes:
     try:
         return base64.b64decode(given[key], validate=True)
     except ValueError:

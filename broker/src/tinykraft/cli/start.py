@@ -16,7 +16,7 @@ import sys
 from tinykraft.cli.failures import UsageError
 from tinykraft.cli.files import read_text
 from tinykraft.config import BrokerConfig, ConfigError
-from tinykraft.config.sources import cluster_id, combine, foreign, with_secrets
+from tinykraft.config.sources import cluster_id, combine, foreign, is_for_bitnami, with_secrets
 from tinykraft.log.properties import MetaProperties
 from tinykraft.node.broker import Broker
 from tinykraft.node.runtime import Address, MakeWorld, StartError, real_world, run
@@ -36,7 +36,21 @@ def load_config(file: str | None, overrides: list[str]) -> BrokerConfig:
         text = None if file is None else read_text(file)
     except UsageError as error:
         raise ConfigError(str(error)) from error
-    return BrokerConfig(combine(text, with_secrets(os.environ, _secret), overrides))
+    settings = combine(text, with_secrets(os.environ, _secret), overrides)
+    config = BrokerConfig(settings)
+    is_secured = config.sasl_listener_names or config.tls_listener_names
+    return _as_bitnami(config, settings) if is_secured and is_for_bitnami(os.environ) else config
+
+
+def _as_bitnami(config: BrokerConfig, settings: dict[str, str]) -> BrokerConfig:
+    from tinykraft.cli import bitnami  # noqa: PLC0415 - it imports SASL
+
+    try:
+        config = BrokerConfig(bitnami.derived_settings(config, os.environ) | settings)
+    except UsageError as error:
+        raise ConfigError(str(error)) from error
+    config.first_users = bitnami.first_users(config, os.environ)
+    return config
 
 
 def _secret(path: str) -> str | None:

@@ -18,6 +18,7 @@ from tinykraft.config.sources import BOOTSTRAP_SERVERS, SHIPPED
 
 if TYPE_CHECKING:
     from tinykraft_wire.client.jaas import LoginModule
+    from tinykraft_wire.protocol.message import Record
 
 log = logging.getLogger("tinykraft.config")
 WARNINGS_MAX = 1000
@@ -108,6 +109,8 @@ class BrokerConfig:
         self.given: dict[str, Any] = {}
         # Of the JAAS file, if the command line has read one.
         self.jaas_sections: Mapping[str, list[LoginModule]] = {}
+        # SCRAM users that variables name: a new cluster begins with them, and with those of `format`.
+        self.first_users: Sequence[Record] = ()
         for name, text in settings.items():
             if name not in self._done_without and name not in self._ignored:
                 setting = _find(name, text)

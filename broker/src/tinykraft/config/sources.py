@@ -7,6 +7,7 @@ reports it.
 """
 
 import posixpath
+import re
 from collections.abc import Callable, Iterable, Mapping
 
 from tinykraft_wire.client.properties import parse_properties
@@ -41,6 +42,11 @@ OLD_NODE_ID = "broker.id"
 SECRETS = "/etc/kafka/secrets"
 STORE_FILES = {f"KAFKA_SSL_{store}_FILENAME": f"KAFKA_SSL_{store}_LOCATION" for store in ("KEYSTORE", "TRUSTSTORE")}
 PASSWORD_FILES = {f"KAFKA_SSL_{one}_CREDENTIALS": f"KAFKA_SSL_{one}_PASSWORD" for one in ("KEY", "KEYSTORE", "TRUSTSTORE")}
+# From these, Bitnami's image derives settings (`cli.bitnami`).
+_BITNAMI_OWN = re.compile(
+    r"KAFKA_(CLIENT_(USERS|PASSWORDS|LISTENER_NAME)|(INTER_BROKER|CONTROLLER)_(USER|PASSWORD)|CERTIFICATE_PASSWORD"
+    r"|TLS_(TYPE|TRUSTSTORE_FILE|(\w+_)?CLIENT_AUTH))"
+)
 # Variables of the images' own scripts, which are not settings (KafkaDockerWrapper), and KAFKA_HOME.
 NOT_SETTINGS = frozenset(
     {
@@ -74,10 +80,18 @@ def _keys(environment: Mapping[str, str]) -> dict[str, str]:
     """Variables -> the settings that they would name, from the lowest to the highest precedence."""
     found = {}
     for name in sorted(environment, key=lambda name: (name.startswith(BITNAMI_PREFIX), name)):
-        if name.startswith(PREFIX) and name not in NOT_SETTINGS:
+        if name.startswith(PREFIX) and name not in NOT_SETTINGS and not _BITNAMI_OWN.fullmatch(name):
             words = name.removeprefix(BITNAMI_PREFIX if name.startswith(BITNAMI_PREFIX) else PREFIX).lower()
             found[name] = words.replace("___", "-").replace("__", "\0").replace("_", ".").replace("\0", "_")
+            # Bitnami's image keeps the underscore in the names SASL_SSL and SASL_PLAINTEXT.
+            joined = re.sub(r"^(listener\.name\.sasl)\.(?=(ssl|plaintext)\.)", r"\1_", found[name])
+            if name.startswith(BITNAMI_PREFIX) and find_override(joined):
+                found[name] = joined
     return found
+
+
+def is_for_bitnami(environment: Mapping[str, str]) -> bool:
+    return any(name.startswith(BITNAMI_PREFIX) or _BITNAMI_OWN.fullmatch(name) for name in environment)
 
 
 def with_secrets(environment: Mapping[str, str], read: Callable[[str], str | None]) -> dict[str, str]:

@@ -131,6 +131,7 @@ class Broker:
         self.logs.open()
         self.disk_watch.start()
         self._make_quorum(meta.cluster_id)
+        self._make_registration(meta)
         self._make_services(meta)
         self.acceptor.listen()
         self.acceptor.accept(CONTROLLER)
@@ -164,7 +165,7 @@ class Broker:
             self.driver,
             on_active=self._controller_active,
             first_levels=read_bootstrap(world.storage, config.log_directory),
-            first_users=read_first_users(world.storage, config.log_directory),
+            first_users=[*config.first_users, *read_first_users(world.storage, config.log_directory)],
             authorizer=self.authorizer,
         )
         self.channel = ControllerChannel(
@@ -180,8 +181,8 @@ class Broker:
         for listener in (self.metadata, self.controller, self):
             self.driver.register(listener)
 
-    def _make_services(self, meta: MetaProperties) -> None:
-        """The server of this broker, and its registration."""
+    def _make_registration(self, meta: MetaProperties) -> None:
+        """What makes this broker and this controller known to the active controller."""
         world, config = self.world, self.config
         self.lifecycle = Lifecycle(
             config.node_id,
@@ -201,6 +202,10 @@ class Broker:
             self.channel,
             lambda: controller_registration_request(config, self._ports, self._incarnation_id),
         )
+
+    def _make_services(self, meta: MetaProperties) -> None:
+        """The server of this broker."""
+        world, config = self.world, self.config
         replicas = ReplicaManager(
             config,
             world.clock,
