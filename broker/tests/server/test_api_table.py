@@ -226,6 +226,7 @@ PARTS_AT_START = {
     "tinykraft.server.local",
     "tinykraft.server.metrics_listener",
     "tinykraft.server.missing",
+    "tinykraft.server.pace",
     "tinykraft.server.producer_ids",
     "tinykraft.server.refusals",
     "tinykraft.server.request_budget",
