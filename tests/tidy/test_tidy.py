@@ -43,6 +43,7 @@ SEAM = (
     # A client's stores, which a broker reads through its storage; and the file in memory from which OpenSSL takes a key.
     "tls/stores.py",
     "tls/contexts.py",
+    "tls/authority.py",
     "cli/",
     "testing/",
 )

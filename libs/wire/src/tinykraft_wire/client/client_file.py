@@ -1,0 +1,160 @@
+"""One properties file for all clients of an application that loses no record and skips none, as librdkafka takes it.
+
+The file may be in Java's spelling or in librdkafka's. Settings on which those guarantees rest are refused, and those that only
+Java's clients have are left out. No error has a secret. Leaves out: the clients themselves.
+"""
+
+import os
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+from tinykraft_wire.client.security import ClientSecurity, SecurityError, for_librdkafka, is_security_setting, read_properties
+
+_LOST = "acknowledged records could be lost, repeated or reordered"
+_SKIPPED = "records could be skipped"
+_SHARED = "each client needs a value of its own"
+# Setting -> the values that do no harm, and what others would do.
+RESERVED: dict[str, tuple[tuple[str, ...], str]] = {
+    "acks": (("all", "-1"), _LOST),
+    "request.required.acks": (("all", "-1"), _LOST),
+    "enable.idempotence": (("true",), _LOST),
+    "delivery.report.only.error": (("false",), "no record would count as sent"),
+    "partitioner": (("murmur2_random",), "the records of one key would go to two partitions"),
+    "partitioner.class": ((), "the records of one key would go to two partitions"),
+    "enable.auto.commit": (("false",), _SKIPPED),
+    "auto.offset.reset": (("earliest", "smallest", "beginning"), _SKIPPED),
+    "isolation.level": (("read_committed",), "aborted records would take effect"),
+    "enable.partition.eof": (("true",), "consumers would not learn that they have read everything"),
+    "partition.assignment.strategy": (
+        ("cooperative-sticky", "org.apache.kafka.clients.consumer.cooperativestickyassignor"),
+        "the consumers take partitions one by one",
+    ),
+    "group.protocol": (("classic",), "the consumers use the classic protocol"),
+    "group.id": ((), _SHARED),
+    "group.instance.id": ((), _SHARED),
+    "transactional.id": ((), _SHARED),
+}
+_FROM_JAVA = {
+    "max.request.size": "message.max.bytes",
+    "fetch.max.wait.ms": "fetch.wait.max.ms",
+    "send.buffer.bytes": "socket.send.buffer.bytes",
+    "receive.buffer.bytes": "socket.receive.buffer.bytes",
+    "metadata.broker.list": "bootstrap.servers",
+}
+# Beginnings of names.
+_ONLY_JAVA = (
+    *("key.serializer", "key.deserializer", "value.serializer", "value.deserializer", "interceptor.classes"),
+    *("schema.registry.", "basic.auth.", "bearer.auth.", "metric.reporters", "metrics.", "buffer.memory", "max.block.ms"),
+    *("max.poll.records", "default.api.timeout.ms", "metadata.max.idle.ms", "exclude.internal.topics"),
+    "socket.connection.setup.timeout.max.ms",
+)
+# librdkafka warns of each of these in a client of the other kind.
+_OF_PRODUCERS = (
+    *("compression.", "linger.ms", "queue.buffering.", "batch.", "retries", "message.send.max.retries", "request.timeout.ms"),
+    *("delivery.timeout.ms", "message.timeout.ms", "sticky.partitioning.", "transaction.timeout.ms", "enable.gapless."),
+)
+_OF_CONSUMERS = (
+    *("session.timeout.ms", "heartbeat.interval.ms", "max.poll.interval.ms", "fetch.", "max.partition.fetch.bytes", "queued."),
+    *("check.crcs", "auto.commit.interval.ms", "enable.auto.offset.store", "coordinator.query.interval.ms"),
+)
+# Anything else may be a password on a line of its own.
+_NAME = re.compile(r"[a-z]+([._][a-z]+)+")
+Client = Callable[[dict[str, Any]], Any]
+
+
+class ClientFileError(ValueError):
+    """The message names the file, the setting and the remedy."""
+
+
+@dataclass(frozen=True)
+class ClientFile:
+    """Made by `read`. Without arguments it is an empty file."""
+
+    path: str = ""
+    properties: Mapping[str, str] = field(default_factory=dict, repr=False)
+    # In librdkafka's spelling, without the address.
+    settings: Mapping[str, str] = field(default_factory=dict, repr=False)
+    bootstrap_servers: str = ""
+
+    @classmethod
+    def read(cls, path: str | os.PathLike[str]) -> "ClientFile":
+        """Relative paths in the file are taken from its directory, if they exist there. ClientFileError."""
+        file = Path(os.path.expanduser(path)).absolute()
+        try:
+            properties = {name: _located(name, value, file.parent) for name, value in read_properties(file).items()}
+        except SecurityError as error:
+            raise ClientFileError(str(error)) from None
+        try:
+            settings = _others(properties) | (for_librdkafka(properties) if any(map(is_security_setting, properties)) else {})
+        except ValueError as error:
+            raise ClientFileError(f"{file}: {error}") from None
+        servers = re.sub(r"\w+://|\s", "", settings.pop("bootstrap.servers", ""))
+        return cls(str(file), properties, settings, servers)
+
+    @property
+    def is_secured(self) -> bool:
+        return self.settings.get("security.protocol", "PLAINTEXT") != "PLAINTEXT"
+
+    @cached_property
+    def security(self) -> ClientSecurity:
+        """For the clients of this library. ClientFileError, also for a mechanism that only librdkafka has."""
+        try:
+            return ClientSecurity.of(self.properties)
+        except SecurityError as error:
+            raise ClientFileError(f"{self.path}: {error}") from None
+
+    def for_producer(self) -> dict[str, str]:
+        """Also for an admin client, which is a producer to librdkafka."""
+        return {name: value for name, value in self.settings.items() if not name.startswith(_OF_CONSUMERS)}
+
+    def for_consumer(self) -> dict[str, str]:
+        return {name: value for name, value in self.settings.items() if not name.startswith(_OF_PRODUCERS)}
+
+    def tuning(self) -> dict[str, str]:
+        """The settings that are not about security."""
+        return {name: value for name, value in self.settings.items() if not is_security_setting(name)}
+
+    def try_out(self, producer: Client, consumer: Client) -> None:
+        """Let confluent-kafka's classes judge the settings, without a broker. ClientFileError."""
+        if not self.settings:
+            return
+        quiet = {"log_level": 0}
+        try:
+            producer({"enable.idempotence": True, **self.for_producer(), **quiet})
+            consumer({"group.id": "unused", **self.for_consumer(), **quiet}).close()
+        except Exception as error:  # noqa: BLE001 - KafkaException, which this library does not know, or one for a value's type
+            why = error.args[0].str() if hasattr(error.args[0], "str") else str(error)
+            raise ClientFileError(f"{self.path}: librdkafka refuses it: {why}") from None
+
+
+def _located(name: str, value: str, directory: Path) -> str:
+    """The clients of an application may run in several directories."""
+    if not name.endswith((".location", ".keytab")) or not value.strip():
+        return value
+    path = directory / os.path.expanduser(value.strip())
+    return str(path) if os.path.exists(path) else value.strip()
+
+
+def _others(properties: Mapping[str, str]) -> dict[str, str]:
+    """The settings that are not about security. ValueError."""
+    found = {}
+    for name, text in properties.items():
+        value = text.strip()
+        if name in RESERVED:
+            allowed, harm = RESERVED[name]
+            if value.lower() not in allowed:
+                remedy = f"remove it, or set it to {allowed[0]}" if allowed else "remove it"
+                raise ValueError(f"{name}={value} is not allowed: {harm}; {remedy}")
+        elif name == "allow.auto.create.topics" and value.lower() != "false":
+            continue  # it permits what the application may have turned off
+        elif not is_security_setting(name) and not name.startswith(_ONLY_JAVA):
+            if not _NAME.fullmatch(name) and name not in ("retries", "debug"):
+                raise ValueError("a line is not of the form name=value; a line that is continued must end with \\")
+            if name.endswith(".buffer.bytes") and value == "-1":
+                value = "0"  # the system's default, in both
+            found[_FROM_JAVA.get(name, name)] = value
+    return found

@@ -1,0 +1,89 @@
+"""Whether a cluster accepts a client's login, and grants what the client needs, asked without doing any of it (KIP-430).
+
+Needs no right on the cluster itself. What a broker does not tell, as for a topic that does not exist, counts as granted.
+"""
+
+from collections.abc import Collection, Iterator
+from contextlib import closing, suppress
+from typing import NamedTuple
+
+from tinykraft_wire.client.blocking import BlockingConnection
+from tinykraft_wire.client.exchange import ConnectionFailed, LoginFailed, RequestFailed, RequestUnsupported
+from tinykraft_wire.client.security import ClientSecurity
+from tinykraft_wire.protocol.acls import AclOperation, ResourceType, bits
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
+from tinykraft_wire.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
+from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
+
+TIMEOUT_S = 5.0
+CLIENT_ID = "rights"
+# The last one that asks for a single key.
+FIND_COORDINATOR_VERSION = 3
+# The last one that tells the operations on a group that does not exist.
+DESCRIBE_GROUPS_VERSION = 5
+_ALL = -1
+
+
+class Right(NamedTuple):
+    """An operation on a resource."""
+
+    operation: AclOperation
+    resource_type: ResourceType
+    name: str
+
+    def __str__(self) -> str:
+        return f"{self.operation.name} on the {self.resource_type.name.lower()} {self.name}"
+
+
+def missing_rights(bootstrap_servers: str, security: ClientSecurity, needed: Collection[Right]) -> list[Right]:
+    """Of rights on topics and groups. LoginFailed when a password or certificate is refused; ConnectionFailed without answer."""
+    failures = []
+    for server in bootstrap_servers.split(","):
+        host, _, port = server.strip().rpartition("://")[2].rpartition(":")
+        try:
+            with _connect(host.strip("[]"), int(port), security) as connection:
+                granted = dict(_granted(connection, security, needed))
+        except LoginFailed as error:
+            raise LoginFailed(f"cannot log in at {host}:{port}: {error}") from None
+        except (OSError, ValueError, RequestFailed) as error:
+            failures.append(f"{server.strip()}: {error}")
+        else:
+            return [one for one in needed if not granted.get((one.resource_type, one.name), _ALL) & bits(one.operation)]
+    raise ConnectionFailed(f"no broker answers with security.protocol={security.protocol} ({'; '.join(failures)})")
+
+
+def _connect(host: str, port: int, security: ClientSecurity) -> "closing[BlockingConnection]":
+    return closing(BlockingConnection(host, port, CLIENT_ID, TIMEOUT_S, security))
+
+
+def _granted(
+    connection: BlockingConnection, security: ClientSecurity, needed: Collection[Right]
+) -> Iterator[tuple[tuple[ResourceType, str], int]]:
+    """Resources, with their operations as bits."""
+    names = sorted({one.name for one in needed if one.resource_type == ResourceType.TOPIC})
+    topics = [MetadataRequestTopic(name=name) for name in names]
+    request = MetadataRequest(topics=topics, allow_auto_topic_creation=False, include_topic_authorized_operations=True)
+    with suppress(RequestUnsupported):  # before Kafka 2.3
+        for topic in connection.ask(request, MetadataResponse).topics:
+            yield (ResourceType.TOPIC, topic.name or ""), _operations(topic.error_code, topic.topic_authorized_operations)
+        for group in sorted({one.name for one in needed if one.resource_type == ResourceType.GROUP}):
+            yield (ResourceType.GROUP, group), _on_group(connection, security, group)
+
+
+def _on_group(connection: BlockingConnection, security: ClientSecurity, group: str) -> int:
+    found = connection.ask(FindCoordinatorRequest(key=group), FindCoordinatorResponse, version_max=FIND_COORDINATOR_VERSION)
+    if found.error_code != ErrorCode.NONE:
+        return _operations(found.error_code, _ALL)
+    request = DescribeGroupsRequest(groups=[group], include_authorized_operations=True)
+    with suppress(OSError, ConnectionFailed), _connect(found.host, found.port, security) as coordinator:
+        for one in coordinator.ask(request, DescribeGroupsResponse, version_max=DESCRIBE_GROUPS_VERSION).groups:
+            return _operations(one.error_code, one.authorized_operations)
+    return _ALL
+
+
+def _operations(error_code: int, told: int) -> int:
+    if error_code in (ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.GROUP_AUTHORIZATION_FAILED):
+        return 0
+    # Whoever gets an answer may at least describe, so a broker that names no operation does not tell them.
+    return told if error_code == ErrorCode.NONE and told > 0 else _ALL

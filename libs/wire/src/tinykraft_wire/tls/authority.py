@@ -1,0 +1,164 @@
+"""A small certificate authority, and the certificates that it issues, as PEM files.
+
+Keys are on the curve P-256: every client takes them, and one is made in under a millisecond. Needs `tinykraft[tls]`.
+"""
+
+import base64
+import ipaddress
+import os
+import re
+import textwrap
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+try:
+    from cryptography import x509
+    from cryptography.hazmat.primitives import hashes, serialization
+    from cryptography.hazmat.primitives.asymmetric import ec
+    from cryptography.hazmat.primitives.serialization import pkcs12
+    from cryptography.x509.oid import ExtendedKeyUsageOID
+except ImportError as error:
+    raise ImportError("certificates are made with the library cryptography: pip install 'tinykraft[tls]'") from error
+
+LOCAL_HOSTS = ("localhost", "127.0.0.1", "::1")
+VALID_DAYS = 365
+# A certificate is valid from a day before it is made, for clocks that differ.
+BACKDATED = timedelta(days=1)
+_PEM = serialization.Encoding.PEM
+# The identifier of pkcs8ShroudedKeyBag (RFC 7292) in DER.
+_KEY_BAG = bytes.fromhex("060b2a864886f70d010c0a0102")
+
+
+@dataclass(frozen=True)
+class Certificate:
+    """`path` has key and certificate, which is Kafka's PEM key store; librdkafka and Python take them as two files."""
+
+    subject: str
+    path: Path
+    certificate_path: Path
+    key_path: Path
+    authority_path: Path
+
+    @property
+    def settings(self) -> dict[str, str]:
+        """The stores of a broker or a Java client that shows this certificate, and trusts its authority."""
+        return {
+            "ssl.keystore.type": "PEM",
+            "ssl.keystore.location": str(self.path),
+            "ssl.truststore.type": "PEM",
+            "ssl.truststore.location": str(self.authority_path),
+        }
+
+
+class CertificateAuthority:
+    """Its certificate is the file `path` in `directory`, valid for `days` from now. Its key is new, and stays in memory.
+
+    With `keeps_key` the key is in that directory too, and is used again: certificates of earlier times then stay valid.
+    """
+
+    def __init__(
+        self, directory: str | Path, name: str = "tinykraft test CA", *, days: int = VALID_DAYS, keeps_key: bool = False
+    ) -> None:
+        self.directory = Path(directory).absolute()
+        self.directory.mkdir(parents=True, exist_ok=True)
+        self.path = self.directory / "ca.crt"
+        self._key = _kept_key(self.directory / "ca.key") if keeps_key else ec.generate_private_key(ec.SECP256R1())
+        self._name = _common_name(name)
+        usage = x509.KeyUsage(
+            key_cert_sign=True,
+            crl_sign=True,
+            digital_signature=False,
+            content_commitment=False,
+            key_encipherment=False,
+            data_encipherment=False,
+            key_agreement=False,
+            encipher_only=False,
+            decipher_only=False,
+        )
+        builder = self._builder(self._name, self._key, days).add_extension(usage, critical=True)
+        builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
+        write_private(self.path, builder.sign(self._key, hashes.SHA256()).public_bytes(_PEM))
+
+    def issue(
+        self, name: str, hosts: Sequence[str] = LOCAL_HOSTS, *, subject: str = "", days: int = VALID_DAYS, password: str = ""
+    ) -> Certificate:
+        """A certificate for servers at `hosts` and for clients. Issuing a name again replaces its files, as a renewal does.
+
+        `subject`: in RFC 2253, by default CN=name. With negative `days` it has expired. `password` encrypts the key;
+        give it to the holder as `ssl.key.password`.
+        """
+        key = ec.generate_private_key(ec.SECP256R1())
+        owner = x509.Name.from_rfc4514_string(subject) if subject else _common_name(name)
+        uses = x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH])
+        builder = self._builder(owner, key, days).add_extension(uses, critical=False)
+        if hosts:
+            builder = builder.add_extension(x509.SubjectAlternativeName([_host(host) for host in hosts]), critical=False)
+        certificate = builder.sign(self._key, hashes.SHA256()).public_bytes(_PEM)
+        key_text = _key_text(key, password)
+        stem = re.sub(r"[^\w.-]", lambda found: f"%{ord(found[0]):02x}", name)
+        paths = [self.directory / f"{stem}.{ending}" for ending in ("pem", "cert.pem", "key.pem")]
+        for path, content in zip(paths, (key_text + certificate, certificate, key_text), strict=True):
+            write_private(path, content)
+        return Certificate(owner.rfc4514_string(), paths[0], paths[1], paths[2], self.path)
+
+    def _builder(self, subject: x509.Name, key: ec.EllipticCurvePrivateKey, days: int) -> x509.CertificateBuilder:
+        """With the identifiers of both keys, which Python requires since 3.13."""
+        now = datetime.now(UTC)
+        end = now + timedelta(days=days)
+        return (
+            x509.CertificateBuilder(self._name, subject, key.public_key(), x509.random_serial_number())
+            .not_valid_before(min(now, end) - BACKDATED)
+            .not_valid_after(end)
+            .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
+            .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key()), critical=False)
+        )
+
+
+def _kept_key(path: Path) -> ec.EllipticCurvePrivateKey:
+    """A new one in place of one that is missing or damaged."""
+    with suppress(FileNotFoundError, ValueError):
+        found = serialization.load_pem_private_key(path.read_bytes(), None)
+        if isinstance(found, ec.EllipticCurvePrivateKey):
+            path.chmod(0o600)
+            return found
+    key = ec.generate_private_key(ec.SECP256R1())
+    write_private(path, key.private_bytes(_PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()))
+    return key
+
+
+def _key_text(key: ec.EllipticCurvePrivateKey, password: str) -> bytes:
+    """Apache Kafka on Java 17 opens no key that is encrypted with PBES2, the library's only way for PEM.
+
+    For PKCS12 the library has an older one, and the encrypted key in such a store is that of PKCS #8.
+    """
+    if not password:
+        return key.private_bytes(_PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+    builder = serialization.PrivateFormat.PKCS12.encryption_builder()
+    encryption = builder.key_cert_algorithm(pkcs12.PBES.PBESv1SHA1And3KeyTripleDESCBC).build(password.encode())
+    bag = pkcs12.serialize_key_and_certificates(None, key, None, None, encryption).partition(_KEY_BAG)[2]
+    # A tag, and a length of 128 to 255 in two bytes.
+    encrypted = bag[3 : 3 + bag[2]]
+    lines = textwrap.fill(base64.b64encode(encrypted).decode(), 64)
+    return f"-----BEGIN ENCRYPTED PRIVATE KEY-----\n{lines}\n-----END ENCRYPTED PRIVATE KEY-----\n".encode()
+
+
+def _common_name(name: str) -> x509.Name:
+    return x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)])
+
+
+def _host(host: str) -> x509.GeneralName:
+    try:
+        return x509.IPAddress(ipaddress.ip_address(host))
+    except ValueError:
+        return x509.DNSName(host)
+
+
+def write_private(path: Path, content: bytes) -> None:
+    """For the owner alone, and all at once: a broker may be watching the file."""
+    new = path.with_name(f"{path.name}.new")
+    with open(new, "wb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+        file.write(content)
+    new.replace(path)
