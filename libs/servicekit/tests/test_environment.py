@@ -3,11 +3,13 @@
 import subprocess
 import sys
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 import pytest
 from django.core.management import call_command
 from django.db import connection
+from redis import ConnectionPool, SSLConnection
 from service_suite import Database
 from servicekit import environment
 
@@ -194,3 +196,51 @@ def test_no_wait_on_postgresql_is_without_a_bound(database: Database) -> None:
         call_command("migrate", verbosity=0)
         cursor.execute("SHOW statement_timeout")
         assert cursor.fetchone() == ("0",)
+
+
+def test_the_query_of_a_database_reaches_libpq(monkeypatch: pytest.MonkeyPatch) -> None:
+    query = "sslmode=verify-full&sslrootcert=/etc/a+b%20c.crt&options=-c%20search_path%3Dboard&connect_timeout=9&port=6432"
+    monkeypatch.setenv("DATABASE_URL", f"postgresql://db/articles?{query}")
+    found = environment.database()
+    options = found["OPTIONS"]
+    assert (options["sslmode"], options["sslrootcert"], options["connect_timeout"]) == ("verify-full", "/etc/a+b c.crt", "9")
+    assert "lock_timeout" in options["options"] and options["options"].endswith("-c search_path=board")
+    assert found["PORT"] == "6432"
+
+
+@pytest.mark.parametrize(
+    ("value", "allowed"),
+    [
+        ("postgresql://db/articles?ssl_mode=require", "ssl_mode is none"),
+        ("postgresql://db/articles?sslmode=strict", "verify-full"),
+        ("sqlite:////db?mode=ro", "without a query"),
+    ],
+)
+def test_a_query_that_would_reach_nothing_is_refused(refused: Callable[..., str], value: str, allowed: str) -> None:
+    assert allowed in refused(environment.database, "DATABASE_URL", value)
+
+
+def valkey_url() -> str:
+    return environment.valkey_url("VALKEY_URL", "redis://valkey", "VALKEY_PASSWORD_FILE")
+
+
+def test_valkey_gets_tls_and_the_password_of_its_file(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    (file := tmp_path / "password").write_bytes(b"\xef\xbb\xbfs3/cret@\r\n")
+    monkeypatch.setenv("VALKEY_PASSWORD_FILE", str(file))
+    monkeypatch.setenv("VALKEY_URL", f"rediss://valkey:6380/1?ssl_ca_certs={file}")
+    made = ConnectionPool.from_url(valkey_url()).make_connection()
+    assert isinstance(made, SSLConnection)
+    assert (made.password, made.ca_certs, made.check_hostname) == ("s3/cret@", str(file), True)
+
+
+@pytest.mark.parametrize(
+    ("value", "allowed"),
+    [
+        ("redis://:s3cret@valkey?ssl_cert_reqs=required", "begins with rediss://"),
+        ("rediss://:s3cret@valkey?ssl_ca_certs=/gone.crt", "/gone.crt is none"),
+        ("rediss://:s3cret@valkey?cacert=ca.crt", "cacert"),
+    ],
+)
+def test_a_valkey_that_cannot_be(refused: Callable[..., str], value: str, allowed: str) -> None:
+    said = refused(valkey_url, "VALKEY_URL", value)
+    assert allowed in said and "s3cret" not in said

@@ -3,8 +3,9 @@
 import os
 import re
 import sys
+from pathlib import Path
 from typing import Any, NoReturn
-from urllib.parse import SplitResult, unquote, urlsplit
+from urllib.parse import SplitResult, quote, unquote, urlsplit
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 SQLITE_TIMEOUT_SECONDS = 20
@@ -14,6 +15,7 @@ CONNECTION_AGE_SECONDS = 60
 POSTGRES_CONNECT_TIMEOUT_SECONDS = 5
 POSTGRES_TIMEOUTS = {"lock_timeout": "10s", "statement_timeout": "20s", "idle_in_transaction_session_timeout": "30s"}
 POSTGRES_SILENCE_SECONDS = 20
+SSL_MODES = ("disable", "allow", "prefer", "require", "verify-ca", "verify-full")
 PORT_MAX = 65_535
 HTTP = {"http", "https"}
 _SCHEME = re.compile(r"[a-z][a-z0-9+.-]*://", re.IGNORECASE)
@@ -100,8 +102,15 @@ def zone(name: str, default: str) -> str:
     return value
 
 
-def bootstrap_servers(name: str, default: str) -> str:
-    """host:port, or several with commas between."""
+def bootstrap_servers(name: str, default: str, *, file: str = "") -> str:
+    """host:port, or several with commas between. `file`: the variable that names client properties, which may have a default."""
+    if not os.environ.get(name) and (path := os.environ.get(file, "").strip()):
+        from tinykraft_wire.client.client_file import ClientFile, ClientFileError  # noqa: PLC0415 - it imports Kafka's protocol
+
+        try:
+            default = ClientFile.read(path).bootstrap_servers or default
+        except ClientFileError as error:
+            refuse(file, path, str(error))
     value = text(name, default)
     for one in value.split(","):
         host, _, port = one.strip().rpartition(":")
@@ -110,8 +119,50 @@ def bootstrap_servers(name: str, default: str) -> str:
     return value
 
 
+def valkey_url(name: str, default: str, password_file: str) -> str:
+    """redis://, or rediss:// for TLS. Unless it has a password, it gets that in the file which this variable names."""
+    value = url(name, ("redis", "rediss"), default)
+    parts = urlsplit(value)
+    for option, given in _query(name, value).items():
+        if option.startswith("ssl_") and parts.scheme != "rediss":
+            refuse(name, value, f"{option} needs a URL that begins with rediss://")
+        if option in ("ssl_ca_certs", "ssl_certfile", "ssl_keyfile") and not os.access(given, os.R_OK):
+            refuse(name, value, f"{option} must name a file that can be read, and {given} is none")
+    if parts.query:
+        _check_valkey_options(name, value)
+    if parts.password or not (path := os.environ.get(password_file)):
+        return value
+    try:
+        password = Path(path).read_text("utf-8-sig").strip()
+    except (OSError, UnicodeError):
+        refuse(password_file, path, "a text file that can be read")
+    address = f"{parts.username or ''}:{quote(password, safe='')}@{parts.netloc.rpartition('@')[2]}"
+    return parts._replace(netloc=address).geturl() if password else value
+
+
+def _check_valkey_options(name: str, value: str) -> None:
+    """redis-py would find an unknown one only when it connects."""
+    from redis import ConnectionPool, RedisError  # noqa: PLC0415 - few URLs have options
+
+    try:
+        ConnectionPool.from_url(value).make_connection()
+    except (TypeError, ValueError, RedisError) as error:
+        refuse(name, value, f"the options of redis-py, such as ssl_ca_certs=FILE ({error})")
+
+
+def _query(name: str, value: str) -> dict[str, str]:
+    """As libpq reads it: a + stays a +."""
+    pairs = [pair.partition("=") for pair in urlsplit(value).query.split("&") if pair]
+    if not all(equals for _, equals, _ in pairs):
+        refuse(name, value, "a query of the form ?name=value&name=value")
+    return {unquote(option): unquote(given) for option, _, given in pairs}
+
+
 def database(name: str = "DATABASE_URL") -> dict[str, Any]:
-    """Django's database settings from `sqlite:////path/to/file` or `postgresql://user:password@host:port/name`."""
+    """Django's database settings from `sqlite:////path/to/file` or `postgresql://user:password@host:port/name?query`.
+
+    The query has parameters of libpq, such as sslmode and sslrootcert.
+    """
     value = url(name, ("sqlite", "postgresql"))
     parts = urlsplit(value)
     return _sqlite(name, value, parts) if parts.scheme == "sqlite" else _postgresql(name, value, parts)
@@ -121,6 +172,8 @@ def _sqlite(name: str, value: str, parts: SplitResult) -> dict[str, Any]:
     path = unquote(parts.path[1:])
     if not path.startswith("/"):
         refuse(name, value, "an absolute path, with four slashes: sqlite:////path/to/file")
+    if parts.query:
+        refuse(name, value, "a path without a query; in a path, ? is written %3F")
     return {
         "ENGINE": "django.db.backends.sqlite3",
         "NAME": path,
@@ -135,24 +188,44 @@ def _sqlite(name: str, value: str, parts: SplitResult) -> dict[str, Any]:
 
 
 def _postgresql(name: str, value: str, parts: SplitResult) -> dict[str, Any]:
-    database_name = unquote(parts.path.lstrip("/"))
+    query = _libpq_parameters(name, value)
+    database_name = query.pop("dbname", unquote(parts.path.lstrip("/")))
+    timeouts = " ".join(f"-c {name}={value}" for name, value in POSTGRES_TIMEOUTS.items())
     if not database_name:
         refuse(name, value, "the name of a database at the end: postgresql://user:password@host:port/name")
     return {
         "ENGINE": "django.db.backends.postgresql",
         "NAME": database_name,
-        "USER": unquote(parts.username or ""),
-        "PASSWORD": unquote(parts.password or ""),
-        "HOST": parts.hostname or "",
-        "PORT": str(parts.port or 5432),
+        "USER": query.pop("user", unquote(parts.username or "")),
+        "PASSWORD": query.pop("password", unquote(parts.password or "")),
+        "HOST": query.pop("host", parts.hostname or ""),
+        "PORT": query.pop("port", str(parts.port or 5432)),
         "CONN_MAX_AGE": CONNECTION_AGE_SECONDS,
         "CONN_HEALTH_CHECKS": True,
         "OPTIONS": {
             "connect_timeout": POSTGRES_CONNECT_TIMEOUT_SECONDS,
-            "options": " ".join(f"-c {name}={value}" for name, value in POSTGRES_TIMEOUTS.items()),
+            "options": f"{timeouts} {query.pop('options', '')}".strip(),
             "keepalives_idle": POSTGRES_SILENCE_SECONDS // 2,
             "keepalives_interval": POSTGRES_SILENCE_SECONDS // 4,
             "keepalives_count": 2,
             "tcp_user_timeout": POSTGRES_SILENCE_SECONDS * 1000,
+            **query,
         },
     }
+
+
+def _libpq_parameters(name: str, value: str) -> dict[str, str]:
+    query = _query(name, value)
+    if not query:
+        return query
+    from psycopg.pq import Conninfo  # noqa: PLC0415 - a service on SQLite does not load it
+
+    if query.get("ssl") == "true":  # JDBC's spelling, which libpq takes in a URL
+        del query["ssl"]
+        query.setdefault("sslmode", "require")
+    known = {option.keyword.decode() for option in Conninfo.get_defaults()}
+    if unknown := sorted(query.keys() - known):
+        refuse(name, value, f"parameters of libpq, such as sslmode; {unknown[0]} is none")
+    if query.get("sslmode", "prefer") not in SSL_MODES:
+        refuse(name, value, f"an sslmode that is one of {', '.join(SSL_MODES)}")
+    return query

@@ -16,8 +16,9 @@ from celery.beat import EmbeddedService, Scheduler
 from celery.exceptions import WorkerShutdown
 from django.conf import settings
 
+from servicekit import kafka_config
 from servicekit.health import HealthServer, Problems, check_valkey
-from servicekit.processes import bound
+from servicekit.processes import Component, access_to, bound
 from servicekit.project import fetch_wait_ms, kafka_options
 
 # After SIGTERM. librdkafka may wait longer for a broker that is gone; a job that is cut off does no harm.
@@ -52,12 +53,14 @@ def make_app() -> Celery:
                 "reconnect.backoff.max.ms": 1000,
                 **kafka_options(),
             },
-            "kafka_producer_config": {"message.timeout.ms": DELIVERY_TIMEOUT_MS},
+            "kafka_producer_config": {"message.timeout.ms": DELIVERY_TIMEOUT_MS, **kafka_config.for_producer()},
+            "kafka_admin_config": kafka_config.for_producer(),
             "kafka_consumer_config": {
                 "group.id": queue(),
                 "fetch.wait.max.ms": fetch_wait_ms(),
                 "session.timeout.ms": SESSION_TIMEOUT_MS,
                 "heartbeat.interval.ms": SESSION_TIMEOUT_MS // 3,
+                **kafka_config.for_consumer(),
             },
         },
         broker_connection_retry_on_startup=True,
@@ -114,6 +117,7 @@ class JobWorker:
         self._app = make_app()
         self._is_ready = False
         self._beat: threading.Thread | None = None
+        self._access: Component | None = access_to([(queue(), [queue()])], [queue()])
 
     def run(self, host: str, port: int) -> int:
         """Until SIGTERM or SIGINT; the exit status. CannotListen."""
@@ -123,6 +127,8 @@ class JobWorker:
         with bound(host, port):
             health = HealthServer(host, port, self.problems)
         health.start()
+        if self._access is not None:
+            threading.Thread(target=self._access.run, args=(threading.Event(),), daemon=True).start()
         signals.setup_logging.connect(_keep_logging)
         signals.worker_ready.connect(self._ready)
         signals.worker_shutting_down.connect(_end_now)
@@ -152,4 +158,6 @@ class JobWorker:
         problems = {} if self._is_ready else {"celery": "it has not reached a broker yet"}
         if self._beat is not None and not self._beat.is_alive():
             problems["beat"] = "it has stopped and sends no jobs; see the log, and restart this process"
+        if self._access is not None and (refusal := self._access.problem()):
+            problems[self._access.name] = refusal
         return problems | check_valkey()

@@ -23,6 +23,7 @@ from django.utils.module_loading import import_string
 
 from servicekit.environment import PORT_MAX
 from servicekit.health import HealthServer, Problems, check_database
+from servicekit.kafka_config import client_file
 from servicekit.project import service_name
 
 log = logging.getLogger(__name__)
@@ -54,6 +55,14 @@ class Warns(Protocol):
 
     def warning(self) -> str | None:
         """What needs an operator; None when nothing does."""
+
+
+@runtime_checkable
+class Subscribes(Protocol):
+    """A component that consumes."""
+
+    def subscription(self) -> tuple[str, Sequence[str]]:
+        """Its group and its topics."""
 
 
 class CannotListen(Exception):
@@ -171,4 +180,15 @@ def make_worker() -> Worker:
     components = [component for path in paths if (component := import_string(path)()) is not None]
     if not components:
         raise ImproperlyConfigured("a worker has nothing to do: add servicekit.outbox to INSTALLED_APPS")
-    return Worker(components)
+    access = access_to([one.subscription() for one in components if isinstance(one, Subscribes)])
+    return Worker([*components, access] if access is not None else components)
+
+
+def access_to(subscriptions: Sequence[tuple[str, Sequence[str]]], written: Sequence[str] = ()) -> Component | None:
+    """What checks the login, and the rights to consume and to write these topics; None without BOARD_KAFKA_CONFIG."""
+    if (file := client_file()) is None:
+        return None
+    from servicekit.kafka_access import KafkaAccess, to_consume, to_produce  # noqa: PLC0415 - it imports Kafka's protocol
+
+    reads = [right for group, topics in subscriptions for right in to_consume(group, topics)]
+    return KafkaAccess(file, [*reads, *(right for topic in written for right in to_produce(topic))])

@@ -9,6 +9,8 @@ from typing import Any
 from django.conf import ENVIRONMENT_VARIABLE, settings
 from django.core.exceptions import ImproperlyConfigured
 
+from servicekit.kafka_config import client_file
+
 
 def service_name() -> str:
     """SERVICE; without it, the package that the settings are in. Others see it: the source of events, the consumer group.
@@ -25,8 +27,11 @@ def inbox_group() -> str:
 
 
 def bootstrap_servers() -> str:
-    """KAFKA_BOOTSTRAP_SERVERS. ImproperlyConfigured."""
-    return _needed("KAFKA_BOOTSTRAP_SERVERS", getattr(settings, "KAFKA_BOOTSTRAP_SERVERS", ""), "host:port, several with commas")
+    """KAFKA_BOOTSTRAP_SERVERS; without it, `bootstrap.servers` of BOARD_KAFKA_CONFIG. ImproperlyConfigured."""
+    found = getattr(settings, "KAFKA_BOOTSTRAP_SERVERS", "")
+    if not found and (file := client_file()):
+        found = file.bootstrap_servers
+    return _needed("KAFKA_BOOTSTRAP_SERVERS", found, "host:port, several with commas")
 
 
 def _needed(name: str, found: str, what: str) -> str:

@@ -73,9 +73,9 @@ LOGGING: dict[str, Any] = {
     "loggers": {"django.request": {"level": "ERROR"}, "waitress.queue": {"level": "ERROR"}},
 }
 
-KAFKA_BOOTSTRAP_SERVERS = environment.bootstrap_servers("KAFKA_BOOTSTRAP_SERVERS", "127.0.0.1:9092")
+KAFKA_BOOTSTRAP_SERVERS = environment.bootstrap_servers("KAFKA_BOOTSTRAP_SERVERS", "127.0.0.1:9092", file="BOARD_KAFKA_CONFIG")
 KAFKA_FETCH_WAIT_MS = environment.whole_number("KAFKA_FETCH_WAIT_MS", 500, smallest=1, largest=30_000)
-VALKEY_URL = environment.url("VALKEY_URL", ("redis",), "redis://127.0.0.1:6379/0")
+VALKEY_URL = environment.valkey_url("VALKEY_URL", "redis://127.0.0.1:6379/0", "VALKEY_PASSWORD_FILE")
 
 # What the app `servicekit.consuming` makes of events: the dotted name of a function that makes a `DocumentProjection`, and its
 # consumer group.

@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
+from servicekit import kafka_config
 from servicekit.consuming import records
 from servicekit.envelope import format_time
 from servicekit.project import kafka_options
@@ -45,6 +46,7 @@ class DeadLetters:
                 "acks": "all",
                 "delivery.timeout.ms": int(ACKNOWLEDGE_SECONDS * 1000),
                 "partitioner": "murmur2_random",
+                **kafka_config.for_producer(),
             }
         )
 

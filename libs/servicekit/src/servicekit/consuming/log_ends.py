@@ -5,6 +5,7 @@ from collections.abc import Sequence
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
+from servicekit import kafka_config
 from servicekit.consuming.positions import Partition
 from servicekit.consuming.store import ProjectionStore
 from servicekit.project import kafka_options
@@ -13,6 +14,8 @@ from servicekit.project import kafka_options
 TIMEOUT_SECONDS = 2.0
 POLL_SECONDS = 0.1
 READ_AHEAD_KB = 2048
+# The client looks for its coordinator, which needs DESCRIBE on the group. So all readers name the same one.
+READER_GROUP = "board-reader"
 
 
 class TopicMissing(Exception):
@@ -28,7 +31,8 @@ def reader(bootstrap_servers: str, name: str, *, tells_end: bool = False, is_qui
         {
             "bootstrap.servers": bootstrap_servers,
             **kafka_options(),
-            "group.id": name,
+            "group.id": READER_GROUP,
+            "client.id": name,
             "enable.auto.commit": False,
             # Otherwise records deleted during the read would be skipped silently.
             "auto.offset.reset": "error",
@@ -38,6 +42,7 @@ def reader(bootstrap_servers: str, name: str, *, tells_end: bool = False, is_qui
             "fetch.queue.backoff.ms": 10,
             # The next assignment waits for the Fetch at the end of the last one.
             "fetch.wait.max.ms": 100,
+            **kafka_config.for_consumer(),
             **({"log_level": 0} if is_quiet else {}),
         }
     )

@@ -17,7 +17,7 @@ from typing import Protocol
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 from django.conf import settings
 
-from servicekit import crash_points
+from servicekit import crash_points, kafka_config
 from servicekit.consuming.batches import apply_batch
 from servicekit.consuming.continuity import Continuity, PositionsWithIds, TopicChanged, offsets_of
 from servicekit.consuming.dead_letters import DeadLetterFailed, DeadLetters
@@ -119,6 +119,9 @@ class GroupConsumer:
         # Under steady traffic no end is reported: partitions without further known records after a batch, since the last check.
         self._caught_up: set[Partition] = set()
 
+    def subscription(self) -> tuple[str, Sequence[str]]:
+        return self._group, self._topics
+
     def problem(self) -> str | None:
         return self._problem or (self._continuity.problem() if self._continuity is not None else None)
 
@@ -162,6 +165,7 @@ class GroupConsumer:
                 "on_commit": self._told_of_commit,
                 "error_cb": self._told_of_trouble,
                 **self._overrides,
+                **kafka_config.for_consumer(),
             }
         )
         self._next, self._uncommitted, self._gaps, self._at_end = {}, set(), {}, set()

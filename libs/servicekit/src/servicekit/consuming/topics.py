@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from confluent_kafka import KafkaError, KafkaException, TopicCollection, TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec
 
+from servicekit import kafka_config
 from servicekit.project import kafka_options
 
 TIMEOUT_SECONDS = 3.0
@@ -29,6 +30,7 @@ class Topics:
                 **kafka_options(),
                 "client.id": client_id,
                 "reconnect.backoff.max.ms": 1000,
+                **kafka_config.for_producer(),
                 # The consumer next to it logs the same trouble with brokers.
                 "log_level": 0,
             }

@@ -16,6 +16,7 @@ from django.db.transaction import TransactionManagementError
 from servicekit import crash_points
 from servicekit.correlation import require_id
 from servicekit.envelope import BadEvent, Envelope, encode, topic_of
+from servicekit.kafka_config import for_producer
 from servicekit.outbox.changes import changes
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.waking import wake_relay
@@ -109,7 +110,7 @@ def _check_sendable(row: OutboxEvent) -> None:
     if not _TOPIC_NAME.fullmatch(row.topic):
         raise ValueError(f"the name of a topic has 1 to 249 ASCII letters, digits, '.', '_' and '-', found {row.topic!r}")
     size = len(row.key.encode()) + len(row.value)
-    allowed = int(kafka_options().get("message.max.bytes", MESSAGE_MAX_BYTES)) - RECORD_OVERHEAD_BYTES
+    allowed = int((kafka_options() | for_producer()).get("message.max.bytes", MESSAGE_MAX_BYTES)) - RECORD_OVERHEAD_BYTES
     if size > allowed:
         remedy = "publish less, or raise message.max.bytes in KAFKA_OPTIONS and the topic's max.message.bytes"
         raise BadEvent("data", f"the event has {size:,} bytes, and {allowed:,} are allowed; {remedy}")

@@ -20,7 +20,7 @@ from confluent_kafka import KafkaException, Producer
 from django.db import Error, close_old_connections, connection, transaction
 from django.utils import timezone
 
-from servicekit import crash_points, plain_sql
+from servicekit import crash_points, kafka_config, plain_sql
 from servicekit.outbox import ledger, refusals
 from servicekit.outbox.delivery import Delivery
 from servicekit.outbox.lease import RENEW_AFTER_MS, hold, release
@@ -65,6 +65,7 @@ def make_producer() -> Producer:
             "error_cb": lambda error: log.warning("the broker: %s", error.str()),
             # librdkafka's own partitioner differs from Java's; every producer of these topics must agree.
             "partitioner": "murmur2_random",
+            **kafka_config.for_producer(),
         }
     )
 

@@ -9,12 +9,24 @@ import logging
 from collections.abc import Awaitable, Iterable
 from typing import TypeVar
 
+from servicekit.kafka_config import client_file
 from tinykraft_cluster.conversation import NoAnswer, Question, ask_once
 from tinykraft_cluster.values import Cluster, Partition
+from tinykraft_wire.client.client_file import ClientFileError
+from tinykraft_wire.client.security import PLAINTEXT, ClientSecurity
 
 log = logging.getLogger(__name__)
 PATIENCE_SECONDS = 2.0
 T = TypeVar("T")
+
+
+def security() -> ClientSecurity:
+    """That of BOARD_KAFKA_CONFIG. With a mechanism that only librdkafka has, the console stays empty and the board works."""
+    try:
+        return file.security if (file := client_file()) else PLAINTEXT
+    except ClientFileError as error:
+        log.warning("the console cannot log in: %s", error)
+        return PLAINTEXT
 
 
 def ask_leader(cluster: Cluster, partition: Partition, question: Question[T]) -> T | None:
@@ -36,7 +48,7 @@ async def _maybe(cluster: Cluster, node_id: int, question: Question[T]) -> T | N
     # One that hung in the last look would cost the page its patience again.
     if broker is None or broker.hangs:
         return None
-    asked: Awaitable[T] = ask_once((broker.host, broker.port), question, PATIENCE_SECONDS)
+    asked: Awaitable[T] = ask_once((broker.host, broker.port), question, PATIENCE_SECONDS, security())
     try:
         return await asked
     except NoAnswer as error:

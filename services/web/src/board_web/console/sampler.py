@@ -18,6 +18,7 @@ from tinykraft_cluster.look import NoAnswer, Watch
 from tinykraft_cluster.values import Cluster
 
 from board_web.console import kept
+from board_web.console.brokers import security
 from board_web.console.chronicle import is_news, next_look
 from board_web.console.looks import Look, decode, encode
 
@@ -55,7 +56,7 @@ class Sampler:
 
     async def _run(self, stop: threading.Event) -> None:
         is_wanted = False
-        async with Watch(settings.KAFKA_BOOTSTRAP_SERVERS) as watch:
+        async with Watch(settings.KAFKA_BOOTSTRAP_SERVERS, security=security()) as watch:
             while not stop.is_set():
                 try:
                     is_wanted = await (self._look(watch) if is_wanted else self._idle(watch))

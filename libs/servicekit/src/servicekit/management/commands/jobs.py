@@ -5,6 +5,7 @@ import os
 from typing import Any
 
 from django.conf import settings
+from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from servicekit.processes import CannotListen, port_number
@@ -33,7 +34,7 @@ class Command(BaseCommand):
                 self.stdout.write(f"in the queue {jobs.queue()}: {', '.join(jobs.send_all())}")
                 return
             status = jobs.JobWorker().run(options["health_host"], options["health_port"])
-        except (CannotListen, OperationalError) as error:
+        except (CannotListen, ImproperlyConfigured, OperationalError) as error:
             raise CommandError(str(error)) from error
         # The destructors of Kafka clients wait for brokers, which may be gone. Nothing is left to be done.
         logging.shutdown()

@@ -2,9 +2,10 @@
 
 from typing import Any
 
+from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
-from servicekit import revocations
+from servicekit import kafka_config, revocations
 from servicekit.identity import public_key
 from servicekit.processes import CannotListen, port_number, serve_web
 
@@ -21,6 +22,7 @@ class Command(BaseCommand):
         public_key()  # Without it no request can be authenticated; better to know now.
         revocations.known.follow()
         try:
+            kafka_config.client_file()  # Publishing reads it; better to know now.
             serve_web(options["host"], options["port"])
-        except CannotListen as error:
+        except (CannotListen, ImproperlyConfigured) as error:
             raise CommandError(str(error)) from error

@@ -1,0 +1,48 @@
+"""BOARD_KAFKA_CONFIG: the file of client properties that every Kafka client of a project uses.
+
+Its settings override ours and KAFKA_OPTIONS; those that would break a guarantee are refused. It is read once, when the first
+client needs it. A project without it imports nothing for it.
+"""
+
+import os
+from functools import cache
+from typing import TYPE_CHECKING
+
+from django.conf import settings
+from django.core.exceptions import ImproperlyConfigured
+
+if TYPE_CHECKING:
+    from tinykraft_wire.client.client_file import ClientFile
+
+NAME = "BOARD_KAFKA_CONFIG"
+
+
+def client_file() -> "ClientFile | None":
+    """That of the Django setting, or else of the variable; None without one, and for an empty one. ImproperlyConfigured."""
+    path = str(getattr(settings, NAME, "") or os.environ.get(NAME, "")).strip()
+    return _read(path) if path else None
+
+
+def for_producer() -> dict[str, str]:
+    """The file's settings for a producer or an admin client. ImproperlyConfigured."""
+    return file.for_producer() if (file := client_file()) else {}
+
+
+def for_consumer() -> dict[str, str]:
+    """The file's settings for a consumer. ImproperlyConfigured."""
+    return file.for_consumer() if (file := client_file()) else {}
+
+
+@cache
+def _read(path: str) -> "ClientFile | None":
+    if os.path.isfile(path) and not os.path.getsize(path):
+        return None
+    from confluent_kafka import Consumer, Producer  # noqa: PLC0415 - see the module
+    from tinykraft_wire.client.client_file import ClientFile, ClientFileError  # noqa: PLC0415
+
+    try:
+        file = ClientFile.read(path)
+        file.try_out(Producer, Consumer)
+    except ClientFileError as error:
+        raise ImproperlyConfigured(f"{NAME}: {error}") from None
+    return file
