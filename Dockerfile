@@ -16,7 +16,7 @@ COPY broker broker
 # Data lives where the apache/kafka image keeps it, and belongs to the same user id: either can open it. Mount a volume there.
 ENV KAFKA_LOG_DIRS=/var/lib/kafka/data
 # Its setup.py is a link, which a checkout on Windows has as a file with the link's text.
-RUN ln -sf ../setup.py broker/setup.py && pip install --quiet --no-build-isolation -c constraints.txt ./broker && \
+RUN ln -sf ../setup.py broker/setup.py && pip install --quiet --no-build-isolation -c constraints.txt './broker[oauth,tls]' && \
     mkdir -p /var/lib/kafka/data && chown board /var/lib/kafka/data
 EXPOSE 9092
 USER board
@@ -46,7 +46,7 @@ COPY --from=dependencies /opt/valkey-server /usr/local/bin/valkey-server
 FROM dependencies AS code
 COPY --from=wheel /wheel /wheel
 # A new volume takes over whom these directories belong to.
-RUN pip install --quiet --no-index --no-deps /wheel/*.whl && install -d -o board /keys/public /keys/private /data /data/ledger
+RUN pip install --quiet --no-index --no-deps /wheel/*.whl && install -d -o board /keys/public /keys/private /data /data/ledger /brokers/broker-1
 
 FROM code AS service
 ARG MEMBER

@@ -8,6 +8,7 @@
 # BROKER_METRICS_PORT, BROKER_2_METRICS_PORT, BROKER_3_METRICS_PORT.
 # The pages for other machines as well: WEB_ADDRESS=0.0.0.0. The console is then for staff alone.
 # Behind a proxy on this machine (docs/Caddyfile): BOARD_PUBLIC_URL=https://board.example.org, best in the file .env.
+# TLS, a user for each service, ACLs and a password for Valkey: BOARD_SECURE=on. It is remembered, and the default for a new public board.
 # Apache Kafka as the brokers, and nothing else changed: BROKER_IMAGE=apache/kafka:4.3.1 docker compose up --build --wait
 
 name: board
@@ -25,6 +26,11 @@ x-ours: &ours
 x-service-environment: &service-environment
   KAFKA_BOOTSTRAP_SERVERS: broker-1:19092,broker-2:19092,broker-3:19092
   VALKEY_URL: redis://valkey:6379/0
+  # Written by the container `secrets`, and empty on a plain board.
+  BOARD_KAFKA_CONFIG: /secrets/client.properties
+  VALKEY_PASSWORD_FILE: /secrets/valkey-password
+  # Here and in brokers and Valkey only so that a switch replaces the container.
+  BOARD_SECURE: ${BOARD_SECURE:-}
   WEB_URL: http://web:8000
   ARTICLE_URL: http://article:8000
   COMMENT_URL: http://comment:8000
@@ -67,6 +73,7 @@ x-mail: &mail
 x-states:
   healthy: &healthy { condition: service_healthy }
   started: &started { condition: service_started }
+  secrets: &secrets { secrets: { condition: service_healthy, restart: true } }
   completed: &completed { condition: service_completed_successfully }
 
 # Asked by a shell: a Python for every container every few seconds would keep a core busy.
@@ -141,6 +148,7 @@ x-broker-environment: &broker-environment
   # Apache Kafka deletes the segments before a cut only at this check, and a purge waits for that.
   KAFKA_LOG_RETENTION_CHECK_INTERVAL_MS: "10000"
   TINYKRAFT_METRICS: ":9404"
+  BOARD_SECURE: ${BOARD_SECURE:-}
   # Of Apache Kafka, when that is the image.
   KAFKA_HEAP_OPTS: -Xmx512m
 
@@ -148,6 +156,16 @@ x-broker: &broker
   image: ${BROKER_IMAGE:-board/broker}
   extends: { file: docker-compose.pull.yml, service: "broker${BROKER_IMAGE:+-from-a-registry}" }
   logging: *logging
+  # On a secured board that file makes every listener SASL_SSL. Kafka's images start with a script, ours with the program.
+  entrypoint:
+    - sh
+    - -ec
+    - |
+      . /secrets/brokers/environment
+      for script in /etc/*/docker/run; do [ ! -x $$script ] || exec $$script; done
+      exec tinykraft "$${@:-start}"
+    - broker
+  depends_on: *secrets
   restart: unless-stopped
   stop_grace_period: 15s
   healthcheck:
@@ -162,7 +180,7 @@ services:
       <<: *broker-environment
       KAFKA_NODE_ID: "1"
       KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://broker-1:19092,EXTERNAL://127.0.0.1:${BROKER_PORT:-9092}
-    volumes: [broker-1:/var/lib/kafka/data]
+    volumes: [broker-1:/var/lib/kafka/data, brokers-secrets:/secrets/brokers:ro]
     ports: ["127.0.0.1:${BROKER_PORT:-9092}:9092", "127.0.0.1:${BROKER_METRICS_PORT:-9404}:9404"]
 
   broker-2:
@@ -172,7 +190,7 @@ services:
       <<: *broker-environment
       KAFKA_NODE_ID: "2"
       KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://broker-2:19092,EXTERNAL://127.0.0.1:${BROKER_2_PORT:-9093}
-    volumes: [broker-2:/var/lib/kafka/data]
+    volumes: [broker-2:/var/lib/kafka/data, brokers-secrets:/secrets/brokers:ro]
     ports: ["127.0.0.1:${BROKER_2_PORT:-9093}:9092", "127.0.0.1:${BROKER_2_METRICS_PORT:-9405}:9404"]
 
   broker-3:
@@ -182,7 +200,7 @@ services:
       <<: *broker-environment
       KAFKA_NODE_ID: "3"
       KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://broker-3:19092,EXTERNAL://127.0.0.1:${BROKER_3_PORT:-9094}
-    volumes: [broker-3:/var/lib/kafka/data]
+    volumes: [broker-3:/var/lib/kafka/data, brokers-secrets:/secrets/brokers:ro]
     ports: ["127.0.0.1:${BROKER_3_PORT:-9094}:9092", "127.0.0.1:${BROKER_3_METRICS_PORT:-9406}:9404"]
 
   postgres:
@@ -205,25 +223,59 @@ services:
     build: { context: ., target: valkey }
     image: board/valkey
     restart: unless-stopped
-    command: [valkey-server, --appendonly, "yes", --appendfsync, everysec, --maxmemory, "${BOARD_VALKEY_MAXMEMORY:-1gb}", --maxmemory-policy, noeviction, --save, "", --protected-mode, "no"]
-    volumes: [valkey:/data]
+    command: [valkey-server, /secrets/valkey.conf, --appendonly, "yes", --appendfsync, everysec, --maxmemory, "${BOARD_VALKEY_MAXMEMORY:-1gb}", --maxmemory-policy, noeviction, --save, "", --protected-mode, "no"]
+    environment: { BOARD_SECURE: "${BOARD_SECURE:-}" }
+    volumes: [valkey:/data, valkey-secrets:/secrets:ro]
+    depends_on: *secrets
     healthcheck:
       <<: *health
       test: [CMD, valkey-cli, ping]
 
   # Below: written by `./board compose` from the table [tool.board] of each service's pyproject.toml.
 
+  secrets:
+    <<: *ours
+    build: { context: ., target: code }
+    image: board/secrets
+    entrypoint: [sh, -ec]
+    command:
+      - |
+        rm -f /tmp/written
+        python3 -m demo.securing.containers start
+        touch /tmp/written
+        while sleep 86400; do python3 -m demo.securing.containers renew || true; done
+    init: true
+    restart: unless-stopped
+    environment:
+      BOARD_SECURE: ${BOARD_SECURE:-}
+      BOARD_PUBLIC_URL: ${BOARD_PUBLIC_URL:-}
+    volumes: [private-keys:/keys/private, broker-1:/brokers/broker-1:ro, authority-secrets:/secrets/authority, brokers-secrets:/secrets/brokers, valkey-secrets:/secrets/valkey, admin-secrets:/secrets/admin, web-client:/secrets/services/web, article-client:/secrets/services/article, comment-client:/secrets/services/comment, popular-client:/secrets/services/popular, read-view-client:/secrets/services/read-view, search-client:/secrets/services/search, notification-client:/secrets/services/notification]
+    healthcheck:
+      <<: *health
+      test: [CMD, test, -e, /tmp/written]
+
+  acls:
+    <<: *ours
+    image: board/secrets
+    entrypoint: [sh, -ec]
+    command: ["[ ! -s $$BOARD_KAFKA_CONFIG ] || exec python3 -m demo.securing.containers acls"]
+    environment: *service-environment
+    volumes: [admin-secrets:/secrets:ro]
+    depends_on: { secrets: *healthy, broker-1: *healthy, broker-2: *healthy, broker-3: *healthy }
+
   topics:
     <<: *ours
     build: { context: ., target: broker }
     image: board/broker
-    depends_on: { broker-1: *healthy, broker-2: *healthy, broker-3: *healthy }
+    volumes: [admin-secrets:/secrets:ro]
+    depends_on: { broker-1: *healthy, broker-2: *healthy, broker-3: *healthy, acls: *completed }
     entrypoint: [sh, -ec]
     command:
       - |
         tries=0
+        cluster="--bootstrap-server broker-1:19092,broker-2:19092,broker-3:19092 --command-config /secrets/client.properties"
         topics() {
-          tinykraft topics --bootstrap-server broker-1:19092,broker-2:19092,broker-3:19092 "$$@"
+          tinykraft topics $$cluster "$$@"
         }
         attempt() {
           until "$$@"; do
@@ -250,7 +302,7 @@ services:
           create --topic $$topic --partitions 1 --config retention.ms=86400000
         done
         features() {
-          tinykraft features --bootstrap-server broker-1:19092,broker-2:19092,broker-3:19092 "$$@"
+          tinykraft features $$cluster "$$@"
         }
         for try in 1 2 3 4 5; do
           features describe | grep --quiet '^Feature: transaction.version .* FinalizedVersionLevel: [01] ' || break
@@ -295,21 +347,22 @@ services:
       <<: [*service-environment, *private-keys]
       DATABASE_URL: postgresql://web@postgres:5432/web
       PGPASSFILE: /passwords/web/pgpass
-    volumes: [public-keys:/keys/public, private-keys:/keys/private, web-password:/passwords/web:ro, data:/data, ledger:/data/ledger]
+    volumes: [public-keys:/keys/public, private-keys:/keys/private, web-client:/secrets:ro, web-password:/passwords/web:ro, data:/data, ledger:/data/ledger]
+    depends_on: { secrets: *healthy }
 
   web-migrate:
     <<: *migrate
     image: board/web
     environment: *web-environment
-    volumes: [public-keys:/keys/public, private-keys:/keys/private, web-password:/passwords/web:ro]
-    depends_on: { web-keys: *completed, databases: *completed }
+    volumes: [public-keys:/keys/public, private-keys:/keys/private, web-client:/secrets:ro, web-password:/passwords/web:ro]
+    depends_on: { web-keys: *completed, secrets: *healthy, databases: *completed }
 
   web:
     <<: *web
     image: board/web
     environment:
       <<: [*web-environment, *mail]
-    volumes: [public-keys:/keys/public, private-keys:/keys/private, web-password:/passwords/web:ro, data:/data]
+    volumes: [public-keys:/keys/public, private-keys:/keys/private, web-client:/secrets:ro, web-password:/passwords/web:ro, data:/data]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, web-migrate: *completed }
     ports: ["${WEB_ADDRESS:-127.0.0.1}:${WEB_PORT:-8000}:8000"]
 
@@ -317,7 +370,7 @@ services:
     <<: *worker
     image: board/web
     environment: *web-environment
-    volumes: [public-keys:/keys/public, private-keys:/keys/private, web-password:/passwords/web:ro, data:/data]
+    volumes: [public-keys:/keys/public, private-keys:/keys/private, web-client:/secrets:ro, web-password:/passwords/web:ro, data:/data]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, web-migrate: *completed }
 
   article-migrate:
@@ -328,14 +381,14 @@ services:
       <<: *service-environment
       DATABASE_URL: postgresql://article@postgres:5432/article
       PGPASSFILE: /passwords/article/pgpass
-    volumes: [public-keys:/keys/public:ro, article-password:/passwords/article:ro]
-    depends_on: { databases: *completed }
+    volumes: [public-keys:/keys/public:ro, article-client:/secrets:ro, article-password:/passwords/article:ro]
+    depends_on: { secrets: *healthy, databases: *completed }
 
   article:
     <<: *web
     image: board/article
     environment: *article-environment
-    volumes: [public-keys:/keys/public:ro, article-password:/passwords/article:ro]
+    volumes: [public-keys:/keys/public:ro, article-client:/secrets:ro, article-password:/passwords/article:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, article-migrate: *completed }
     ports: ["127.0.0.1:${ARTICLE_PORT:-8001}:8000"]
 
@@ -343,7 +396,7 @@ services:
     <<: *worker
     image: board/article
     environment: *article-environment
-    volumes: [public-keys:/keys/public:ro, article-password:/passwords/article:ro]
+    volumes: [public-keys:/keys/public:ro, article-client:/secrets:ro, article-password:/passwords/article:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, article-migrate: *completed }
 
   comment-migrate:
@@ -354,14 +407,14 @@ services:
       <<: *service-environment
       DATABASE_URL: postgresql://comment@postgres:5432/comment
       PGPASSFILE: /passwords/comment/pgpass
-    volumes: [public-keys:/keys/public:ro, comment-password:/passwords/comment:ro]
-    depends_on: { databases: *completed }
+    volumes: [public-keys:/keys/public:ro, comment-client:/secrets:ro, comment-password:/passwords/comment:ro]
+    depends_on: { secrets: *healthy, databases: *completed }
 
   comment:
     <<: *web
     image: board/comment
     environment: *comment-environment
-    volumes: [public-keys:/keys/public:ro, comment-password:/passwords/comment:ro]
+    volumes: [public-keys:/keys/public:ro, comment-client:/secrets:ro, comment-password:/passwords/comment:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, comment-migrate: *completed }
     ports: ["127.0.0.1:${COMMENT_PORT:-8002}:8000"]
 
@@ -369,7 +422,7 @@ services:
     <<: *worker
     image: board/comment
     environment: *comment-environment
-    volumes: [public-keys:/keys/public:ro, comment-password:/passwords/comment:ro]
+    volumes: [public-keys:/keys/public:ro, comment-client:/secrets:ro, comment-password:/passwords/comment:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, comment-migrate: *completed }
 
   popular:
@@ -378,7 +431,7 @@ services:
     image: board/popular
     environment: &popular-environment
       <<: *service-environment
-    volumes: [public-keys:/keys/public:ro]
+    volumes: [public-keys:/keys/public:ro, popular-client:/secrets:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy }
     ports: ["127.0.0.1:${POPULAR_PORT:-8003}:8000"]
 
@@ -386,14 +439,14 @@ services:
     <<: *worker
     image: board/popular
     environment: *popular-environment
-    volumes: [public-keys:/keys/public:ro]
+    volumes: [public-keys:/keys/public:ro, popular-client:/secrets:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, popular: *started }
 
   popular-jobs:
     <<: *jobs
     image: board/popular
     environment: *popular-environment
-    volumes: [public-keys:/keys/public:ro]
+    volumes: [public-keys:/keys/public:ro, popular-client:/secrets:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, popular: *started, republish: *completed }
 
   read-view:
@@ -402,7 +455,7 @@ services:
     image: board/read-view
     environment: &read-view-environment
       <<: *service-environment
-    volumes: [public-keys:/keys/public:ro]
+    volumes: [public-keys:/keys/public:ro, read-view-client:/secrets:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy }
     ports: ["127.0.0.1:${READ_VIEW_PORT:-8004}:8000"]
 
@@ -410,14 +463,14 @@ services:
     <<: *worker
     image: board/read-view
     environment: *read-view-environment
-    volumes: [public-keys:/keys/public:ro]
+    volumes: [public-keys:/keys/public:ro, read-view-client:/secrets:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, read-view: *started }
 
   read-view-jobs:
     <<: *jobs
     image: board/read-view
     environment: *read-view-environment
-    volumes: [public-keys:/keys/public:ro]
+    volumes: [public-keys:/keys/public:ro, read-view-client:/secrets:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, read-view: *started, republish: *completed }
 
   search-migrate:
@@ -428,14 +481,14 @@ services:
       <<: *service-environment
       DATABASE_URL: postgresql://search@postgres:5432/search
       PGPASSFILE: /passwords/search/pgpass
-    volumes: [public-keys:/keys/public:ro, search-password:/passwords/search:ro]
-    depends_on: { databases: *completed }
+    volumes: [public-keys:/keys/public:ro, search-client:/secrets:ro, search-password:/passwords/search:ro]
+    depends_on: { secrets: *healthy, databases: *completed }
 
   search:
     <<: *web
     image: board/search
     environment: *search-environment
-    volumes: [public-keys:/keys/public:ro, search-password:/passwords/search:ro]
+    volumes: [public-keys:/keys/public:ro, search-client:/secrets:ro, search-password:/passwords/search:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, search-migrate: *completed }
     ports: ["127.0.0.1:${SEARCH_PORT:-8005}:8000"]
 
@@ -443,7 +496,7 @@ services:
     <<: *worker
     image: board/search
     environment: *search-environment
-    volumes: [public-keys:/keys/public:ro, search-password:/passwords/search:ro]
+    volumes: [public-keys:/keys/public:ro, search-client:/secrets:ro, search-password:/passwords/search:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, search-migrate: *completed }
 
   notification-migrate:
@@ -454,14 +507,14 @@ services:
       <<: *service-environment
       DATABASE_URL: postgresql://notification@postgres:5432/notification
       PGPASSFILE: /passwords/notification/pgpass
-    volumes: [public-keys:/keys/public:ro, notification-password:/passwords/notification:ro]
-    depends_on: { databases: *completed }
+    volumes: [public-keys:/keys/public:ro, notification-client:/secrets:ro, notification-password:/passwords/notification:ro]
+    depends_on: { secrets: *healthy, databases: *completed }
 
   notification:
     <<: *web
     image: board/notification
     environment: *notification-environment
-    volumes: [public-keys:/keys/public:ro, notification-password:/passwords/notification:ro]
+    volumes: [public-keys:/keys/public:ro, notification-client:/secrets:ro, notification-password:/passwords/notification:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, notification-migrate: *completed }
     ports: ["127.0.0.1:${NOTIFICATION_PORT:-8007}:8000"]
 
@@ -469,7 +522,7 @@ services:
     <<: *worker
     image: board/notification
     environment: *notification-environment
-    volumes: [public-keys:/keys/public:ro, notification-password:/passwords/notification:ro]
+    volumes: [public-keys:/keys/public:ro, notification-client:/secrets:ro, notification-password:/passwords/notification:ro]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, notification-migrate: *completed }
 
   board:
@@ -485,7 +538,8 @@ services:
       BOARD_COMMAND: docker compose run --rm board
       BOARD_DATA: /data
     volumes: &commands-volumes
-      [data:/data, ledger:/data/ledger, public-keys:/keys/public:ro, private-keys:/keys/private:ro, broker-1:/brokers/broker-1:ro, broker-2:/brokers/broker-2:ro, broker-3:/brokers/broker-3:ro, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro, search-password:/passwords/search:ro, notification-password:/passwords/notification:ro]
+      [data:/data, ledger:/data/ledger, public-keys:/keys/public:ro, private-keys:/keys/private:ro,
+       admin-secrets:/secrets:ro, broker-1:/brokers/broker-1:ro, broker-2:/brokers/broker-2:ro, broker-3:/brokers/broker-3:ro, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro, search-password:/passwords/search:ro, notification-password:/passwords/notification:ro]
 
   restore:
     <<: *ours
@@ -509,7 +563,7 @@ services:
         rm -f /data/republish-pending
     init: true
     environment: *commands-environment
-    volumes: [data:/data, public-keys:/keys/public:ro, private-keys:/keys/private:ro, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro, search-password:/passwords/search:ro, notification-password:/passwords/notification:ro]
+    volumes: [data:/data, public-keys:/keys/public:ro, private-keys:/keys/private:ro, admin-secrets:/secrets:ro, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro, search-password:/passwords/search:ro, notification-password:/passwords/notification:ro]
     depends_on: { web: *started, web-worker: *started, article: *started, article-worker: *started, comment: *started, comment-worker: *started, popular: *started, popular-worker: *started, read-view: *started, read-view-worker: *started, search: *started, search-worker: *started, notification: *started, notification-worker: *started }
 
   purge:
@@ -534,6 +588,17 @@ volumes:
   comment-password:
   search-password:
   notification-password:
+  authority-secrets:
+  brokers-secrets:
+  valkey-secrets:
+  admin-secrets:
+  web-client:
+  article-client:
+  comment-client:
+  popular-client:
+  read-view-client:
+  search-client:
+  notification-client:
   # Above: written by `./board compose`.
   broker-1:
   broker-2:

@@ -53,9 +53,7 @@ def test_a_refusal_is_a_warning_with_the_command(older: str, tmp_path: Path, mon
 def test_compose_raises_the_level_once(older: str) -> None:
     """The end of the script of the container `topics`."""
     (script,) = yaml.safe_load(compose.FILE.read_text("utf-8"))["services"]["topics"]["command"]
-    script = (
-        script[script.index("features()") :].replace("$$", "$").replace("broker-1:19092,broker-2:19092,broker-3:19092", older)
-    )
+    script = f'cluster="--bootstrap-server {older}"\n' + script[script.index("features()") :].replace("$$", "$")
     environment = {"PATH": f"{Path(tinykraft()).parent}:/usr/bin:/bin"}
     outputs = [subprocess.check_output(["sh", "-ec", script], env=environment, text=True, timeout=120) for _ in range(2)]
     assert outputs == ["transaction.version was upgraded to 2.\n", ""]

@@ -66,7 +66,7 @@ def test_groups_that_are_still_loaded_are_waited_for(monkeypatch: pytest.MonkeyP
     )
     looks = iter([Cluster(), between, whole])
 
-    async def look(bootstrap_servers: str, answer_seconds: float, *, with_seconds: bool) -> Cluster:
+    async def look(bootstrap_servers: str, answer_seconds: float, *, with_seconds: bool, security: object) -> Cluster:
         return next(looks, Cluster())
 
     monkeypatch.setattr(groups, "look", look)

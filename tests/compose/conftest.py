@@ -17,10 +17,10 @@ BROKER_PORTS = ("BROKER_PORT", "BROKER_2_PORT", "BROKER_3_PORT")
 METRICS_PORTS = ("BROKER_METRICS_PORT", "BROKER_2_METRICS_PORT", "BROKER_3_METRICS_PORT")
 PORTS = (*BROKER_PORTS, *METRICS_PORTS, *(f"{service.variable}_PORT" for service in SERVICES.values()))
 MIGRATIONS = tuple(f"{service.name}-migrate" for service in SERVICES.values() if service.database)
-ONCE = {"topics", "databases", *MIGRATIONS, "web-keys", "republish"}
+ONCE = {"acls", "topics", "databases", *MIGRATIONS, "web-keys", "republish"}
 BROKERS = ("broker-1", "broker-2", "broker-3")
 JOBS = tuple(f"{service.name}-jobs" for service in SERVICES.values() if service.jobs)
-RUNNING = {*BROKERS, "postgres", "valkey", "purge", *SERVICES, *(f"{name}-worker" for name in SERVICES), *JOBS}
+RUNNING = {*BROKERS, "postgres", "valkey", "secrets", "purge", *SERVICES, *(f"{name}-worker" for name in SERVICES), *JOBS}
 # A first build downloads every dependency.
 COMMAND_TIMEOUT_SECONDS = 1500
 

@@ -59,7 +59,7 @@ def test_the_brokers_differ_in_what_is_their_own_only(engine: None) -> None:
         assert published == {9092: str(project.ports[port]), 9404: str(project.ports[metrics])}
         shared.append(environment)
         addresses.add(f"{name}:19092")
-        data.update(one["source"] for one in found[name]["volumes"])
+        data.update(one["source"] for one in found[name]["volumes"] if not one.get("read_only"))
     assert shared[0] == shared[1] == shared[2]
     assert data == set(BROKERS)
     for name in (*SERVICES, *(f"{name}-worker" for name in SERVICES)):
@@ -92,10 +92,15 @@ def test_secrets_are_in_the_containers_of_one_service_and_of_the_operator(contai
         return {name for name, one in containers.items() if any(v["source"] == volume for v in one.get("volumes", []))}
 
     operators = {"board", "restore", "republish", "purge"}
-    assert having("private-keys") == {"web", "web-worker", "web-keys", "web-migrate"} | operators
+    assert having("private-keys") == {"web", "web-worker", "web-keys", "web-migrate", "secrets"} | operators
     assert having("postgres-socket") == {"postgres", "databases"}
     for name in (name for name, service in SERVICES.items() if service.database):
         assert having(f"{name}-password") == {one for one in containers if one.startswith(name)} | {"databases"} | operators
+    for name in SERVICES:
+        assert having(f"{name}-client") == {one for one in containers if one.startswith(name)} | {"secrets"}
+    assert having("authority-secrets") == {"secrets"}
+    assert having("brokers-secrets") == {*BROKERS, "secrets"}
+    assert having("admin-secrets") == operators - {"restore"} | {"secrets", "acls", "topics"}
 
 
 def test_no_image_of_ours_is_ever_pulled_and_each_is_built_by_up(containers: Containers) -> None:

@@ -170,8 +170,8 @@ class EmbeddedBoard(RunningBoard):
         assert done.returncode == 0, f"./board {command} ended with {done.returncode}:\n{done.stdout}{done.stderr}{self.logs()}"
         return done.stdout
 
-    def up(self) -> None:
-        self.must("up", "--detach", "--port-base", str(self.layout.port_base), "--brokers", str(self.layout.brokers))
+    def up(self, *options: str) -> None:
+        self.must("up", "--detach", "--port-base", str(self.layout.port_base), "--brokers", str(self.layout.brokers), *options)
 
     def down(self) -> None:
         self.must("down")

@@ -90,6 +90,11 @@ def build_parser() -> argparse.ArgumentParser:
     up.add_argument("--detach", action="store_true", help=f"return when everything is ready; end it with {PROGRAM} down")
     up.add_argument("--port-base", type=port_base, default=PORT_BASE, metavar="N", help=PORT_BASE_HELP)
     up.add_argument("--brokers", type=int, choices=(1, BROKERS), default=BROKERS, help=f"brokers of its own (default {BROKERS})")
+    up.add_argument(
+        "--secure",
+        action=argparse.BooleanOptionalAction,
+        help="TLS, a user for each service, ACLs, and a password for Valkey; remembered (default: on for a new public board)",
+    )
     add("down", "End the board that runs on the data directory.")
     add("status", "Show every process; exit status 0 only when everything is healthy.")
     add(

@@ -9,7 +9,7 @@ import os
 import re
 import shutil
 import subprocess
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
@@ -35,10 +35,10 @@ class ApacheKafka:
     home: str
     brokers: tuple[int, ...] = ()
 
-    def command(self, settings: Mapping[str, str], log_directory: Path) -> tuple[str, ...]:
+    def command(self, settings: Mapping[str, str], log_directory: Path, java_options: Sequence[str] = ()) -> tuple[str, ...]:
         """The command of Kafka's own start script; all settings are overrides of an empty file."""
         logging = Path(self.home) / "config" / "log4j2.yaml"
-        options = [f"-Dkafka.logs.dir={log_directory / 'apache-kafka'}"]
+        options = [f"-Dkafka.logs.dir={log_directory / 'apache-kafka'}", *java_options]
         if logging.exists():
             options.append(f"-Dlog4j2.configurationFile={logging.as_uri()}")
         overrides = [part for name, value in settings.items() for part in ("--override", f"{name}={value}")]

@@ -5,7 +5,7 @@ Everything outside the two marks in that file is written by hand: brokers, datab
 
 from collections.abc import Iterable, Iterator
 
-from demo.containers import BROKERS_DIRECTORY, MARK, PASSWORDS, database_env
+from demo.containers import BROKERS_DIRECTORY, MARK, PASSWORDS, SECRETS, database_env
 from demo.layout import BROKERS
 from demo.services import GROUPS, ROOT, SERVICES, TOPICS, Service
 
@@ -13,6 +13,39 @@ FILE = ROOT / "docker-compose.yml"
 BEGIN = "  # Below: written by `./board compose` from the table [tool.board] of each service's pyproject.toml.\n"
 END = "  # Above: written by `./board compose`.\n"
 
+# `demo.securing.containers`. The first stays, asleep, to renew the certificates every day. Brokers read their users only when
+# they start, so they are restarted when it is replaced. The user of their image is root.
+SECURING = """
+  secrets:
+    <<: *ours
+    build: { context: ., target: code }
+    image: board/secrets
+    entrypoint: [sh, -ec]
+    command:
+      - |
+        rm -f /tmp/written
+        python3 -m demo.securing.containers start
+        touch /tmp/written
+        while sleep 86400; do python3 -m demo.securing.containers renew || true; done
+    init: true
+    restart: unless-stopped
+    environment:
+      BOARD_SECURE: ${BOARD_SECURE:-}
+      BOARD_PUBLIC_URL: ${BOARD_PUBLIC_URL:-}
+    volumes: [private-keys:/keys/private, broker-1:/brokers/broker-1:ro, HOLDERS]
+    healthcheck:
+      <<: *health
+      test: [CMD, test, -e, /tmp/written]
+
+  acls:
+    <<: *ours
+    image: board/secrets
+    entrypoint: [sh, -ec]
+    command: ["[ ! -s $$BOARD_KAFKA_CONFIG ] || exec python3 -m demo.securing.containers acls"]
+    environment: *service-environment
+    volumes: [admin-secrets:/secrets:ro]
+    depends_on: { secrets: *healthy, broker-1: *healthy, broker-2: *healthy, broker-3: *healthy }
+"""
 # Docker Compose replaces $$ by a $ for the shell. A listening broker may not have joined the cluster yet, and then there are too
 # few for three replicas: hence the retries. Then the feature levels rise, as in `demo.feature_levels`.
 TOPICS_ONCE = """
@@ -20,13 +53,15 @@ TOPICS_ONCE = """
     <<: *ours
     build: { context: ., target: broker }
     image: board/broker
-    depends_on: { broker-1: *healthy, broker-2: *healthy, broker-3: *healthy }
+    volumes: [admin-secrets:/secrets:ro]
+    depends_on: { broker-1: *healthy, broker-2: *healthy, broker-3: *healthy, acls: *completed }
     entrypoint: [sh, -ec]
     command:
       - |
         tries=0
+        cluster="--bootstrap-server broker-1:19092,broker-2:19092,broker-3:19092 --command-config /secrets/client.properties"
         topics() {
-          tinykraft topics --bootstrap-server broker-1:19092,broker-2:19092,broker-3:19092 "$$@"
+          tinykraft topics $$cluster "$$@"
         }
         attempt() {
           until "$$@"; do
@@ -53,7 +88,7 @@ TOPICS_ONCE = """
           create --topic $$topic --partitions 1 --config retention.ms=86400000
         done
         features() {
-          tinykraft features --bootstrap-server broker-1:19092,broker-2:19092,broker-3:19092 "$$@"
+          tinykraft features $$cluster "$$@"
         }
         for try in 1 2 3 4 5; do
           features describe | grep --quiet '^Feature: transaction.version .* FinalizedVersionLevel: [01] ' || break
@@ -110,7 +145,8 @@ COMMANDS = """
       BOARD_COMMAND: docker compose run --rm board
       BOARD_DATA: /data
     volumes: &commands-volumes
-      [data:/data, ledger:/data/ledger, public-keys:/keys/public:ro, private-keys:/keys/private:ro, LOGS, MOUNTS]
+      [data:/data, ledger:/data/ledger, public-keys:/keys/public:ro, private-keys:/keys/private:ro,
+       admin-secrets:/secrets:ro, LOGS, MOUNTS]
 """
 # The periodic purge, which the supervisor starts for `./board up`. It has written its schedule when it runs.
 PURGING = """
@@ -155,7 +191,7 @@ RESTORING = """
         rm -f /data/republish-pending
     init: true
     environment: *commands-environment
-    volumes: [data:/data, public-keys:/keys/public:ro, private-keys:/keys/private:ro, MOUNTS]
+    volumes: [data:/data, public-keys:/keys/public:ro, private-keys:/keys/private:ro, admin-secrets:/secrets:ro, MOUNTS]
     depends_on: { STARTED }
 """
 
@@ -177,6 +213,9 @@ def renewed(text: str, services: Iterable[Service]) -> str:
 
 
 def _blocks(services: list[Service]) -> Iterator[str]:
+    holders = {f"{name}-secrets": name for name in ("authority", "brokers", "valkey", "admin")}
+    holders |= {_secrets(service): f"services/{service.name}" for service in services}
+    yield SECURING.replace("HOLDERS", ", ".join(f"{volume}:{SECRETS}/{directory}" for volume, directory in holders.items()))
     topics = TOPICS_ONCE.replace("TOPICS", " ".join(TOPICS)).replace("GROUPS", " ".join(GROUPS))
     yield topics.replace("QUEUES", " ".join(service.jobs_topic for service in services if service.jobs))
     owners = [service for service in services if service.database]
@@ -191,6 +230,12 @@ def _blocks(services: list[Service]) -> Iterator[str]:
     commands = commands.replace("STARTED", started).replace("LOGS", logs)
     yield commands.replace("MOUNTS", ", ".join(f"{_password(owner)}:ro" for owner in owners))
     yield "\nvolumes:\n" + "".join(f"  {owner.name}-password:\n" for owner in owners)
+    yield "".join(f"  {volume}:\n" for volume in holders)
+
+
+def _secrets(service: Service) -> str:
+    """The volume with a service's passwords for Kafka and Valkey."""
+    return f"{service.name}-client"
 
 
 def _password(service: Service) -> str:
@@ -204,10 +249,10 @@ def _service(service: Service, keys: list[str]) -> Iterator[str]:
     once = dict.fromkeys(keys, "completed") | {"topics": "completed", "valkey": "healthy"}
     own: dict[str, str] = {}
     if service.keys:
-        yield _container(service, "keys", {}, first=True)
+        yield _container(service, "keys", {"secrets": "healthy"}, first=True)
         own[f"{name}-keys"] = "completed"
     if service.database:
-        yield _container(service, "migrate", own | {"databases": "completed"}, first=not own)
+        yield _container(service, "migrate", own | {"secrets": "healthy", "databases": "completed"}, first=not own)
         own[f"{name}-migrate"] = "completed"
     yield _container(service, "web", once | own, first=not own)
     # Only one container defines the build; Compose builds the image before it starts containers that depend on that one.
@@ -233,6 +278,7 @@ def _container(service: Service, kind: str, needs: dict[str, str], *, first: boo
     else:
         lines += [f"    environment: *{name}-environment"]
     volumes = ["public-keys:/keys/public", "private-keys:/keys/private"] if service.keys else ["public-keys:/keys/public:ro"]
+    volumes += [f"{_secrets(service)}:{SECRETS}:ro"]
     volumes += [f"{_password(service)}:ro"] * service.database
     # `down --volumes` would leave a volume that only a container with a profile has, and `verify` would miss the old posts.
     volumes += ["data:/data", "ledger:/data/ledger"] * (kind == "keys")

@@ -9,13 +9,16 @@ from dataclasses import dataclass
 from urllib.parse import urlsplit
 
 from demo.errors import DemoError
-from demo.layout import Layout
+from demo.layout import KAFKA_CONFIG, Layout
+from demo.securing.places import ADMIN
 from demo.services import SERVICES, Service
 
 # The variable that docker-compose.yml sets in that container.
 MARK = "BOARD_IN_COMPOSE"
 # Has a directory for each service with a database.
 PASSWORDS = "/passwords"
+# Has the secrets of the container's service or of the operator; in the container `secrets`, a directory for each holder.
+SECRETS = "/secrets"
 # Has the data directory of each broker, for reading.
 BROKERS_DIRECTORY = "/brokers"
 # The others need the supervisor or a checkout.
@@ -32,12 +35,21 @@ class ComposeLayout(Layout):
     def url(self, service: Service) -> str:
         return os.environ[f"{service.variable}_URL"]
 
+    def client_file(self, user: str = ADMIN) -> str:
+        return os.environ.get(KAFKA_CONFIG, "")
+
     def service_env(self, service: Service) -> dict[str, str]:
         from demo import address  # noqa: PLC0415 - it needs requests, and --help runs before anything is installed
 
         # This container has the variables of the command's shell, which may lack those that the board was started with.
         links = address.variables_of(self.url(service)) if service.keys else {}
-        return {**os.environ, **database_env(service), **links}
+        env = {**os.environ, **database_env(service), **links}
+        if url := os.environ.get(f"{service.variable}_DATABASE_URL"):
+            env["DATABASE_URL"] = url
+        # A restore comes before the first start, which writes the secrets, and needs none.
+        if not os.path.exists(env.get("VALKEY_PASSWORD_FILE", "")):
+            env.pop("VALKEY_PASSWORD_FILE", None)
+        return env
 
 
 def is_inside() -> bool:

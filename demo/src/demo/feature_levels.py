@@ -4,10 +4,12 @@ A cluster that the board only uses is never changed. The board itself needs no l
 """
 
 import re
+import shlex
 import subprocess
 import time
 from collections.abc import Callable
 
+from demo import clients
 from demo.installation import PROGRAM, tinykraft
 from demo.layout import Layout
 from demo.prepare import REQUEST_TIMEOUT_SECONDS, Check
@@ -32,7 +34,7 @@ def raise_levels(layout: Layout, check: Check, say: Callable[[str], None]) -> No
         if time.monotonic() > deadline:
             say(
                 f"warning: {FEATURE} stays at {found[1]}: {(done.stdout or done.stderr).strip()}\n    try again with "
-                f"{PROGRAM} broker features --bootstrap-server {layout.bootstrap_servers} {' '.join(upgrade)}"
+                f"{PROGRAM} broker features {shlex.join([*clients.options(layout), *upgrade])}"
             )
             return
         check()
@@ -43,7 +45,7 @@ def raise_levels(layout: Layout, check: Check, say: Callable[[str], None]) -> No
 
 
 def _features(layout: Layout, *arguments: str) -> "subprocess.CompletedProcess[str]":
-    command = (tinykraft(), "features", "--bootstrap-server", layout.bootstrap_servers, *arguments)
+    command = (tinykraft(), "features", *clients.options(layout), *arguments)
     try:
         return subprocess.run(command, capture_output=True, text=True, timeout=REQUEST_TIMEOUT_SECONDS, check=False)
     except subprocess.TimeoutExpired:

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from tinykraft_cluster.look import NoAnswer, look
 from tinykraft_cluster.values import Position
 
+from demo import clients
 from demo.errors import DemoError
 
 TIMEOUT_SECONDS = 10.0
@@ -26,10 +27,10 @@ class BrokerSilent(DemoError):
 
 def group_positions(bootstrap_servers: str, *, with_seconds: bool = False) -> list[Position]:
     """Of all groups, sorted; partitions that are assigned but have no committed offset yet are included."""
-    deadline = time.monotonic() + TIMEOUT_SECONDS
+    deadline, security = time.monotonic() + TIMEOUT_SECONDS, clients.security(bootstrap_servers)
     while True:
         try:
-            found = asyncio.run(look(bootstrap_servers, ANSWER_SECONDS, with_seconds=with_seconds))
+            found = asyncio.run(look(bootstrap_servers, ANSWER_SECONDS, with_seconds=with_seconds, security=security))
         except NoAnswer as error:
             raise BrokerSilent(f"no broker answers: {error}") from error
         if found.lag_is_known:

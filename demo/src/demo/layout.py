@@ -13,9 +13,11 @@ from demo import apache_kafka, origin
 from demo.inherited import inherited
 from demo.installation import PROGRAM, tinykraft
 from demo.preloaded import BROKER_MODULES
+from demo.securing.places import ADMIN, CLIENT_FILE, DIRECTORY, PROTOCOL, VALKEY_PASSWORD_FILE, Secrets
 from demo.services import SERVICES, Service
 
 HOST = "127.0.0.1"
+KAFKA_CONFIG = "BOARD_KAFKA_CONFIG"
 PORT_BASE = 8000
 # The first broker's default port is Kafka's 9092, this far from the default base; the others follow, then their controllers.
 BROKER_PORT_OFFSET = 1092
@@ -36,6 +38,8 @@ STOP_TIMEOUT_SECONDS = 4.0
 FETCH_WAIT_MS = 8000
 # Between the no-op records of an idle controller, each of which costs every broker an fsync.
 NO_OP_INTERVAL_MS = 10_000
+# Relative to the data directory, in which brokers run: KAFKA_OPTS cannot hold every path.
+JAAS_OPTION = Secrets(Path(DIRECTORY)).jaas_option
 
 
 @dataclass(frozen=True)
@@ -75,6 +79,22 @@ class Layout:
     valkey_maxmemory: str = VALKEY_MAXMEMORY
     # Under which people reach it (BOARD_PUBLIC_URL); empty: it is for this machine.
     public_url: str = ""
+    # The absolute path of the operator's client properties (BOARD_KAFKA_CONFIG); empty without any.
+    kafka_config: str = ""
+    # Whether Valkey and the board's own brokers demand passwords (`demo.securing`); None: no, and nobody has chosen.
+    secure: bool | None = None
+
+    @property
+    def has_secured_brokers(self) -> bool:
+        return bool(self.secure) and not self.external_broker
+
+    @property
+    def secrets(self) -> Secrets:
+        return Secrets(self.data / DIRECTORY)
+
+    def client_file(self, user: str = ADMIN) -> str:
+        """The path of the client properties of a service, or of the commands; empty when they need none."""
+        return str(self.secrets.of(user) / CLIENT_FILE) if self.has_secured_brokers else self.kafka_config
 
     @property
     def broker_ids(self) -> range:
@@ -225,7 +245,10 @@ class Layout:
             "TOKEN_PUBLIC_KEY_FILE": str(self.public_key_file),
             # The running board's, whatever the shell of a later command says.
             "BOARD_PUBLIC_URL": self.public_url,
+            KAFKA_CONFIG: self.client_file(service.name),
         }
+        if self.secure:
+            settings["VALKEY_PASSWORD_FILE"] = str(self.secrets.of(service.name) / VALKEY_PASSWORD_FILE)
         settings |= {f"{one.variable}_URL": self.url(one) for one in SERVICES.values()}
         if not self.external_broker and not (self.data / apache_kafka.FILE).exists():
             settings["KAFKA_FETCH_WAIT_MS"] = str(FETCH_WAIT_MS)
@@ -267,9 +290,12 @@ class Layout:
         options = ("--data", str(self.data), "--lock", str(lock_descriptor))
         return ProcessSpec("drill", (*command, *options), self.data, dict(os.environ), 0, 0, descriptors=(lock_descriptor,))
 
-    def _broker(self, broker_id: int) -> ProcessSpec:
+    def _broker_settings(self, broker_id: int) -> dict[str, str]:
+        """Those that Apache Kafka gets too."""
         name, port = self.broker_name(broker_id), self.broker_port(broker_id)
-        listeners = f"PLAINTEXT://{HOST}:{port},CONTROLLER://{HOST}:{self.controller_port(broker_id)}"
+        listeners = (
+            f"{PROTOCOL if self.secure else 'PLAINTEXT'}://{HOST}:{port},CONTROLLER://{HOST}:{self.controller_port(broker_id)}"
+        )
         overrides = {
             "node.id": str(broker_id),
             "process.roles": "broker,controller",
@@ -287,15 +313,21 @@ class Layout:
             replicas = str(self.brokers)
             overrides |= {"default.replication.factor": replicas, "offsets.topic.replication.factor": replicas}
             overrides["min.insync.replicas"] = str(self.brokers - 1)
+        if self.secure:
+            overrides |= {"inter.broker.listener.name": PROTOCOL, **self.secrets.broker_settings((PROTOCOL, "CONTROLLER"))}
+        return overrides
+
+    def _broker(self, broker_id: int) -> ProcessSpec:
+        name, port, overrides = self.broker_name(broker_id), self.broker_port(broker_id), self._broker_settings(broker_id)
         moved = apache_kafka.chosen(self.data)
         if moved is not None and broker_id in moved.brokers:
-            command = moved.command(overrides, self.log_directory)
+            command = moved.command(overrides, self.log_directory, [JAAS_OPTION] if self.secure else [])
             return ProcessSpec(name, command, self.data, inherited(), stage=0, port=port, kind="Apache Kafka")
         overrides["metadata.max.idle.interval.ms"] = str(NO_OP_INTERVAL_MS)
         if self.brokers > 1:
             overrides["replica.fetch.wait.max.ms"] = str(FETCH_WAIT_MS)
         arguments = [argument for key, value in overrides.items() for argument in ("--override", f"{key}={value}")]
-        env = inherited()
+        env = inherited() | ({"KAFKA_OPTS": JAAS_OPTION} if self.secure else {})
         if self.cluster_id_file.exists():
             env["CLUSTER_ID"] = self.cluster_id_file.read_text().strip()
         metrics = f"{HOST}:{self.metrics_port(broker_id)}"
@@ -327,7 +359,7 @@ class Layout:
             # Its housekeeping, such as removing expired keys that nobody asks for: twice a second, not ten.
             "hz": "2",
         }
-        command = [str(get_binary_path())]
+        command = [str(get_binary_path()), *([str(self.secrets.valkey_file)] if self.secure else [])]
         for name, value in options.items():
             command += [f"--{name}", value]
         return ProcessSpec("valkey", tuple(command), directory, inherited(), stage=0, port=self.valkey_port)

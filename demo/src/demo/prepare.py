@@ -11,6 +11,7 @@ from typing import TypeVar
 from confluent_kafka import ElectionType, KafkaError, KafkaException, TopicCollection
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic, ResourceType, TopicDescription
 
+from demo import clients
 from demo.child import LOG_TAIL_LINES
 from demo.errors import DemoError
 from demo.launching import Fork, launch
@@ -53,7 +54,7 @@ def create_topics(bootstrap_servers: str, check: Check, warn: Callable[[str], No
 
     Kafka checks the right to create a topic before it looks whether the topic exists, so the topics are described first.
     """
-    admin = AdminClient({"bootstrap.servers": bootstrap_servers, "log_level": 0})
+    admin = AdminClient(clients.for_producer(bootstrap_servers))
     deadline = time.monotonic() + CREATE_TIMEOUT_SECONDS
     while True:
         try:
@@ -159,7 +160,7 @@ def check_cluster(layout: Layout) -> None:
     DemoError names both clusters when another one answers. With a republish pending, any cluster will do.
     Call this once the broker answers.
     """
-    admin = AdminClient({"bootstrap.servers": layout.bootstrap_servers, "log_level": 0})
+    admin = AdminClient(clients.for_producer(layout.bootstrap_servers))
     try:
         cluster_id = str(admin.describe_cluster(request_timeout=REQUEST_TIMEOUT_SECONDS).result().cluster_id)
     except KafkaException as error:
@@ -182,7 +183,7 @@ def check_cluster(layout: Layout) -> None:
 def spread_leaders(layout: Layout, check: Check) -> None:
     """After a start the broker that was first leads nearly everything. Let the preferred replicas lead, all in sync by now."""
     if len(layout.broker_ids) > 1:
-        admin = AdminClient({"bootstrap.servers": layout.bootstrap_servers, "log_level": 0})
+        admin = AdminClient(clients.for_producer(layout.bootstrap_servers))
         # Otherwise the controller does it within five minutes. The client's `request_timeout` fails here with a SystemError.
         election, deadline = admin.elect_leaders(ElectionType.PREFERRED), time.monotonic() + REQUEST_TIMEOUT_SECONDS
         while not election.done() and time.monotonic() < deadline:

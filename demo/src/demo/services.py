@@ -50,6 +50,15 @@ class Service:
     group: str | None = None
     # Where its manage.py is.
     directory: Path = field(default=Path(), compare=False)
+    # The topics that its group reads, if not all: a secured board lets it read no other.
+    reads: tuple[str, ...] | None = None
+    # Topics of other services to which it publishes too.
+    writes: tuple[str, ...] = ()
+
+    @property
+    def consumed(self) -> tuple[str, ...]:
+        """The topics of its group."""
+        return TOPICS if self.reads is None else self.reads
 
     @property
     def jobs_topic(self) -> str:
@@ -86,7 +95,8 @@ def read(path: Path) -> Service:
     """The service of one pyproject.toml, or of its copy in a wheel, which also names the package."""
     manifest = tomllib.loads(path.read_text("utf-8"))
     table: dict[str, Any] = manifest.get("tool", {}).get("board", {})
-    types = {"port": int, "database": bool, "jobs": bool, "keys": bool, "topics": list, "group": str}
+    types = {"port": int, "database": bool, "jobs": bool, "keys": bool, "group": str}
+    types |= dict.fromkeys(("topics", "reads", "writes"), list)
     for key, value in table.items():
         if type(value) is not types.get(key):
             raise BadManifest(f"{path}: [tool.board] {key} = {value!r} is not allowed; fields are {', '.join(types)}")
@@ -96,9 +106,9 @@ def read(path: Path) -> Service:
     packages = [manifest["package"]] if "package" in manifest else in_source
     if len(packages) != 1:
         raise BadManifest(f"{path.parent}: there must be one package with settings, src/PACKAGE/settings.py")
-    topics = tuple(table.pop("topics", ()))
+    table |= {key: tuple(value) for key, value in table.items() if isinstance(value, list)}
     description = manifest["project"]["description"]
-    return Service(path.parent.name, packages[0], description, topics=topics, directory=path.parent, **table)
+    return Service(path.parent.name, packages[0], description, directory=path.parent, **table)
 
 
 SERVICES = load(DIRECTORY) if IN_CHECKOUT else installed()

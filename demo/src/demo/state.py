@@ -5,10 +5,10 @@ Only the supervisor writes it, atomically. The lock next to it, not the file, sh
 
 import json
 import os
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
-from demo import containers, lock
+from demo import clients, containers, lock
 from demo.errors import DemoError
 from demo.installation import PROGRAM
 from demo.layout import BROKERS, PORT_BASE, Layout
@@ -38,6 +38,9 @@ class State:
     public_url: str = ""
     # The process of which the services are copies (`demo.fork_server`); None while there is none.
     fork_server_pid: int | None = None
+    # As in `Layout`.
+    kafka_config: str = ""
+    secure: bool | None = None
 
     def save(self, path: Path) -> None:
         temporary = path.with_suffix(".tmp")
@@ -65,10 +68,11 @@ def running_state(layout: Layout) -> State | None:
 
 
 def require_running(data: Path) -> tuple[Layout, State]:
-    """Layout and state of the board that runs on `data`; DemoError when none does."""
+    """Layout and state of the board that runs on `data`, which `clients` then serves; DemoError when none does."""
     if containers.is_inside():
         layout = containers.ComposeLayout(data, external_broker=os.environ["KAFKA_BOOTSTRAP_SERVERS"])
         containers.require_up(layout)
+        clients.use(layout)
         return layout, State(os.getpid(), layout.port_base, layout.external_broker, phase="ready")
     try:
         state = running_state(Layout(data))
@@ -76,4 +80,7 @@ def require_running(data: Path) -> tuple[Layout, State]:
         raise DemoError(f"the data directory {data} cannot be read: {error.strerror}") from error
     if state is None:
         raise DemoError(f"no board is running on {data}; start it with {PROGRAM} up")
-    return Layout(data, state.port_base, state.external_broker, state.brokers, public_url=state.public_url), state
+    layout = Layout(data, state.port_base, state.external_broker, state.brokers, public_url=state.public_url)
+    layout = replace(layout, kafka_config=state.kafka_config, secure=state.secure)
+    clients.use(layout)
+    return layout, state

@@ -25,6 +25,7 @@ from demo.layout import STOP_TIMEOUT_SECONDS, Layout
 from demo.preconditions import check_apache_kafka, check_brokers, check_data_directory, check_ports
 from demo.purging.record import interval_seconds
 from demo.purging.timer import Timer
+from demo.securing.embedded import Security
 from demo.services import SERVICES
 from demo.state import State
 
@@ -60,7 +61,10 @@ class Supervisor:
             external_broker=layout.external_broker,
             brokers=layout.brokers,
             public_url=layout.public_url,
+            kafka_config=layout.kafka_config,
+            secure=layout.secure,
         )
+        self._security = Security(layout, say)
         self._forks = Forks(layout, self.raise_if_stopped, say)
         self._stop_requested = False
         self._state_is_written = True
@@ -91,6 +95,7 @@ class Supervisor:
                 while True:
                     self._tick()
                     purges.tick()
+                    self._security.tick()
                     control.serve(IDLE_SECONDS if self._is_idle() else POLL_SECONDS * 2)
         except Stopped:
             self.say("stopping")
@@ -108,6 +113,7 @@ class Supervisor:
 
     def _start(self) -> None:
         check_ports(self.layout)
+        self._security.prepare()
         prepare.name_cluster(self.layout)
         origin.note(self.layout.data, self.layout.port_base)
         for spec in self.layout.processes():
@@ -132,8 +138,10 @@ class Supervisor:
                         prepare.migrate(self.layout, service, self.raise_if_stopped, self._forks.fork)
             self._wait_ready()
             if stage == 0:
+                self._security.admit(self.raise_if_stopped)
                 self.say(f"creating topics on {self.layout.bootstrap_servers}")
                 prepare.create_topics(self.layout.bootstrap_servers, self.raise_if_stopped, self.say)
+                self._security.admit(self.raise_if_stopped)  # rights on topics that are new could not be asked for
                 prepare.check_cluster(self.layout)
                 feature_levels.raise_levels(self.layout, self.raise_if_stopped, self.say)
         self._forks.settle()

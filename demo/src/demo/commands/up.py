@@ -1,7 +1,7 @@
 """`./board up`: the supervisor in the foreground, or in the background until it says ready.
 
 BOARD_BOOTSTRAP_SERVERS=host:port names a broker that runs elsewhere (Apache Kafka, for instance); the board then starts
-none of its own.
+none of its own. BOARD_KAFKA_CONFIG names the properties of all clients, which may have that address too.
 """
 
 import argparse
@@ -10,12 +10,17 @@ import re
 import subprocess
 import sys
 import time
+from dataclasses import replace
 from pathlib import Path
 
-from demo import address, lock
+from demo import address, clients, lock
 from demo.errors import DemoError
-from demo.layout import HOST, VALKEY_MAXMEMORY, Layout
+from demo.installation import PROGRAM
+from demo.layout import HOST, KAFKA_CONFIG, VALKEY_MAXMEMORY, Layout
 from demo.preconditions import check_brokers, check_data_directory
+from demo.prepare import CLUSTER_FILE
+from demo.securing import choice
+from demo.securing.places import ADMIN, VALKEY_PASSWORD_FILE
 from demo.services import SERVICES
 from demo.supervisor import Supervisor, already_running
 from demo.terminal import Terminal, plain_table
@@ -33,23 +38,47 @@ END_TIMEOUT_SECONDS = 15.0
 def run(arguments: argparse.Namespace) -> int:
     if not SERVICES:
         raise DemoError("no service is installed; install the whole board: pip install PATH/OF/THE/CHECKOUT")
+    servers, config = _cluster()
     layout = Layout(
-        arguments.data, arguments.port_base, external_broker(), arguments.brokers, valkey_maxmemory(), address.public_url()
+        arguments.data, arguments.port_base, servers, arguments.brokers, valkey_maxmemory(), address.public_url(), config
     )
+    wish, is_new = choice.wished(arguments.secure), not os.path.exists(layout.data / CLUSTER_FILE)
+    is_secure = choice.decide(layout.public_key_file.parent, wish, is_new_and_public=is_new and bool(layout.public_url))
+    layout = replace(layout, secure=is_secure)
     terminal = Terminal()
     if arguments.detach:
-        return _detach(layout, terminal)
+        return _detach(layout, terminal, wish)
     supervisor = Supervisor(layout, say=lambda text: terminal.say(f"board: {text}"))
     supervisor.run(on_ready=lambda: _announce(terminal, layout))
     return 0
 
 
+def _cluster() -> tuple[str, str]:
+    """The address of brokers that run elsewhere, and the path of the client properties; each may be empty. DemoError."""
+    if not (path := os.environ.get(KAFKA_CONFIG, "").strip()):
+        return external_broker(), ""
+    file = clients.read(path)
+    if servers := external_broker():
+        return servers, file.path
+    if EXTERNAL_BROKER in os.environ:  # empty on purpose, as for the second board of the lessons
+        return "", "" if file.is_secured else file.path
+    if file.is_secured and not file.bootstrap_servers:
+        raise DemoError(
+            f"{KAFKA_CONFIG} has the security settings of a cluster, but nothing names its brokers; set {EXTERNAL_BROKER}, or "
+            f"bootstrap.servers in {file.path}. For brokers of the board's own, unset it and use {PROGRAM} up --secure"
+        )
+    return _checked(f"bootstrap.servers of {file.path}", file.bootstrap_servers), file.path
+
+
 def external_broker() -> str:
     """The value of BOARD_BOOTSTRAP_SERVERS; DemoError when it is not host:port."""
-    value = os.environ.get(EXTERNAL_BROKER, "").strip()
+    return _checked(EXTERNAL_BROKER, os.environ.get(EXTERNAL_BROKER, "").strip())
+
+
+def _checked(name: str, value: str) -> str:
     if value and not all(re.fullmatch(r"[^\s@]+:\d{1,5}", one) for one in value.split(",")):
         shown = value.rpartition("@")[2]  # before it may be a password
-        raise DemoError(f"{EXTERNAL_BROKER}={shown!r} is not allowed: host:port, several with commas between")
+        raise DemoError(f"{name}={shown!r} is not allowed: host:port, several with commas between")
     return value
 
 
@@ -74,12 +103,18 @@ def _announce(terminal: Terminal, layout: Layout) -> None:
     table.add_row("valkey", f"{HOST}:{layout.valkey_port}", "any Redis client")
     terminal.show(table)
     terminal.say(f"data {layout.data}   logs {layout.log_directory}")
+    if layout.has_secured_brokers:
+        terminal.say(f"secured: Kafka's tools need --command-config {layout.client_file()}")
+    if layout.secure:
+        terminal.say(f"Valkey's password is in {layout.secrets.of(ADMIN) / VALKEY_PASSWORD_FILE}")
+    elif layout.public_url and not layout.external_broker:
+        terminal.say(f"every program on this machine can read and change the events; {PROGRAM} up --secure ends that")
     for line in address.announcement(layout.public_url) if layout.public_url else []:
         terminal.say(line)
     terminal.say("ready")
 
 
-def _detach(layout: Layout, terminal: Terminal) -> int:
+def _detach(layout: Layout, terminal: Terminal, wish: bool | None = None) -> int:
     """Start the supervisor in a session of its own and show its output until it is ready or has ended."""
     check_data_directory(layout)
     check_brokers(layout)
@@ -89,6 +124,7 @@ def _detach(layout: Layout, terminal: Terminal) -> int:
     log_path = layout.log_directory / "supervisor.log"
     command = [sys.executable, "-P", "-m", "demo", "up", "--data", str(layout.data)]
     command += ["--port-base", str(layout.port_base), "--brokers", str(layout.brokers)]
+    command += [] if wish is None else ["--secure" if wish else "--no-secure"]
     log_path.write_bytes(b"")
     with log_path.open("ab") as log:  # a purge empties it
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)

@@ -5,6 +5,7 @@ import time
 
 from confluent_kafka import KafkaError, Message, Producer
 
+from demo import clients
 from demo.drills import texts
 from demo.drills.tail import Tail
 from demo.errors import DemoError
@@ -23,14 +24,8 @@ class Writer:
 
     def __init__(self, bootstrap_servers: str, topic: str, partition: int = PARTITION, acks: str = "all") -> None:
         self._topic, self._partition = topic, partition
-        settings = {
-            "bootstrap.servers": bootstrap_servers,
-            "acks": acks,
-            "linger.ms": 0,
-            "reconnect.backoff.max.ms": 1000,
-            "log_level": 0,
-        }
-        self._producer = Producer(settings)
+        settings = {"acks": acks, "linger.ms": 0, "reconnect.backoff.max.ms": 1000}
+        self._producer = Producer(clients.for_producer(bootstrap_servers, settings))
 
     def write(self, value: bytes, timeout_seconds: float = TIMEOUT_SECONDS) -> float | None:
         """Seconds until the record is acknowledged; None when it is not in time."""
@@ -56,8 +51,8 @@ def has_enough_replicas(bootstrap_servers: str, topic: str) -> bool:
     Other answers, such as those of a broker that leads no longer, say nothing about it. DemoError when there are only those.
     """
     # A producer that retries hides the answer behind a time-out.
-    settings = {"acks": "all", "retries": 0, "request.timeout.ms": ATTEMPT_MS, "log_level": 0}
-    producer = Producer({"bootstrap.servers": bootstrap_servers, **settings})
+    settings = {"acks": "all", "retries": 0, "request.timeout.ms": ATTEMPT_MS}
+    producer = Producer(clients.for_producer(bootstrap_servers, settings))
     answers: list[KafkaError | None] = []
     deadline = time.monotonic() + TIMEOUT_SECONDS
     while time.monotonic() < deadline:

@@ -10,6 +10,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
 from confluent_kafka.admin import AdminClient
 from tinykraft_cluster.values import Cluster
 
+from demo import clients
 from demo.drills import playground, texts
 from demo.drills.drill import SHORT_SECONDS, Drill, Facts, Outcome
 from demo.errors import DemoError
@@ -34,16 +35,13 @@ class Member:
         # The group is full.
         self.is_refused = False
         settings = {
-            "bootstrap.servers": bootstrap_servers,
             "group.id": GROUP,
             "client.id": name,
-            "enable.auto.commit": False,
             "auto.offset.reset": "earliest",
             "session.timeout.ms": SESSION_TIMEOUT_MS,
             "heartbeat.interval.ms": HEARTBEAT_INTERVAL_MS,
-            "log_level": 0,
         }
-        self._consumer = Consumer(settings)
+        self._consumer = Consumer(clients.for_consumer(bootstrap_servers, settings))
         self._consumer.subscribe([topic])
         self._stop = threading.Event()
         self._thread = threading.Thread(target=self._run, daemon=True)
@@ -129,7 +127,7 @@ def _shares(look: Cluster) -> dict[str, int]:
 
 def _write(bootstrap_servers: str, topic: str) -> set[bytes]:
     """New records in all partitions."""
-    producer = Producer({"bootstrap.servers": bootstrap_servers, "log_level": 0})
+    producer = Producer(clients.for_producer(bootstrap_servers))
     written = {uuid.uuid4().bytes for _ in range(RECORDS)}
     for number, value in enumerate(written):
         producer.produce(topic, value, partition=number % PARTITIONS)
@@ -147,7 +145,7 @@ def _wait_until_read(members: Sequence[Member], written: Collection[bytes]) -> l
 
 
 def _delete_group(bootstrap_servers: str) -> None:
-    admin = AdminClient({"bootstrap.servers": bootstrap_servers, "log_level": 0})
+    admin = AdminClient(clients.for_producer(bootstrap_servers))
     try:
         admin.delete_consumer_groups([GROUP], request_timeout=SHORT_SECONDS)[GROUP].result()
     except KafkaException as error:

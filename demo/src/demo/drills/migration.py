@@ -12,7 +12,7 @@ from typing import BinaryIO
 
 from lessons.text import Text
 
-from demo import apache_kafka
+from demo import apache_kafka, clients
 from demo.apache_kafka import ApacheKafka
 from demo.drills import texts
 from demo.drills.drill import BACK_SECONDS, TOPIC, Drill, Outcome
@@ -101,8 +101,7 @@ def _move(drill: Drill, broker_id: int, kafka: ApacheKafka, text: Text) -> None:
 
 def check(drill: Drill, *options: str) -> list[int]:
     """The order in which `tinykraft migrate check` would take the brokers; DemoError with what stands in the way."""
-    command = (tinykraft(), "migrate", "check", *options)
-    command += ("--bootstrap-server", drill.layout.bootstrap_servers)
+    command = (tinykraft(), "migrate", "check", *options, *clients.options(drill.layout))
     deadline = time.monotonic() + CHECK_SECONDS
     while True:
         try:

@@ -8,14 +8,15 @@ import time
 
 from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient, NewTopic
-from lessons.drill import ORDERS, SINGLE, STRICT
+from lessons.drill import ORDERS, PLAYGROUND, SINGLE, STRICT
 
+from demo import clients
 from demo.errors import DemoError
 from demo.installation import PROGRAM
 from demo.layout import BROKERS
 from demo.prepare import PARTITIONS
 
-NAME = "playground"
+NAME = PLAYGROUND
 TOPICS = (NAME, SINGLE, STRICT, ORDERS)
 RETENTION_MS = 24 * 3600 * 1000
 TIMEOUT_SECONDS = 20.0
@@ -39,7 +40,7 @@ def ensure_orders(bootstrap_servers: str) -> str:
 
 
 def _create(bootstrap_servers: str, name: str, partitions: int, factor: int, settings: dict[str, str]) -> str:
-    admin = AdminClient({"bootstrap.servers": bootstrap_servers, "log_level": 0})
+    admin = AdminClient(clients.for_producer(bootstrap_servers))
     topic = NewTopic(name, partitions, replication_factor=factor, config={"retention.ms": str(RETENTION_MS), **settings})
     try:
         try:

@@ -10,6 +10,7 @@ from confluent_kafka import ElectionType, TopicPartition
 from confluent_kafka.admin import AdminClient
 from tinykraft_cluster.values import Cluster, Partition
 
+from demo import clients
 from demo.drills import playground, texts
 from demo.drills.direct import Writer
 from demo.drills.drill import POLL_SECONDS, SHORT_SECONDS, Drill, Outcome
@@ -57,7 +58,7 @@ def _led_by(drill: Drill, topic: str, wanted: int) -> Partition:
     def by_leader(look: Cluster) -> dict[int, Partition]:
         return {one.leader: one for one in look.partitions.values() if one.topic == topic and one.leader is not None}
 
-    admin = AdminClient({"bootstrap.servers": drill.layout.bootstrap_servers, "log_level": 0})
+    admin = AdminClient(clients.for_producer(drill.layout.bootstrap_servers))
     partitions = [TopicPartition(*place) for place in drill.view.ends(topic)]
 
     def is_spread(look: Cluster) -> bool:

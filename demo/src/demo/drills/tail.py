@@ -8,6 +8,8 @@ from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
+from demo import clients
+
 Place = tuple[str, int]
 POLL_SECONDS = 0.1
 VIEWED = "article.viewed"
@@ -47,18 +49,15 @@ class Tail:
         """A start of OFFSET_STORED is the offset that `group` has committed."""
         self.records: list[Record] = []
         settings = {
-            "bootstrap.servers": bootstrap_servers,
             # Required by the client. Nothing is committed, so no group appears.
             "group.id": group,
-            "enable.auto.commit": False,
             "enable.partition.eof": True,
             "auto.offset.reset": "error",
             "isolation.level": isolation,
             # The end of a partition is told when a Fetch has waited there in vain.
             "fetch.wait.max.ms": 100,
-            "log_level": 0,
         }
-        self._consumer = Consumer(settings)
+        self._consumer = Consumer(clients.for_consumer(bootstrap_servers, settings))
         self._consumer.assign([TopicPartition(*place, offset) for place, offset in starts.items()])
         self._unread = set(starts)
 

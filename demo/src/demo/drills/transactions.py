@@ -83,7 +83,7 @@ def _nothing_left_open(bootstrap_servers: str) -> Iterator[None]:
 
 def _write_and_die(drill: Drill, topic: str) -> int:
     """The offset of the worker's first order."""
-    command = (sys.executable, "-P", "-m", worker.__name__, drill.layout.bootstrap_servers, topic)
+    command = (sys.executable, "-P", "-m", worker.__name__, drill.layout.bootstrap_servers, topic, drill.layout.client_file())
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         try:
             assert process.stdout is not None

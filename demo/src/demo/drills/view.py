@@ -22,6 +22,7 @@ from tinykraft_cluster.changes import (
 from tinykraft_cluster.look import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, NoAnswer, look
 from tinykraft_cluster.values import Cluster
 
+from demo import clients
 from demo.drills import playground, texts
 from demo.errors import DemoError
 from demo.installation import PROGRAM
@@ -55,7 +56,7 @@ class ClusterView:
 
     def _look_at(self, servers: str) -> Cluster:
         try:
-            found = asyncio.run(look(servers, with_seconds=False))
+            found = asyncio.run(look(servers, with_seconds=False, security=clients.security(servers)))
         except NoAnswer:
             return Cluster()
         return replace(found, partitions={key: one for key, one in found.partitions.items() if one.topic in SHOWN})

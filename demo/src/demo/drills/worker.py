@@ -7,6 +7,8 @@ import sys
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
+from demo import clients
+
 TRANSACTIONAL_ID = "drill-worker"
 ORDERS = ("A", "B", "C")
 TIMEOUT_SECONDS = 30.0
@@ -16,8 +18,8 @@ TRANSACTION_TIMEOUT_MS = 120_000
 
 def take_over(bootstrap_servers: str) -> Producer:
     """A producer that has fenced all earlier ones with this id; their open transaction is aborted. KafkaException."""
-    settings = {"transactional.id": TRANSACTIONAL_ID, "transaction.timeout.ms": TRANSACTION_TIMEOUT_MS, "log_level": 0}
-    producer = Producer({"bootstrap.servers": bootstrap_servers, **settings})
+    settings = {"transactional.id": TRANSACTIONAL_ID, "transaction.timeout.ms": TRANSACTION_TIMEOUT_MS}
+    producer = Producer(clients.for_producer(bootstrap_servers, settings))
     producer.init_transactions(TIMEOUT_SECONDS)
     return producer
 
@@ -41,7 +43,8 @@ def _say(line: object) -> None:
     sys.stdout.flush()
 
 
-def main(bootstrap_servers: str, topic: str) -> None:
+def main(bootstrap_servers: str, topic: str, client_file: str = "") -> None:
+    clients.use_file(bootstrap_servers, client_file)
     try:
         producer = take_over(bootstrap_servers)
         _say(write_orders(producer, topic))

@@ -7,6 +7,7 @@ from collections.abc import Collection, Mapping
 from tinykraft_cluster.look import NoAnswer, look
 from tinykraft_cluster.values import Cluster, Partition, TopicPartition
 
+from demo import clients
 from demo.errors import DemoError
 from demo.groups import ANSWER_SECONDS, group_positions
 from demo.installation import PROGRAM
@@ -20,10 +21,10 @@ Offsets = Mapping[TopicPartition, int]
 
 def ranges(bootstrap_servers: str, topics: Collection[str]) -> dict[TopicPartition, range]:
     """The offsets in each partition of these topics. DemoError unless all their replicas are in sync."""
-    deadline = time.monotonic() + IN_SYNC_SECONDS
+    deadline, security = time.monotonic() + IN_SYNC_SECONDS, clients.security(bootstrap_servers)
     while True:
         try:
-            cluster = asyncio.run(look(bootstrap_servers, ANSWER_SECONDS, with_seconds=False))
+            cluster = asyncio.run(look(bootstrap_servers, ANSWER_SECONDS, with_seconds=False, security=security))
             partitions = {key: one for key, one in cluster.partitions.items() if one.topic in topics}
             problem = _problem(cluster, partitions.values(), topics)
         except NoAnswer as error:

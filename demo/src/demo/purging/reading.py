@@ -7,6 +7,7 @@ from contextlib import closing
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
+from demo import clients
 from demo.errors import DemoError
 from demo.purging.cluster import Offsets
 
@@ -26,13 +27,10 @@ def records(bootstrap_servers: str, ranges: Ranges) -> Iterator[Message]:
     left = {key: offsets for key, offsets in ranges.items() if offsets}
     if not left:
         return
-    # group.id is required by the client; nothing is committed, so no group appears.
-    settings = {"group.id": "board-purge", "enable.auto.commit": False, "auto.offset.reset": "error", "log_level": 0}
     limits = {"queued.max.messages.kbytes": QUEUE_KILOBYTES, "fetch.queue.backoff.ms": 10}
     # The last record does not tell the end where markers of transactions follow it.
-    with closing(
-        Consumer({"bootstrap.servers": bootstrap_servers, "enable.partition.eof": True, **settings, **limits})
-    ) as consumer:
+    settings = {"auto.offset.reset": "error", "enable.partition.eof": True, **limits}
+    with closing(Consumer(clients.for_consumer(bootstrap_servers, settings))) as consumer:
         consumer.assign([TopicPartition(*key, offsets.start) for key, offsets in left.items()])
         heard_at = time.monotonic()
         while left:

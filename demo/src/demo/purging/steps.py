@@ -51,8 +51,8 @@ class Purge:
         self._cut({**cuts, **letter_cuts}, {**ends, **letter_ends})
         for service in SERVICES.values():
             self._in_service(service, "after", rolled_at)
-        valkey_url = self._layout.service_env(publishers()[0])["VALKEY_URL"]
-        valkey.rewrite(valkey_url, self._layout.data / "valkey", self._terminal)
+        env = self._layout.service_env(publishers()[0])
+        valkey.rewrite(env["VALKEY_URL"], self._layout.data / "valkey", self._terminal, env.get("VALKEY_PASSWORD_FILE", ""))
         files.empty_logs(self._layout)
         files.remove_drill_report(self._layout)
         if containers.is_inside():

@@ -16,6 +16,7 @@ from typing import Any
 from confluent_kafka import KafkaError, KafkaException, Message, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ConfigSource, ResourceType
 
+from demo import clients
 from demo.errors import DemoError
 from demo.purging import cluster
 from demo.purging.cluster import Offsets
@@ -28,6 +29,7 @@ SEGMENT_MS = 1000
 SPREAD_SECONDS = 1.0
 # Readers that are being served from a deleted segment have this long.
 DELETE_DELAY_MS = 1000
+CHECK_INTERVAL_MS = 300_000
 MARK_TYPE = "log.rolled"
 # Topic -> setting -> its value, None for the broker's default.
 Settings = Mapping[str, Mapping[str, str | None]]
@@ -38,7 +40,7 @@ class Topics:
 
     def __init__(self, bootstrap_servers: str, journal: Path) -> None:
         self._bootstrap_servers, self._journal = bootstrap_servers, journal
-        self._admin = AdminClient({"bootstrap.servers": bootstrap_servers, "log_level": 0})
+        self._admin = AdminClient(clients.for_producer(bootstrap_servers))
 
     def roll(self, topics: Collection[str]) -> dict[tuple[str, int], int]:
         """Returns the log ends as they were: on every replica a segment now begins there or behind, at the mark at the latest."""
@@ -55,8 +57,8 @@ class Topics:
         self._append({name: getattr(record, name)() for name in fields} for record in records)
 
     def _append(self, records: Iterable[dict[str, Any]]) -> None:
-        settings = {"enable.idempotence": True, "delivery.timeout.ms": TIMEOUT_SECONDS * 1000, "log_level": 0}
-        producer = Producer({"bootstrap.servers": self._bootstrap_servers, "client.id": "board-purge", **settings})
+        settings = {"enable.idempotence": True, "delivery.timeout.ms": TIMEOUT_SECONDS * 1000, "client.id": "board-purge"}
+        producer = Producer(clients.for_producer(self._bootstrap_servers, settings))
 
         def delivered(error: KafkaError | None, message: Message) -> None:
             if error is not None:
@@ -80,9 +82,19 @@ class Topics:
         """How long the slowest broker may take from a cut to the removal of the files."""
         intervals = []
         for node in self._admin.describe_cluster(request_timeout=TIMEOUT_SECONDS).result().nodes:
-            (found,) = self._describe([ConfigResource(ResourceType.BROKER, str(node.id))]).values()
-            intervals.append(int(found["log.retention.check.interval.ms"].value))
+            intervals.append(self._check_interval_ms(node.id))
         return (max(intervals) + DELETE_DELAY_MS) / 1000 + SPREAD_SECONDS
+
+    def _check_interval_ms(self, node_id: int) -> int:
+        """Kafka's default where a managed cluster does not tell it."""
+        try:
+            (found,) = self._describe([ConfigResource(ResourceType.BROKER, str(node_id))]).values()
+        except KafkaException as error:
+            if error.args[0].code() != KafkaError.CLUSTER_AUTHORIZATION_FAILED:
+                raise
+            return CHECK_INTERVAL_MS
+        entry = found.get("log.retention.check.interval.ms")
+        return int(entry.value) if entry is not None and entry.value else CHECK_INTERVAL_MS
 
     @contextmanager
     def _set(self, topics: Collection[str], name: str, value: int) -> Iterator[None]:

@@ -16,9 +16,12 @@ REWRITE_SECONDS = 600.0
 TITLE = "rewriting Valkey's files"
 
 
-def rewrite(url: str, directory: Path, terminal: Terminal) -> None:
+def rewrite(url: str, directory: Path, terminal: Terminal, password_file: str = "") -> None:
     """`directory`: Valkey's, if it is on this machine. DemoError, RedisError, OSError."""
-    with Redis.from_url(url, socket_timeout=TIMEOUT_SECONDS, socket_connect_timeout=TIMEOUT_SECONDS) as client:
+    password = Path(password_file).read_text("utf-8-sig").strip() if password_file else ""
+    with Redis.from_url(
+        url, password=password or None, socket_timeout=TIMEOUT_SECONDS, socket_connect_timeout=TIMEOUT_SECONDS
+    ) as client:
         why = f"Valkey has not rewritten its files within {REWRITE_SECONDS:.0f} s; see its log"
         wait_for(terminal, TITLE, lambda: (not _start(client), why), REWRITE_SECONDS)
         began = time.time()

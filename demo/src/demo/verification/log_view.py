@@ -10,6 +10,7 @@ from zoneinfo import ZoneInfo
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
+from demo import clients
 from demo.errors import DemoError
 from demo.installation import PROGRAM
 from demo.services import TOPICS
@@ -150,10 +151,8 @@ def _day(time: str) -> date:
 def read_log(bootstrap_servers: str) -> LogView:
     """All topics from their beginning to their present end; DemoError when they cannot be read."""
     view = LogView()
-    # group.id is required by the client; nothing is committed, so no group appears.
-    settings = {"bootstrap.servers": bootstrap_servers, "group.id": "board-verify", "enable.auto.commit": False, "log_level": 0}
     # The last record does not tell the end where markers of transactions follow it.
-    consumer = Consumer(settings | {"auto.offset.reset": "earliest", "enable.partition.eof": True})
+    consumer = Consumer(clients.for_consumer(bootstrap_servers, {"auto.offset.reset": "earliest", "enable.partition.eof": True}))
     try:
         metadata = consumer.list_topics(timeout=TIMEOUT_SECONDS)
         ends: dict[tuple[str, int], int] = {}

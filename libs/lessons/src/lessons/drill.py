@@ -4,6 +4,8 @@ from dataclasses import dataclass
 
 from lessons.text import Text
 
+# The topic of most drills. The names of the others begin with it.
+PLAYGROUND = "playground"
 # The topic with one replica, for drills that also run on it (`Drill.single`).
 SINGLE = "playground-single"
 # The topic whose min.insync.replicas is all of its three replicas.
