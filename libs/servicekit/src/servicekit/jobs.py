@@ -103,7 +103,7 @@ def _end_now(**_: Any) -> None:
     raise WorkerShutdown(0)
 
 
-class _Scheduler(Scheduler):
+class _Scheduler(Scheduler):  # type: ignore[misc]
     """Sleeps until the next job is due. In a thread Celery would wake it every second to see whether it must stop."""
 
     def __init__(self, *arguments: Any, **options: Any) -> None:

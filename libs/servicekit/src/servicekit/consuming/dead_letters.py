@@ -33,7 +33,8 @@ class DeadLetters:
 
     def __init__(self, bootstrap_servers: str, group: str) -> None:
         self._bootstrap_servers, self._group = bootstrap_servers, group
-        # Made for the first letter: a client has threads and connections, and most consumers never need it.
+        self._make_producer()  # An invalid option shows now.
+        # Kept only from the first letter on: a client has threads and connections, and most consumers never need it.
         self._producer: Producer | None = None
 
     def _make_producer(self) -> Producer:
