@@ -14,6 +14,7 @@ producer.flush(60)
 
 
 @pytest.mark.soak
+@pytest.mark.timeout(1800)
 def test_a_board_is_switched_and_stays_secured(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
     board = project.addresses()
     article_id = board.post()["id"]

@@ -69,6 +69,7 @@ def test_a_new_public_board_is_secured_and_each_service_has_its_own_rights(tmp_p
 
 
 @pytest.mark.soak
+@pytest.mark.timeout(1800)
 def test_a_board_is_switched_drilled_purged_copied_and_restored(tmp_path: Path) -> None:
     with embedded_board(tmp_path / "board") as board:
         before = use(board)

@@ -70,7 +70,7 @@ def running_state(layout: Layout) -> State | None:
 def require_running(data: Path) -> tuple[Layout, State]:
     """Layout and state of the board that runs on `data`, which `clients` then serves; DemoError when none does."""
     if containers.is_inside():
-        layout = containers.ComposeLayout(data, external_broker=os.environ["KAFKA_BOOTSTRAP_SERVERS"])
+        layout: Layout = containers.ComposeLayout(data, external_broker=os.environ["KAFKA_BOOTSTRAP_SERVERS"])
         containers.require_up(layout)
         clients.use(layout)
         return layout, State(os.getpid(), layout.port_base, layout.external_broker, phase="ready")
