@@ -30,7 +30,7 @@ from simulation.trace import replay_command
 RUN_SECONDS_MAX = 600
 # Modules of the broker that a simulated one never loads.
 GARBAGE_THRESHOLD = 200_000
-NOT_SIMULATED = ("tinykraft.cli", "tinykraft.testing")
+NOT_SIMULATED = ("tinykraft.cli", "tinykraft.testing", "tinykraft.sasl.oauthbearer")
 # How often an idle worker checks that its crew's process is alive.
 CREW_SECONDS = 1.0
 CONTEXT = multiprocessing.get_context("fork")
