@@ -1,8 +1,11 @@
 """Faults on demand, as real clients meet them."""
 
+import asyncio
 import secrets
 from contextlib import closing
 
+import aiokafka
+import kafka
 import pytest
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from tinykraft.cli.wire import Connection
@@ -149,6 +152,60 @@ def test_a_group_rebalances(broker, faults, topic) -> None:
 def test_mistakes_are_named(faults, call, message) -> None:
     with pytest.raises((ValueError, TypeError, TimeoutError), match=message):
         call(faults)
+
+
+def test_what_has_happened_can_be_read_when_the_broker_is_gone() -> None:
+    with BrokerThread() as broker:
+        with broker.faults() as first:
+            fault = first.fail("Produce", "INVALID_RECORD")
+            assert send(producer_of(broker), "t") == "INVALID_RECORD"
+        with broker.faults():
+            assert send(producer_of(broker), "t") == 0
+    assert (fault.hits, [one.fault for one in first.requests("Produce")]) == (1, ["fail"])
+
+
+def through_kafka_python(broker, topic: str) -> list[int]:
+    """The offsets of a record as it was acknowledged, read and committed."""
+    settings = broker.client().kafka_python | {"retry_backoff_ms": 10}
+    with closing(kafka.KafkaProducer(**settings)) as producer:
+        written = producer.send(topic, b"x").get(TIMEOUT_S)
+    with closing(kafka.KafkaConsumer(topic, **settings, **group_of(topic))) as consumer:
+        read = next(consumer)
+        consumer.commit()
+        return [written.offset, read.offset, consumer.committed(kafka.TopicPartition(topic, 0))]
+
+
+def through_aiokafka(broker, topic: str) -> list[int]:
+    async def run() -> list[int]:
+        settings = broker.client().aiokafka | {"retry_backoff_ms": 10}
+        async with aiokafka.AIOKafkaProducer(**settings, enable_idempotence=True) as producer:
+            written = await producer.send_and_wait(topic, b"x")
+        async with aiokafka.AIOKafkaConsumer(topic, **settings, **group_of(topic)) as consumer:
+            read = await consumer.getone()
+            await consumer.commit()
+            return [written.offset, read.offset, await consumer.committed(aiokafka.TopicPartition(topic, 0))]
+
+    return asyncio.run(run())
+
+
+def group_of(topic: str) -> dict[str, object]:
+    return {"group_id": topic, "auto_offset_reset": "earliest", "enable_auto_commit": False, "fetch_max_wait_ms": 50}
+
+
+@pytest.mark.parametrize("through", [through_kafka_python, through_aiokafka])
+def test_other_clients_get_over_a_fault_at_every_step(broker, faults, topic, through) -> None:
+    asked = [
+        faults.fail("Produce", "NOT_ENOUGH_REPLICAS", topic=topic),
+        faults.disconnect("Produce", "after", topic=topic),
+        faults.fail("FindCoordinator", "COORDINATOR_NOT_AVAILABLE", group=topic),
+        faults.fail("JoinGroup", "COORDINATOR_LOAD_IN_PROGRESS", group=topic),
+        faults.fail("OffsetFetch", "COORDINATOR_LOAD_IN_PROGRESS", group=topic),
+        faults.fail("ListOffsets", "NOT_LEADER_OR_FOLLOWER", topic=topic),
+        faults.fail("Fetch", "NOT_LEADER_OR_FOLLOWER", topic=topic),
+        faults.delay("OffsetCommit", 0.01, group=topic),
+    ]
+    assert through(broker, topic) == [0, 0, 1]
+    assert [fault.hits for fault in asked] == [1] * len(asked)
 
 
 def test_faults_need_their_one_block(broker, faults) -> None:

@@ -77,6 +77,7 @@ def test_the_properties_file_serves_a_command(broker: BrokerThread, capsys: pyte
 def test_rights_are_changed_and_outlive_the_process(tmp_path: Path) -> None:
     security = Security(users=USERS, passwords=PASSWORD)
     with BrokerProcess({"super.users": "User:other"}, tmp_path, security=security) as broker:
+        assert b"secret" not in Path(f"/proc/{broker.pid}/cmdline").read_bytes()
         topic = new_topic(broker)
         broker.grant("guest", f"write topic {topic}")
         with pytest.raises(LookupError, match="in the words that granted it"):

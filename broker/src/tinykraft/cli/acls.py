@@ -79,7 +79,7 @@ def _add(node: Connection, resource: Resource, entries: list[Entry]) -> None:
     if not new:
         return
     print(f"Adding ACLs for resource `{_resource_text(resource)}`: \n {_lines(new)}\n")
-    create_acls(node, [Acl(*resource, *entry) for entry in new])
+    create_acls(node, [Acl._make((*resource, *entry)) for entry in new])
 
 
 def create_acls(node: Connection, acls: Iterable[Acl]) -> None:

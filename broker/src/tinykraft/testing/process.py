@@ -1,5 +1,6 @@
 """A broker as a process of its own: started, stopped, killed and started again on the same directory, its disk filled."""
 
+import json
 import os
 import signal
 import subprocess
@@ -15,7 +16,7 @@ from tinykraft.testing.disk import throw_switch
 from tinykraft.testing.faults.control import Faults
 from tinykraft.testing.ports import free_ports
 from tinykraft.testing.security import Credentials, Security
-from tinykraft.testing.settings import HOST, test_settings
+from tinykraft.testing.settings import HOST, SETTINGS_VARIABLE, test_settings
 
 # Variables of the shell that configure a broker: several would get the same.
 MEANT_FOR_OTHERS = ("KAFKA_", "CLUSTER_ID", "TINYKRAFT_METRICS")
@@ -94,9 +95,8 @@ class BrokerProcess(Access):
             self.credentials.format(self.settings, self._cluster_id)
         command = [sys.executable, "-m", "tinykraft.testing.start", str(self._disk_switch), str(os.getpid())]
         command.append(str(self._faults_directory))
-        for name, value in self.settings.items():
-            command += ["--override", f"{name}={value}"]
         environment = {name: value for name, value in os.environ.items() if not name.startswith(MEANT_FOR_OTHERS)}
+        environment[SETTINGS_VARIABLE] = json.dumps([f"{name}={value}" for name, value in self.settings.items()])
         if self._cluster_id is not None:
             environment["CLUSTER_ID"] = self._cluster_id
         with self.log_path.open("a", encoding="utf-8") as output:

@@ -68,10 +68,7 @@ class Security:
         self.passwords = {user: f"{user}-secret" for user in (NODE, ADMIN, *users)}
         for user, password in (passwords or {}).items():
             self.check_user(user)
-            if not isinstance(password, str) or not password or "\0" in password:
-                raise ValueError(f"the password of {user!r} must be a text that is not empty and has no NUL")
-            if password[0].isspace():
-                raise ValueError(f"the password of {user!r} begins with a blank, which librdkafka drops")
+            _check_password(user, password)
             self.passwords[user] = password
 
     def check_user(self, user: str) -> None:
@@ -118,7 +115,9 @@ class Credentials:
         What `settings` say about security wins, but `super.users` are added to ours.
         """
         protocol = self.security.protocol.value
-        given = {"inter.broker.listener.name": "PLAINTEXT", **settings}
+        given = dict(settings)
+        if "security.inter.broker.protocol" not in given:  # Kafka refuses the two together.
+            given.setdefault("inter.broker.listener.name", "PLAINTEXT")
         for name in {"listeners", "advertised.listeners", "inter.broker.listener.name"} & given.keys():
             given[name] = re.sub(r"(?<![^,\s])PLAINTEXT(?=://|$)", protocol, given[name])
         listeners = [listener.partition("://")[0].strip() for listener in given["listeners"].split(",")]
@@ -189,7 +188,14 @@ def _chosen(value: str, known: tuple[str, ...], what: str) -> str:
     return name
 
 
-def _check_users(users: Mapping[str, Rights]) -> None:
+def _check_password(user: str, password: object) -> None:
+    if not isinstance(password, str) or not password or "\0" in password:
+        raise ValueError(f"the password of {user!r} must be a text that is not empty and has no NUL")
+    if password[0].isspace():
+        raise ValueError(f"the password of {user!r} begins with a blank, which librdkafka drops")
+
+
+def _check_users(users: object) -> None:
     if not isinstance(users, Mapping):
         raise TypeError(f"users are names with their rights, as in {{'shop': 'write topic orders', 'guest': ''}}; not {users!r}")
     for user in users:

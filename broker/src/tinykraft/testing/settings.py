@@ -4,6 +4,8 @@ from collections.abc import Mapping
 from pathlib import Path
 
 HOST = "127.0.0.1"
+# Takes the settings to the process of a broker, as JSON: every user of the machine can read a command line.
+SETTINGS_VARIABLE = "TINYKRAFT_TESTING_SETTINGS"
 # Of the requests that this package sends.
 CLIENT_ID = "tinykraft.testing"
 

@@ -1,10 +1,11 @@
 """`tinykraft start` for a test: what `BrokerProcess` runs. Its disk can be filled, and it ends with the process that started it.
 
 Arguments: the file of the disk's switch, the id of the process that started it, the directory of its faults, then those of
-`tinykraft start`.
+`tinykraft start`. More of its `--override`s are in `SETTINGS_VARIABLE`.
 """
 
 import asyncio
+import json
 import logging
 import os
 import sys
@@ -19,6 +20,7 @@ from tinykraft.network.real import RealNetwork
 from tinykraft.node.broker import World
 from tinykraft.testing.disk import FillableStorage, Switch
 from tinykraft.testing.faults.interceptor import Interceptor
+from tinykraft.testing.settings import SETTINGS_VARIABLE
 
 PARENT_POLL_S = 0.2
 log = logging.getLogger("tinykraft.testing")
@@ -32,7 +34,8 @@ def main(argv: list[str]) -> int:
         storage = FillableStorage(loop.call_soon_threadsafe, switch)
         return World(RealClock(loop), Randomness(), storage, RealNetwork(loop), Interceptor(Path(argv[2])))
 
-    return start.main(argv[3:], world)
+    overrides = [f"--override={setting}" for setting in json.loads(os.environ.get(SETTINGS_VARIABLE, "[]"))]
+    return start.main([*argv[3:], *overrides], world)
 
 
 def _end_with(parent: int) -> None:

@@ -85,22 +85,29 @@ class FaultTable:
         with self._switch_path.open("ab") as file:
             file.truncate(1)
         self._switch = Switch(str(self._switch_path))
+        # Rules and requests, once the switch was turned off here: the files may be gone, or belong to the next test.
+        self._kept: tuple[list[Rule], bytes] | None = None
 
     @property
     def is_on(self) -> bool:
         return self._switch.full
 
     def switch(self, *, on: bool) -> None:
-        """Turning it on forgets the rules and requests of before."""
+        """Turning it on forgets the rules and requests of before. Turning it off keeps them, for this object alone."""
+        self._kept = None
         with self.rules() as rules:
             if on:
                 rules.clear()
                 self._requests_path.write_bytes(b"")
             throw_switch(self._switch_path, full=on)
+            self._kept = None if on else (rules, self._requests_path.read_bytes())
 
     @contextmanager
     def rules(self) -> Iterator[list[Rule]]:
         """The rules, oldest first, under the lock; changes are kept."""
+        if self._kept is not None:
+            yield self._kept[0]
+            return
         with self._switch_path.open("rb") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             before = self._rules_path.read_text("utf-8") if self._rules_path.exists() else "[]"
@@ -127,7 +134,7 @@ class FaultTable:
     def requests(self) -> list[SeenRequest]:
         """In the order of their arrival. OverflowError when some are missing."""
         with self.rules():
-            lines = self._requests_path.read_bytes()
+            lines = self._requests_path.read_bytes() if self._kept is None else self._kept[1]
         if len(lines) >= REQUESTS_BYTES_MAX:
             raise OverflowError(
                 f"more than {REQUESTS_BYTES_MAX >> 20} MB of requests have arrived; use faults() for a shorter time"
