@@ -86,8 +86,9 @@ class EitherKind:
 
     def _is_in_sync(self, node_id: int) -> bool:
         """As the node itself says: the others may not have noticed yet that it was gone."""
+        admin = self._cluster.brokers[node_id].client()
         try:
-            with Connections(self._cluster.brokers[node_id].bootstrap_servers, "migration", 2) as connections:
+            with Connections(admin.bootstrap_servers, "migration", 2, security=admin.for_tinykraft) as connections:
                 told = connections.metadata(None)
         except (Failure, OSError):
             return False

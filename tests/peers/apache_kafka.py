@@ -8,11 +8,13 @@ import shutil
 import subprocess
 import tempfile
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from types import TracebackType
 
+from tinykraft.testing.access import Access
 from tinykraft.testing.ports import free_ports
+from tinykraft.testing.security import Security
 
 from peers.java import PeerMissing, class_archive, java, run_program
 
@@ -78,12 +80,13 @@ class KafkaNode:
         assert self.process is not None, "the broker is not running"
         return self.process.pid
 
-    def format(self, settings: Mapping[str, str]) -> None:
+    def format(self, settings: Mapping[str, str], scram_users: Sequence[str] = ()) -> None:
         """Write its server.properties, and make its directories as an installation does."""
         Path(settings["log.dirs"]).mkdir(parents=True)
         properties = self.directory / "server.properties"
         properties.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
-        done = tool("storage", "format", "-t", CLUSTER_ID, "-c", str(properties))
+        users = [word for user in scram_users for word in ("--add-scram", user)]
+        done = tool("storage", "format", "-t", CLUSTER_ID, "-c", str(properties), *users)
         if done.returncode != 0:
             raise PeerMissing(f"kafka-storage format failed: {done.stdout}{done.stderr}")
 
@@ -133,13 +136,20 @@ class KafkaNode:
             whole.rename(archive)
 
 
-class ApacheKafka:
+class ApacheKafka(Access):
     """One to N combined brokers in a temporary directory, as a context manager; `as_shipped` for measurements."""
 
     def __init__(
-        self, brokers: int = 1, *, heap: str = HEAP, overrides: dict[str, str] | None = None, as_shipped: bool = False
+        self,
+        brokers: int = 1,
+        *,
+        heap: str = HEAP,
+        overrides: dict[str, str] | None = None,
+        as_shipped: bool = False,
+        security: Security | None = None,
     ) -> None:
         self.directory = Path(tempfile.mkdtemp(prefix="apache-kafka-"))
+        super().__init__(security, self.directory)
         ports = free_ports(brokers * 2)
         self.ports, self.controller_ports = ports[:brokers], ports[brokers:]
         self.overrides = overrides or {}
@@ -170,6 +180,7 @@ class ApacheKafka:
             for node in self.nodes.values():
                 node.start()
             self.wait_ready()
+            self._grant_first_rights()
         except BaseException:
             self.__exit__(None, None, None)
             raise
@@ -198,7 +209,7 @@ class ApacheKafka:
         from confluent_kafka import KafkaException
         from confluent_kafka.admin import AdminClient
 
-        admin = AdminClient({"bootstrap.servers": self.bootstrap_servers, "log_level": 0})
+        admin = AdminClient(self.client().confluent_kafka | {"log_level": 0})
         deadline = time.monotonic() + START_TIMEOUT_SECONDS
         while time.monotonic() < deadline:
             try:
@@ -227,4 +238,7 @@ class ApacheKafka:
             "group.initial.rebalance.delay.ms": "0",
             **self.overrides,
         }
-        self.nodes[node_id].format(settings)
+        if self.credentials is None:
+            self.nodes[node_id].format(settings)
+        else:
+            self.nodes[node_id].format(self.credentials.secure(settings), self.credentials.scram_users())

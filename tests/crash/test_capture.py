@@ -1,0 +1,45 @@
+"""What a capture of a cluster's ports shows, from its first election on: with TLS, no record and no password."""
+
+from contextlib import ExitStack, closing
+
+import pytest
+from confluent_kafka import Consumer, Producer, TopicPartition
+from crash.capture import captured
+from tinykraft.testing import Cluster, Security
+from waiting import TIMEOUT_SECONDS
+
+TEXT = b"a record that is nobody's business "
+# Small responses are copied, and large ones are sent from the file.
+VALUES = [TEXT, TEXT * 20_000]
+PASSWORDS = {b"admin-secret", b"node-secret"}
+# To the leader, to two followers, and to the consumer.
+COPIES = 4
+
+
+@pytest.mark.soak  # Only root can capture.
+@pytest.mark.parametrize(
+    ("protocol", "shown"),
+    [(None, {TEXT}), ("SASL_PLAINTEXT", {TEXT, *PASSWORDS}), ("SASL_SSL", set())],
+    ids=["plain", "login", "tls"],
+)
+def test_records_and_passwords_are_seen_only_without_tls(protocol: str | None, shown: set[bytes]) -> None:
+    # PLAIN sends the password itself.
+    cluster = Cluster(3, security=Security(protocol, "PLAIN") if protocol else None)
+    addresses = f"{cluster.bootstrap_servers},{cluster.bootstrap_controllers}".split(",")
+    with ExitStack() as stack:
+        try:
+            packets = stack.enter_context(captured([int(address.rpartition(":")[2]) for address in addresses]))
+        except PermissionError:
+            pytest.skip("a capture needs root")
+        stack.enter_context(cluster)
+        settings = cluster.client().confluent_kafka | {"log_level": 0}
+        producer = Producer(settings | {"enable.idempotence": True})
+        with closing(Consumer(settings | {"group.id": "capture"})) as consumer:
+            for offset, value in enumerate(VALUES):
+                producer.produce("orders", value)
+                assert producer.flush(TIMEOUT_SECONDS) == 0
+                consumer.assign([TopicPartition("orders", 0, offset)])
+                assert consumer.poll(TIMEOUT_SECONDS).value() == value
+        cluster.kill(*cluster.ids)
+    assert len(packets) > COPIES * sum(map(len, VALUES))
+    assert {text for text in (TEXT, *PASSWORDS) if text in packets} == shown
