@@ -13,16 +13,19 @@ import time
 from collections.abc import Mapping
 from pathlib import Path
 from types import TracebackType
-from typing import Protocol, Self
+from typing import Any, Protocol, Self
 
 from peers.apache_kafka import HOST, ApacheKafka
-from tinykraft.testing import Cluster
+from tinykraft.testing import Cluster, Security
 from tinykraft.testing.ports import free_ports
 
 READY_TIMEOUT_SECONDS = 30.0
 STOP_TIMEOUT_SECONDS = 15.0
 # Settings of three brokers.
 REPLICATED = {"default.replication.factor": "3", "min.insync.replicas": "2"}
+# Of the clients of secured brokers. It is no super user, so the ACLs decide.
+USER = "bench"
+SECURITY = Security("SASL_SSL", "SCRAM-SHA-512", users={USER: "all topic bench-*; read group bench"})
 
 
 class Broker(Protocol):
@@ -198,6 +201,44 @@ class TheirCluster(TheirBroker):
 
     def start(self, node_id: int) -> None:
         self.kafka.start(node_id)
+
+
+class Secured:
+    """Brokers of either side with the same settings: `SECURITY` on every listener."""
+
+    def __init__(self, name: str, count: int) -> None:
+        self.name = name
+        self.replication_factor = count
+        self.started_at = 0.0
+        overrides = REPLICATED if count > 1 else {}
+        self.nodes: Cluster | ApacheKafka = (
+            Cluster(count, overrides, security=SECURITY)
+            if name == OurCluster.name
+            else ApacheKafka(count, overrides=overrides, as_shipped=True, security=SECURITY)
+        )
+
+    @property
+    def bootstrap_servers(self) -> str:
+        return self.nodes.bootstrap_servers
+
+    @property
+    def pids(self) -> list[int]:
+        return self.nodes.pids if isinstance(self.nodes, ApacheKafka) else [one.pid for one in self.nodes.brokers.values()]
+
+    def __enter__(self) -> Self:
+        self.started_at = time.monotonic()
+        self.nodes.__enter__()
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
+        self.nodes.__exit__(kind, error, trace)
+
+
+def client_settings(broker: Broker) -> dict[str, Any]:
+    """With these, confluent-kafka reaches the brokers."""
+    if isinstance(broker, Secured):
+        return broker.nodes.client(USER).confluent_kafka
+    return {"bootstrap.servers": broker.bootstrap_servers}
 
 
 def cpu_seconds(pids: list[int]) -> float:

@@ -9,7 +9,7 @@ import threading
 import time
 from collections.abc import Callable
 
-from brokers import Broker, cpu_seconds, resident_mb
+from brokers import Broker, client_settings, cpu_seconds, resident_mb
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 from table import Figures
@@ -84,7 +84,7 @@ def produce(broker: Broker, topic: str, record_bytes: int, total_bytes: int) -> 
         if error is not None:
             failures.append(error)
 
-    producer = Producer({"bootstrap.servers": broker.bootstrap_servers, **PRODUCER, "queue.buffering.max.kbytes": 262144})
+    producer = Producer({**client_settings(broker), **PRODUCER, "queue.buffering.max.kbytes": 262144})
     count = total_bytes // record_bytes
     cpu, began = cpu_seconds(broker.pids), time.monotonic()
     left = send(producer, topic, record_bytes, count, delivered)
@@ -115,7 +115,7 @@ def send(
 
 def consume(broker: Broker, topic: str, expected: int, record_bytes: int) -> Figures:
     """Throughput from offset 0 by manual assignment; every record is counted."""
-    consumer = Consumer({"bootstrap.servers": broker.bootstrap_servers, **CONSUMER, **LARGE_FETCHES})
+    consumer = Consumer({**client_settings(broker), **CONSUMER, **LARGE_FETCHES})
     cpu, began = cpu_seconds(broker.pids), time.monotonic()
     read_all(consumer, topic, expected)
     seconds, used = time.monotonic() - began, cpu_seconds(broker.pids) - cpu
@@ -192,14 +192,14 @@ def _receive(broker: Broker, topic: str, received: dict[bytes, float], stop: thr
 
 
 def create_topic(broker: Broker, topic: str, *, partitions: int = PARTITIONS, settings: dict[str, str] | None = None) -> None:
-    admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers, "log_level": 0})
+    admin = AdminClient({**client_settings(broker), "log_level": 0})
     for future in admin.create_topics([NewTopic(topic, partitions, broker.replication_factor, config=settings or {})]).values():
         future.result()
 
 
 def delete_topic(broker: Broker, topic: str) -> None:
     """Free its disk space: seven rounds with three brokers write 100 GB."""
-    admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers, "log_level": 0})
+    admin = AdminClient({**client_settings(broker), "log_level": 0})
     admin.delete_topics([topic])[topic].result()
 
 

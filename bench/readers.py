@@ -3,9 +3,12 @@
 import os
 import socket
 import time
+from collections.abc import Sequence
+from concurrent.futures import Future
 from contextlib import ExitStack, closing
+from typing import Any
 
-from brokers import Broker, resident_mb
+from brokers import Broker, client_settings, resident_mb
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from failover import state_of
 from measurements import CONSUMER, PARTITIONS, SINGLE_BYTES, SINGLE_RATE, TIMEOUT_SECONDS, create_topic, percentile, read_all
@@ -25,20 +28,32 @@ READ_BYTES = 1 << 20
 
 def cold_readers(broker: Broker, topic: str, number: int) -> Figures:
     """Acknowledgements of a steady writer while others read `topic`, which is on the disk alone, until one has all of it."""
-    written = f"beside-{number}"
-    create_topic(broker, written)
-    producer = Producer({"bootstrap.servers": broker.bootstrap_servers, "acks": "all", "linger.ms": 0})
-    for count in range(SINGLE_RATE):
-        _acknowledged_ms(producer, written, count)  # warms connections up
-    took: list[float] = []
+    writer = SteadyWriter(broker, f"beside-{number}")
     # In threads of this process, readers would keep the writer waiting for the interpreter lock.
     with together(COLD_READERS, _read, broker.bootstrap_servers, topic) as readers:
+        p99 = writer.p99_ms_until(readers)
+    return {f"acknowledged p99 with {COLD_READERS} cold readers, ms": p99}
+
+
+class SteadyWriter:
+    """Writes single records to a new topic."""
+
+    def __init__(self, broker: Broker, topic: str) -> None:
+        create_topic(broker, topic)
+        self._topic = topic
+        self._producer = Producer({**client_settings(broker), "acks": "all", "linger.ms": 0})
+        for count in range(SINGLE_RATE):
+            _acknowledged_ms(self._producer, topic, count)  # warms connections up
+
+    def p99_ms_until(self, jobs: Sequence[Future[Any]]) -> float:
+        """Of the acknowledgements until one of the jobs is done."""
+        took: list[float] = []
         due = time.monotonic()
-        while not any(reader.done() for reader in readers):
+        while not took or not any(job.done() for job in jobs):
             due += 1 / SINGLE_RATE
-            took.append(_acknowledged_ms(producer, written, len(took)))
+            took.append(_acknowledged_ms(self._producer, self._topic, len(took)))
             time.sleep(max(0.0, due - time.monotonic()))
-    return {f"acknowledged p99 with {COLD_READERS} cold readers, ms": percentile(took, 0.99)}
+        return percentile(took, 0.99)
 
 
 def _acknowledged_ms(producer: Producer, topic: str, number: int) -> float:
@@ -81,11 +96,14 @@ def stalled_readers(broker: Broker, topic: str) -> Figures:
     return {f"memory for {STALLED_READERS} clients that do not read, MB": used}
 
 
-def _request(topic: str) -> bytes:
+def large_fetch(topic: str) -> FetchRequest:
     partition = FetchPartition(partition=0, fetch_offset=0, partition_max_bytes=ASKED_BYTES)
-    request = FetchRequest(max_bytes=ASKED_BYTES, topics=[FetchTopic(topic=topic, partitions=[partition])], max_wait_ms=1000)
+    return FetchRequest(max_bytes=ASKED_BYTES, topics=[FetchTopic(topic=topic, partitions=[partition])], max_wait_ms=1000)
+
+
+def _request(topic: str) -> bytes:
     header = encode_request_header(RequestHeader(FetchRequest.API_KEY, FETCH_VERSION, 1, "bench"), flexible=True)
-    body = bytes(header) + b"".join(codec.encode(request, FETCH_VERSION))  # type: ignore[arg-type]
+    body = bytes(header) + b"".join(codec.encode(large_fetch(topic), FETCH_VERSION))  # type: ignore[arg-type]
     return len(body).to_bytes(4, "big") + body
 
 

@@ -16,8 +16,9 @@ import measurements as measure
 import network
 import perf_tools
 import readers
+import secure
 import transactions
-from brokers import Breakable, Broker, OurBroker, OurCluster, TheirBroker, TheirCluster
+from brokers import Breakable, Broker, OurBroker, OurCluster, Secured, TheirBroker, TheirCluster
 from memory import settle_disk
 from table import OURS, Figures
 
@@ -26,6 +27,8 @@ MEGABYTE = 1_000_000
 LARGE_TOPIC = "warm-up"
 # Kafka has no lower bound. With much less, a pause of the disk or the garbage collector would fence a healthy broker.
 SHORT_SESSION = {"broker.session.timeout.ms": "1000", "broker.heartbeat.interval.ms": "200"}
+# Secured brokers get these shares of --warm-up and --megabytes: TLS makes both sides slower.
+SECURE_WARM_UP, SECURE_ROUND = 0.4, 0.5
 KINDS = {1: (OurBroker, TheirBroker), 3: (OurCluster, TheirCluster)}
 Kind = type[OurBroker] | type[OurCluster] | type[TheirBroker]
 
@@ -52,11 +55,21 @@ class Side:
 
     def warm(self) -> Broker:
         """A running broker that has already served load: a cold JVM is half as fast."""
-        if self._warm is None:
+        if self._warm is None or isinstance(self._warm, Secured):
+            self.end()
             self._warm = broker = self._kind()
             broker.__enter__()
             measure.first_record(broker)
             measure.produce(broker, LARGE_TOPIC, 1000, self.options.warm_up * MEGABYTE)
+        settle_disk()
+        return self._warm
+
+    def secured(self) -> Secured:
+        """As `warm`, with TLS, logins and ACLs."""
+        if not isinstance(self._warm, Secured):
+            self.end()
+            self._warm = Secured(self.name, self.options.brokers).__enter__()
+            secure.warm_up(self._warm, int(self.options.warm_up * MEGABYTE * SECURE_WARM_UP))
         settle_disk()
         return self._warm
 
@@ -192,6 +205,16 @@ def growth(side: Side, number: int) -> Figures:
     return failover.growth(side.warm_cluster(), number)
 
 
+def secured(side: Side, number: int) -> Figures:
+    broker = side.secured()
+    figures = secure.throughput(broker, number, int(side.options.megabytes * MEGABYTE * SECURE_ROUND))
+    if side.options.brokers == 1:
+        figures |= secure.cost_of_acls(broker, number) | secure.logins(broker, number)
+        # Once: later readers would find the memory that the first have freed.
+        figures |= secure.stalled_readers(broker) if number == 0 else {}
+    return figures
+
+
 def _silence(what: str, seconds: float) -> Figures:
     return {f"{what}, s without acknowledgement": seconds}
 
@@ -251,4 +274,5 @@ MEASUREMENTS = {
     "growth": Measurement(growth, once, (3,)),
     "kill-short-session": Measurement(kill_short_session, kills, (3,)),
     "cut-off": Measurement(cut_off, once, (3,)),
+    "secure": Measurement(secured),
 }

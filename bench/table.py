@@ -26,6 +26,9 @@ BOUNDS: dict[int, Bounds] = {
         "acknowledged p99, ms": ("aim", 1.0, False),
         "acknowledged p99 with 3 cold readers, ms": ("must", 1.2, False),
         "flush.messages=1, 8 producers, records/s": ("aim", 3.0, True),
+        "SASL_SSL, produce 1 kB, MB/s": ("must", 1.0, True),
+        "SASL_SSL, consume 1 kB, MB/s": ("must", 1.0, True),
+        "SASL_SSL, acknowledged p99 while 500 clients log in, ms": ("must", 1.0, False),
     },
     3: {
         "produce 1 kB, MB/s": ("must", 2.5, True),
@@ -52,6 +55,8 @@ BOUNDS: dict[int, Bounds] = {
         "commit p99 (Java), ms": ("must", 0.7, False),
         "read_committed 1 kB, MB/s": ("must", 1.0, True),
         "read_committed 1 kB, a tenth aborted, MB/s": ("must", 1.0, True),
+        "SASL_SSL, produce 1 kB, MB/s": ("must", 1.5, True),
+        "SASL_SSL, consume 1 kB, MB/s": ("must", 1.0, True),
     },
 }
 # Figures with absolute bounds, not relative to Apache Kafka's.
@@ -61,6 +66,8 @@ ABSOLUTE = {
         "memory idle, MB": 60.0,
         "memory after load, MB": 120.0,
         "memory for 200 clients that do not read, MB": 64.0,
+        "SASL_SSL, cost of 10,000 ACLs, % of a request's CPU": 5.0,
+        "SASL_SSL, memory for 200 clients that do not read, MB": 64.0,
     },
     3: {
         "start to first acknowledged record, s": 1.0,
