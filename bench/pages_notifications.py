@@ -11,8 +11,11 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import requests
-from running_board import RunningBoard
+from demo.groups import wait_for_groups
+from demo.services import GROUPS
+from running_board import ORIGINS, RunningBoard
 from table import Figures
+from waiting import wait_until
 
 RATE, SECONDS_A_ROUND, SECONDS_MAX = 50, 4, 20
 AUTHORS, WRITERS = 8, 16
@@ -63,6 +66,9 @@ def measure(board: RunningBoard, rounds: int) -> list[Figures]:
     authors = [Author(board) for _ in range(AUTHORS)]
     for number in range(WRITERS):
         board.person(number)
+    # What was written before, as by a seed, may still be on its way.
+    wait_until(lambda: not any(board.made(name, "GET", "outbox")["unsent"] for name in ORIGINS), "empty outboxes")
+    assert wait_for_groups(board.bootstrap_servers, GROUPS, TIMEOUT_SECONDS) == [], "the groups do not catch up"
 
     def comment(number: int) -> None:
         author = authors[number % AUTHORS]
