@@ -323,11 +323,13 @@ class Layout:
         if moved is not None and broker_id in moved.brokers:
             command = moved.command(overrides, self.log_directory, [JAAS_OPTION] if self.secure else [])
             return ProcessSpec(name, command, self.data, inherited(), stage=0, port=port, kind="Apache Kafka")
-        overrides["metadata.max.idle.interval.ms"] = str(NO_OP_INTERVAL_MS)
-        if self.brokers > 1:
-            overrides["replica.fetch.wait.max.ms"] = str(FETCH_WAIT_MS)
         arguments = [argument for key, value in overrides.items() for argument in ("--override", f"{key}={value}")]
         env = inherited() | ({"KAFKA_OPTS": JAAS_OPTION} if self.secure else {})
+        # Beside the settings that both kinds of broker have: Apache Kafka has no short waits to go with these.
+        env |= {
+            "KAFKA_METADATA_MAX_IDLE_INTERVAL_MS": str(NO_OP_INTERVAL_MS),
+            "KAFKA_REPLICA_FETCH_WAIT_MAX_MS": str(FETCH_WAIT_MS),
+        }
         if self.cluster_id_file.exists():
             env["CLUSTER_ID"] = self.cluster_id_file.read_text().strip()
         metrics = f"{HOST}:{self.metrics_port(broker_id)}"
