@@ -22,11 +22,17 @@ class Shown:
         self.imported: dict[str, list[dict[str, Any]]] = {}
         self.asked: dict[str, int] = {}
         self.silent = False
+        self.unsent = 0
 
     def boards(self) -> dict[str, str]:
         if self.silent:
             raise NoAnswer("GET: ReadTimeout")
         return BOARDS
+
+    def call(self, service: str, method: str, path: str) -> Any:
+        """An outbox sends one event each time it is asked; one more is refused."""
+        self.unsent = max(0, self.unsent - 1)
+        return argparse.Namespace(json=lambda: {"unsent": self.unsent + 1, "refused": [{"count": 1}]})
 
     def find(self, service: str, path: str) -> Any:
         article_id = path.split("/")[1]
@@ -66,6 +72,13 @@ def test_it_is_done_when_the_projections_show_it(
     assert len(board.imported["articles"]) == seed.SMALL_POSTS
     assert min(board.asked.values()) > 1
     assert "seeded 60 people, 30 posts, " in capsys.readouterr().out
+
+
+def test_events_that_are_not_sent_are_waited_for(run: Callable[[Shown, list[str]], int]) -> None:
+    board = Shown()
+    board.unsent = 20
+    assert run(board, []) == 0
+    assert board.unsent == 0
 
 
 def test_a_view_that_is_busy_is_waited_for(run: Callable[[Shown, list[str]], int]) -> None:

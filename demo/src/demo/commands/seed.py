@@ -95,16 +95,23 @@ def import_records(layout: Layout, records: dict[str, list[dict[str, Any]]]) -> 
 
 
 def _wait_shown(board: Board, life: Life) -> bool:
-    """Whether read-view shows the last article and the last thread in time: then all events were sent."""
+    """Whether all events are sent, and read-view shows the last article and the last thread, in time."""
     counts = Counter(comment["article_id"] for comment in life.comments)
     last, last_thread = life.articles[-1], life.comments[-1]["article_id"]
     expected = [(last["id"], "like_count", len(last["likes"])), (last_thread, "comment_count", counts[last_thread])]
     deadline = time.monotonic() + SHOWN_TIMEOUT_SECONDS
     while time.monotonic() < deadline:
-        if all(_projected(board, article_id).get(name) == count for article_id, name, count in expected):
+        # The counts alone prove nothing: read-view fetches them from their origins when it lacks an article.
+        if _is_sent(board) and all(_projected(board, article_id).get(name) == count for article_id, name, count in expected):
             return True
         time.sleep(POLL_SECONDS)
     return False
+
+
+def _is_sent(board: Board) -> bool:
+    """Whether no event waits in an outbox, except those that Kafka refuses."""
+    outboxes = (board.call(OWNERS[noun], "GET", "outbox").json() for noun in ("articles", "comments"))
+    return all(outbox["unsent"] <= sum(refused["count"] for refused in outbox["refused"]) for outbox in outboxes)
 
 
 def _projected(board: Board, article_id: str) -> dict[str, Any]:
