@@ -128,7 +128,7 @@ def looks_at(monkeypatch: pytest.MonkeyPatch, *found: Cluster | None) -> None:
     """What the library sees, the last one again and again; None: no broker answers."""
     left = iter(found)
 
-    async def look(bootstrap_servers: str, *, with_seconds: bool) -> Cluster:
+    async def look(bootstrap_servers: str, *, with_seconds: bool, security: object) -> Cluster:
         now = next(left, found[-1])
         if now is None:
             raise NoAnswer("nobody")

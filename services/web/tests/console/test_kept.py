@@ -47,7 +47,7 @@ class FakeWatch:
     looks = 0
     answers = True
 
-    def __init__(self, bootstrap_servers: str) -> None:
+    def __init__(self, bootstrap_servers: str, security: object) -> None:
         import asyncio
 
         self.disturbed = asyncio.Event()
