@@ -44,6 +44,25 @@ def test_while_valkey_is_down_it_waits_and_stays_a_member(
     assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == 0
 
 
+def test_partitions_that_it_lost_while_it_waited_are_read_when_they_come_back(
+    kafka, topic, name, own_valkey: ValkeyServer, diary, diary_in, running
+) -> None:
+    own = diary_in(own_valkey)
+    quick = {"heartbeat.interval.ms": 100}
+    consumer = GroupConsumer(kafka.bootstrap_servers, name, [topic], own, quick)
+    with running(consumer):
+        wait_until(lambda: len(consumer._at_end) == 3, "all partitions")
+        own_valkey.kill()
+        wait_until(lambda: "valkey" in (consumer.problem() or ""), "the pause")
+        with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary, quick)):
+            wait_until(lambda: len(consumer._next) < 3, "a partition to be taken away")
+            own_valkey.start()
+            wait_until(lambda: consumer.problem() is None, "the end of the pause")
+        for partition in range(3):
+            kafka.send_raw(topic, encode(posts(1)[0]), partition=partition)
+        wait_until(lambda: own.taken(topic) == 3, "a record of each partition")
+
+
 def test_a_full_valkey_is_read_and_events_wait_for_room(kafka, topic, name, own_valkey: ValkeyServer, diary_in, running) -> None:
     diary = diary_in(own_valkey)
     consumer = GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)

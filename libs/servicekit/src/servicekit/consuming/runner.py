@@ -413,8 +413,11 @@ class GroupConsumer:
         """Read nothing until the store answers, but stay a member."""
         self._problem = str(error)
         log.warning("paused: %s", error)
+        # librdkafka keeps a partition paused that is taken away meanwhile, also when it is assigned again.
+        paused: set[Partition] = set()
         while not stop.is_set():
             # Paused partitions return no records; rebalances are still handled, and may assign other partitions.
+            paused |= self._next.keys()
             consumer.pause([TopicPartition(*partition) for partition in self._next])
             consumer.poll(self._back_off())
             try:
@@ -422,7 +425,7 @@ class GroupConsumer:
             except DependencyDown as still:
                 self._problem = str(still)
                 continue
-            consumer.resume([TopicPartition(*partition) for partition in self._next])
+            consumer.resume([TopicPartition(*partition) for partition in paused])
             log.info("resumed")
             return
 
