@@ -1,5 +1,6 @@
 """Brokers with TLS, SCRAM and ACLs: throughput, what many ACLs cost, a crowd that logs in, and readers that stall."""
 
+import statistics
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
@@ -22,7 +23,8 @@ from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataR
 from waiting import wait_until
 
 LARGE_TOPIC = "bench-warm-up"
-ACLS, REQUESTS = 10_000, 10_000
+ACLS = 10_000
+TURNS, REQUESTS = 15, 300
 LOGINS, LOGINS_AT_ONCE = 500, 50
 STALL_SECONDS = 3.0
 
@@ -62,14 +64,19 @@ def cost_of_acls(broker: Secured, number: int) -> Figures:
 
 
 def _cpu_of_requests(broker: Secured, topic: str) -> float:
-    producer = Producer({**client_settings(broker), "acks": "all", "linger.ms": 0, "batch.num.messages": 1})
+    """The median of short turns. One request at a time: how many arrive together would change the cost of each."""
+    one_by_one = {"acks": "all", "linger.ms": 0, "batch.num.messages": 1, "max.in.flight": 1}
+    producer = Producer(client_settings(broker) | one_by_one)
     errors: list[KafkaError | None] = []
     producer.list_topics(topic, timeout=measure.TIMEOUT_SECONDS)
-    before = cpu_seconds(broker.pids)
-    left = measure.send(producer, topic, measure.SINGLE_BYTES, REQUESTS, lambda error, _: errors.append(error))
-    if left or any(errors):
-        raise RuntimeError(f"{broker.name}: {left} records left; the first error: {next(filter(None, errors), None)}")
-    return cpu_seconds(broker.pids) - before
+    used = []
+    for _ in range(TURNS):
+        before = cpu_seconds(broker.pids)
+        left = measure.send(producer, topic, measure.SINGLE_BYTES, REQUESTS, lambda error, _: errors.append(error))
+        used.append(cpu_seconds(broker.pids) - before)
+        if left or any(errors):
+            raise RuntimeError(f"{broker.name}: {left} records left; the first error: {next(filter(None, errors), None)}")
+    return statistics.median(used)
 
 
 def logins(broker: Secured, number: int) -> Figures:
