@@ -126,3 +126,34 @@ def test_far_behind_and_without_origins_it_refuses(index: Index, monkeypatch: py
     assert index.found("서울") == [article.article_id]
     monkeypatch.setattr("search.positions.now_ms", lambda: NOW_MS + selectors.BEHIND_MS + 1)
     assert Client().get("/v1/search", {"q": "서울"}).status_code == 503
+
+
+def test_a_query_that_finds_nothing_is_tried_without_its_particles(index: Index) -> None:
+    post = index.write("남산 야경 사진 구합니다", "서울에서 C++ 하고 자전거 타고, 사과 먹고 C 공부. 생산 불가")
+    stems = {
+        "자전거를": "자전거",
+        "서울을": "서울",
+        "남산에서": "남산",
+        "c++을": "c++",
+        "남산에서는?": "남산",
+        "사과는": "사과",
+        "C를": "C",
+    }
+    for typed, used in (stems | {'"야경 사진" 서울로': '"야경 사진" 서울'}).items():
+        found = index.ask(typed)
+        assert (found["query"], found["without_particles"], found["count"]) == (used, True, 1)
+        (hit,) = found["items"]
+        assert hit["article_id"] == post.article_id and hit["title"]["marks"] + hit["excerpt"]["marks"]
+    for typed, count in {"서울에서": 1, '"자전거를"': 0, "산불": 0, "산불이": 0, "산을": 0, "(산을)": 0, "집으로": 0}.items():
+        found = index.ask(typed)
+        assert (found["query"], found["without_particles"], found["count"]) == (typed, False, count)
+
+
+@pytest.mark.parametrize("sort", selectors.SORTS)
+def test_further_pages_keep_the_stems(index: Index, sort: str) -> None:
+    older, _ = index.write("자전거"), index.write("자전거")
+    cursor = index.ask("자전거를", page_size=1, sort=sort)["next_cursor"]
+    exact = index.write("자전거를 팝니다")
+    second = index.ask("자전거를", cursor=cursor, sort=sort)
+    assert (second["query"], [one["article_id"] for one in second["items"]]) == ("자전거", [older.article_id])
+    assert index.found("자전거를") == [exact.article_id]

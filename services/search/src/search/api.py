@@ -22,6 +22,8 @@ from search.ranking import BLOCK, Cursor
 from search.tables import LIVE
 
 KINDS = ("article", "comment")
+# Ends a cursor, so that the next page has the same query also when the typed one has got a match meanwhile.
+BY_STEMS = "-s"
 _RFC_3339 = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:[0-5]\d)", re.ASCII)
 
 
@@ -50,7 +52,7 @@ class SearchQuery(PageQuery):
     since = MomentField(default=None, help_text="Written at this time or later.")
     until = MomentField(default=None, help_text="Written before this time.")
     sort = serializers.ChoiceField(selectors.SORTS, default=selectors.RELEVANCE)
-    cursor = CursorField(f"[012]-(0|{ID})-[0-9]{{1,2}}", lambda position: Cursor(*map(int, position.split("-"))))
+    cursor = CursorField(f"[012]-(0|{ID})-[0-9]{{1,2}}({BY_STEMS})?")
 
 
 class MarkedOutput(serializers.Serializer[Any]):
@@ -87,6 +89,8 @@ class SearchOutput(serializers.Serializer[Any]):
     count = serializers.IntegerField(help_text=f"Of all pages, up to {BLOCK}; of this page while the index is not up to date.")
     has_more = serializers.BooleanField(help_text="Whether there are more than `count`.")
     index = IndexOutput()
+    query = serializers.CharField(allow_blank=True, help_text="The query that was used: `q`, unless `without_particles`.")
+    without_particles = serializers.BooleanField(help_text="`q` found nothing, and these are the results of its words' stems.")
 
 
 class EntriesQuery(PageQuery):
@@ -130,9 +134,13 @@ class SearchView(APIView):
         """Find words in titles, texts and comments. 503 when the index is behind and the results cannot be checked."""
         query = query_of(request, SearchQuery)
         filters = filter_terms(query.get("kind"), query.get("board_id"), query.get("writer_id"))
-        options = {name: query[name] for name in ("since", "until", "sort", "cursor")}
-        found = selectors.search(query["q"], filters, size=query["page_size"], **options)
-        body = listed(list(map(_hit, found.hits)), "-".join(map(str, found.next_cursor)) if found.next_cursor else None)
+        options = {name: query[name] for name in ("since", "until", "sort")}
+        position, by_stems, _ = (query["cursor"] or "").partition(BY_STEMS)
+        cursor = Cursor(*map(int, position.split("-"))) if position else None
+        found = selectors.search(query["q"], filters, size=query["page_size"], cursor=cursor, by_stems=bool(by_stems), **options)
+        next_cursor = "-".join(map(str, found.next_cursor)) + (BY_STEMS if found.stems else "") if found.next_cursor else None
+        body = listed(list(map(_hit, found.hits)), next_cursor)
+        body |= {"query": found.stems or query["q"], "without_particles": found.stems is not None}
         counts = {"count": found.count, "has_more": found.has_more}
         return Response({**body, **counts, "index": {"state": selectors.state_of(found.standing), **vars(found.standing)}})
 

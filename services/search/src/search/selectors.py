@@ -39,13 +39,17 @@ class Hit:
 
 @dataclass(frozen=True)
 class Page:
-    """`count`: of all pages, or of this one while the index is behind; `has_more`: there are more than that."""
+    """`count`: of all pages, or of this one while the index is behind; `has_more`: there are more than that.
+
+    `stems`: the query without its particles, if that is what found them.
+    """
 
     hits: list[Hit]
     next_cursor: Cursor | None
     count: int
     has_more: bool
     standing: Standing
+    stems: str | None = None
 
 
 def state_of(standing: Standing) -> str:
@@ -63,22 +67,33 @@ def search(
     sort: str,
     cursor: Cursor | None,
     size: int,
+    by_stems: bool = False,
 ) -> Page:
-    """`filters`: see `entries.filter_terms`. Unavailable."""
+    """`filters`: see `entries.filter_terms`. `by_stems`: the page before this one had `stems`. Unavailable."""
     standing, phrases = IndexPositions(LIVE).standing(), queries.parse(typed)
     if not phrases:
         return Page([], None, 0, False, standing)
-    wanted = [*(phrase.terms for phrase in phrases), *([term] for term in filters)]
-    match = Match(wanted, (), first_place(since) if since else 0, first_place(until) - 1 if until else PLACE_MAX)
-    first = ranking.newest(match)
+    match, stems = _match(phrases, filters, since, until), None
+    first = [] if by_stems else ranking.newest(match)
+    if by_stems or (not first and cursor is None):
+        shorter = queries.without_particles(typed)
+        if (others := queries.parse(shorter)) and (by_stems or others != phrases):
+            phrases, match = others, _match(others, filters, since, until)
+            first = ranking.newest(match)
+            stems = shorter if first else None
     ordered = ranking.by_date(match, first, cursor) if sort == NEWEST else ranking.by_relevance(match, phrases, first, cursor)
     ranked = list(islice(ordered, size + 1))
     places, next_cursor = [place for place, _ in ranked[:size]], ranked[size][1] if len(ranked) > size else None
     hits = _hits(places, phrases, standing) if places else []
     if not _is_trusted(standing):
         # Matches on other pages are not confirmed, and may be hidden by now.
-        return Page(hits, next_cursor, len(hits), bool(cursor or next_cursor), standing)
-    return Page(hits, next_cursor, min(len(first), ranking.BLOCK), len(first) > ranking.BLOCK, standing)
+        return Page(hits, next_cursor, len(hits), bool(cursor or next_cursor), standing, stems)
+    return Page(hits, next_cursor, min(len(first), ranking.BLOCK), len(first) > ranking.BLOCK, standing, stems)
+
+
+def _match(phrases: Sequence[queries.Phrase], filters: Sequence[str], since: datetime | None, until: datetime | None) -> Match:
+    wanted = [*(phrase.terms for phrase in phrases), *([term] for term in filters)]
+    return Match(wanted, (), first_place(since) if since else 0, first_place(until) - 1 if until else PLACE_MAX)
 
 
 def _is_trusted(standing: Standing) -> bool:

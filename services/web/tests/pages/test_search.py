@@ -40,8 +40,13 @@ def test_filters_are_passed_on_by_id(guest: Visitor, join: Join, services: Board
     writer = join("Minji")
     guest.get("/search?q=a%00b&in=free&by=@minji&since=2026-03-01&sort=newest&after=0-5-0")
     assert services.searched.pop() == {
-        "q": "a b", "board_id": "1", "writer_id": writer.id, "since": "2026-03-01T00:00:00+09:00",
-        "sort": "newest", "cursor": "0-5-0", "page_size": "20",
+        "q": "a b",
+        "board_id": "1",
+        "writer_id": writer.id,
+        "since": "2026-03-01T00:00:00+09:00",
+        "sort": "newest",
+        "cursor": "0-5-0",
+        "page_size": "20",
     }
     before = datetime.now(UTC) - timedelta(days=7, seconds=1)
     guest.get(f"/search?q={'가' * 900}&since=week&sort=other")
@@ -86,3 +91,11 @@ def test_it_says_what_waits(join: Join, services: BoardServices) -> None:
     services.down.add("search")
     page = member.get("/search?q=kept")
     assert page.status == 200 and "not available right now" in page.text and 'value="kept"' in page.html
+
+
+def test_it_says_when_the_particles_were_left_out(guest: Visitor, services: BoardServices) -> None:
+    services.found |= {"items": [hit()], "count": 1}
+    assert "조사를 뺀" not in guest.get("/search?q=서울을").text
+    services.found |= {"query": "<i>서울", "without_particles": True, "next_cursor": "1-5-2-s"}
+    html = guest.get("/search?q=<i>서울을").html
+    assert "조사를 뺀 “&lt;i&gt;서울”" in html and "<i>" not in html and 'after=1-5-2-s" rel="next"' in html
