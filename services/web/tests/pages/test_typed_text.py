@@ -5,6 +5,7 @@ import unicodedata
 from collections.abc import Callable
 
 import pytest
+from board_services import BoardServices
 from board_web.console import contents
 from page_visitor import Visitor
 
@@ -43,3 +44,14 @@ def test_the_console_writes_no_more_of_a_record_than_it_shows() -> None:
     """Behind what is shown stands something that cannot be written."""
     assert len(contents._indented([*range(1000), object()])) == contents.SHOWN_MAX + len(" …")
     assert contents._pretty('"a\u202eb"'.encode()) == '"a\\u202eb"'
+
+
+def test_stored_control_characters_are_not_shown_in_a_line(join: Join, services: BoardServices) -> None:
+    minji, odd = join("minji"), "one\r\ntwo\x1b\x7f\x9b\tthree"
+    post = services.article(title=odd, writer_id=minji.id)
+    services.comment(post["id"], writer_id=minji.id, hidden_reason=odd)
+    hidden = services.article(writer_id=minji.id, hidden_reason=odd)
+    services.comment(services.article()["id"], writer_id=minji.id, content=odd)
+    for path in ("/", "/b/free", f"/a/{post['id']}", f"/a/{hidden['id']}", "/u/minji", "/u/minji/comments", "/feed.atom"):
+        html = minji.get(path).html
+        assert "one two three" in html and not re.search("[\x1b\x7f\x9b]", html), path

@@ -9,6 +9,9 @@ CONTROLS = re.compile("[\u202a-\u202e\u2066-\u2069]")
 RIGHT_TO_LEFT = re.compile(
     "[\u0590-\u08ff\u200f\ufb1d-\ufdcf\ufdf0-\ufdff\ufe70-\ufefc\U00010800-\U00010fff\U0001e800-\U0001efff]"
 )
+_BREAK = re.compile("\r\n|[\t-\r\x1c-\x1e\x85\u2028\u2029]")
+# No font has a glyph for control characters, such as the ESC of a terminal's output: a browser draws a box.
+_NO_GLYPH = re.compile("[\x00-\x1f\x7f-\x9f\ufffe\uffff]")
 _DIRECTIONS = {"L": "ltr", "R": "rtl", "AL": "rtl"}
 
 
@@ -19,8 +22,11 @@ def direction_of(text: str) -> str:
 
 
 def one_line(text: str) -> str:
-    """For an element with `dir="auto"`. The end of a line would end the element's direction as well."""
-    return " ".join(CONTROLS.sub("", text).splitlines())
+    """Every text of one line as it is shown, whatever is stored: breaks are spaces, and control characters are left out.
+
+    For an element with `dir="auto"`. The end of a line would end the element's direction as well.
+    """
+    return _NO_GLYPH.sub("", _BREAK.sub(" ", CONTROLS.sub("", text)))
 
 
 def isolated(text: str) -> str:

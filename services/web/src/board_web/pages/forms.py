@@ -16,6 +16,7 @@ from board_web.accounts import services
 from board_web.accounts.limits import TooMany
 from board_web.accounts.models import EMAIL_MAX, User
 from board_web.accounts.names import TYPED_MAX
+from board_web.pages.direction import one_line
 from board_web.pages.upstream import Refused
 from board_web.text_limits import COMMENT_MAX, CONTENT_MAX, TITLE_MAX
 
@@ -65,7 +66,7 @@ class Form(forms.Form):
         else:
             text = gettext("This account is suspended until %(time)s. Reason: %(reason)s")
         time = error.until and f"{localtime(error.until):%Y-%m-%d %H:%M %Z}"
-        self.add_error(None, text % {"time": time, "reason": error.reason})
+        self.add_error(None, text % {"time": time, "reason": one_line(error.reason)})
 
     def add_too_many(self, error: TooMany) -> None:
         minutes = -(-error.seconds // 60)

@@ -76,7 +76,7 @@ def excerpt(text: str) -> str:
         return f"{tag[3] or '…'} " if tag[1] == "img" else ""
 
     shown = unescape(_TAG.sub(in_place_of, render(_CUT_PICTURE.sub(r"\1", text), top_heading=2)))
-    return excerpts.excerpt(shown.lstrip()) or excerpts.excerpt(direction.one_line(text))
+    return excerpts.excerpt(direction.one_line(shown).lstrip()) or excerpts.excerpt(direction.one_line(text))
 
 
 if not TYPE_CHECKING:
