@@ -24,6 +24,7 @@ def test_who_signed_up_becomes_staff_only_when_that_is_said(tmp_path: Path) -> N
     with pytest.raises(DemoError, match="--existing"):
         log_in(layout, "minji", staff=True)
     assert log_in(layout, "minji", staff=True, existing=True).keys() == log_in(layout, "minji").keys()
+    assert log_in(layout, "minji", sample=True).keys().isdisjoint(log_in(layout, "minji"))
     make_staff(layout, "minji")
     with pytest.raises(DemoError, match="nobody has signed up as 'minjy'"):
         make_staff(layout, "minjy")

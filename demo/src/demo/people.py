@@ -26,14 +26,16 @@ def log_in(
     existing: bool = False,
     suspended: bool = True,
     minutes: int = MINUTES_DEFAULT,
+    sample: bool = False,
 ) -> dict[str, str]:
     """User id -> token, in the order of the names. Missing accounts are created without a password. DemoError.
 
     With `staff` they become staff; accounts that have a password only with `existing` as well. `suspended`: such accounts too,
-    so that trying moderation on the sample people stops no seed, load or drill.
+    so that trying moderation on the sample people stops no seed, load or drill. `sample`: for what the board makes up; a name
+    that a member has gets another account.
     """
     options = [*(["--staff"] if staff else []), *(["--existing"] if existing else []), *(["--suspended"] if suspended else [])]
-    return _tokens(layout, *names, *options, "--minutes", str(minutes))
+    return _tokens(layout, *names, *options, *(["--sample"] if sample else []), "--minutes", str(minutes))
 
 
 def tokens_of(layout: Layout, user_ids: frozenset[str]) -> dict[str, str]:
@@ -58,7 +60,7 @@ def ensure_board(layout: Layout, slug: str, name_ko: str, name_en: str) -> str:
             found = board.boards().get(slug)
             if found is not None:
                 return found
-            tokens = log_in(layout, STAFF, staff=True)
+            tokens = log_in(layout, STAFF, staff=True, sample=True)
             with closing(Board.of(layout, tokens)) as staff:
                 return staff.create_board(slug, name_ko, name_en, *tokens)
         except (Refused, NoAnswer) as error:

@@ -51,7 +51,7 @@ class Shown:
 def run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Callable[[Shown, list[str]], int]:
     monkeypatch.setattr(seed, "require_running", lambda data: (Layout(data), State(1, 8000)))
     monkeypatch.setattr(
-        seed, "log_in", lambda layout, *names, staff=False: {str(number): "token" for number, _ in enumerate(names)}
+        seed, "log_in", lambda layout, *names, sample, staff=False: {str(number): "token" for number, _ in enumerate(names)}
     )
     monkeypatch.setattr(seed, "POLL_SECONDS", 0.0)
 

@@ -26,7 +26,7 @@ class FakeBoard:
 
 def test_posts_of_all_drills_are_deleted_within_a_bound(monkeypatch: pytest.MonkeyPatch) -> None:
     board = FakeBoard()
-    monkeypatch.setattr(people, "log_in", lambda layout, *names: dict(zip("7801234", names, strict=False)))
+    monkeypatch.setattr(people, "log_in", lambda layout, *names, sample: dict(zip("7801234", names, strict=False)))
     monkeypatch.setattr(people, "ensure_board", lambda *_: "9")
     monkeypatch.setattr(People, "open", lambda self: board)
     one = People(Layout(Path("/data")), 1)

@@ -96,7 +96,7 @@ def run(arguments: argparse.Namespace) -> int:
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
         signal.signal(number, end_now)
     seed = arguments.seed if arguments.seed is not None else time.time_ns() % 1_000_000
-    tokens = log_in(layout, *WRITERS, *LIKERS, minutes=int(arguments.seconds / 60) + MINUTES_TO_END)
+    tokens = log_in(layout, *WRITERS, *LIKERS, sample=True, minutes=int(arguments.seconds / 60) + MINUTES_TO_END)
     place = Place(layout, ensure_board(layout, *BOARD), tokens)
     try:
         ledger = Ledger(layout.ledger_directory / f"{time.strftime('%Y%m%d-%H%M%S')}-{seed}.jsonl")

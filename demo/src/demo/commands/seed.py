@@ -1,7 +1,7 @@
 """`./board seed`: realistic sample data, the same every time except for the dates.
 
-Users get accounts; posts and comments are added by the services' import commands, as when migrating an existing board, with their
-original dates. Running it again adds the same data once more. It ends when the projections show the data.
+Users get accounts, never a member's; posts and comments are added by the services' import commands, as when migrating an existing
+board, with their original dates. Running it again adds the same data once more. It ends when the projections show the data.
 """
 
 import argparse
@@ -46,8 +46,8 @@ def run(arguments: argparse.Namespace) -> int:
     try:
         with terminal.progress() as progress:
             progress.add_task("writing", total=None)
-            people = list(log_in(layout, *names()))
-            (staff,) = log_in(layout, STAFF, staff=True)
+            people = list(log_in(layout, *names(), sample=True))
+            (staff,) = log_in(layout, STAFF, staff=True, sample=True)
             life = live(people, staff, board.boards(), datetime.now(ZONE), **sizes)
             import_records(layout, {"articles": life.articles, "comments": life.comments, "views": life.views})
             progress.add_task("waiting until the projections show it", total=None)

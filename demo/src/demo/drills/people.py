@@ -21,7 +21,7 @@ class People:
     def __init__(self, layout: Layout, count: int = 1) -> None:
         self._layout = layout
         # All of them, so that posts can be deleted that an earlier drill has left.
-        self._tokens = log_in(layout, *NAMES)
+        self._tokens = log_in(layout, *NAMES, sample=True)
         self.ids = tuple(self._tokens)[:count]
         self.board_id = ensure_board(layout, *BOARD)
         self.board = self.open()

@@ -42,3 +42,12 @@ def test_a_bad_name_is_named() -> None:
         call_command("tokens", "a b")
     with pytest.raises(CommandError, match="minutes"):
         call_command("tokens", "minji", "--minutes", "0")
+
+
+def test_sample_people_are_never_members(capsys: pytest.CaptureFixture[str]) -> None:
+    for name in ("Mina", "mina_2", "oIga", "boss"):
+        account_create(name=name, password="outbox before broker")
+    first, again = ([one["id"] for one in tokens(capsys, "mina", "olga", "jonas", "--sample").values()] for _ in range(2))
+    assert first == again and [User.objects.get(id=one).name for one in first] == ["mina_3", "olga_2", "jonas"]
+    tokens(capsys, "boss", "--sample", "--staff")
+    assert [one.name for one in User.objects.filter(is_staff=True)] == ["boss_2"]

@@ -19,6 +19,7 @@ from board_web.accounts.names import fold, is_reserved, parse_name, skeleton
 log = logging.getLogger(__name__)
 # Hashing takes time with the length.
 PASSWORD_MAX = 128
+SAMPLE_NAMES_MAX = 99
 
 
 class WrongPassword(Exception):
@@ -151,6 +152,17 @@ def email_change(user: User, email: str) -> None:
 
 class NotOurs(Exception):
     """The account has a password, so it may belong to a stranger who liked the name."""
+
+
+def sample_account_ensure(*, name: str, is_staff: bool) -> User:
+    """An account that nobody can log in to, for sample data: `mina`, or `mina_2` when that name is a member's. BadInput."""
+    for spelling in (name, *(f"{name}_{number}" for number in range(2, SAMPLE_NAMES_MAX + 1))):
+        user = User.objects.filter(folded_name=fold(spelling)).first()
+        if user is None or not user.has_usable_password():
+            # A member's name may look like it.
+            with suppress(FieldConflict):
+                return account_ensure(name=spelling, is_staff=is_staff)
+    raise FieldConflict("name", f"members have this name, and all up to {name}_{SAMPLE_NAMES_MAX}", "name_taken")
 
 
 def account_ensure(*, name: str, is_staff: bool, is_known: bool = False) -> User:

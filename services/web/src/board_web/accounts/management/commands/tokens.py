@@ -37,6 +37,7 @@ class Command(BaseCommand):
         kinds.add_argument("--staff", action="store_true", help="make them staff")
         parser.add_argument("--existing", action="store_true", help="with --staff: also people who signed up themselves")
         parser.add_argument("--suspended", action="store_true", help="also people who are suspended")
+        parser.add_argument("--sample", action="store_true", help="never somebody who can log in: NAME_2 in their place")
         kinds.add_argument("--ids", action="store_true", help="the names are user ids; they need not have an account")
 
     def handle(self, *args: Any, **options: Any) -> None:
@@ -49,7 +50,10 @@ class Command(BaseCommand):
                     found[name]["left"] = True
                 continue
             try:
-                user = services.account_ensure(name=name, is_staff=options["staff"], is_known=options["existing"])
+                if options["sample"]:
+                    user = services.sample_account_ensure(name=name, is_staff=options["staff"])
+                else:
+                    user = services.account_ensure(name=name, is_staff=options["staff"], is_known=options["existing"])
             except BadInput as error:
                 raise CommandError(f"{name!r}: {error.problem}") from error
             except services.NotOurs as error:
