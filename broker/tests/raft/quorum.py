@@ -154,6 +154,7 @@ class Voter:
         self.driver.register(self.listener)
         services: Any = SimpleNamespace(
             authorizer=Authorizer(),
+            intercept=None,
             config=self.config(),
             quorum=self.driver,
             metadata=SimpleNamespace(image=MetadataImage()),
