@@ -36,6 +36,7 @@ from servicekit.consuming.projecting import configured_projection, live_store
 from servicekit.consuming.records import open_record
 from servicekit.correlation import correlated
 from servicekit.envelope import BadEvent, Envelope, NewerVersion, UnknownType
+from servicekit.gathering import Gathering
 from servicekit.project import fetch_wait_ms, kafka_options
 
 log = logging.getLogger(__name__)
@@ -112,6 +113,7 @@ class GroupConsumer:
         self._gaps: dict[Partition, int] = {}
         self._lost_the_store = False
         self._looked_at = 0.0
+        self._gathering = Gathering(BATCH // 2)
         self._read_at = time.monotonic()
         # Partitions read to their end, and whether that is uncertain because a broker did not answer.
         self._at_end: set[Partition] = set()
@@ -257,6 +259,8 @@ class GroupConsumer:
         else:
             self._problem, self._failures = None, 0
         self._commit(consumer, self._next, asynchronous=not stop.is_set())
+        if pause := self._gathering.pause_seconds(sum(message.error() is None for message in messages)):
+            stop.wait(pause)
 
     def _look(self, consumer: Consumer, *, is_idle: bool) -> None:
         """Mark partitions that are up to date; when idle, check the projection's position. PositionMoved, DependencyDown."""

@@ -21,6 +21,7 @@ from django.db import Error, close_old_connections, connection, transaction
 from django.utils import timezone
 
 from servicekit import crash_points, kafka_config, plain_sql
+from servicekit.gathering import Gathering
 from servicekit.outbox import ledger, refusals
 from servicekit.outbox.delivery import Delivery
 from servicekit.outbox.lease import RENEW_AFTER_MS, hold, release
@@ -97,10 +98,12 @@ class Relay:
 
     def run(self, stop: threading.Event) -> None:
         self._stop = stop
-        bell = RelayBell()
+        bell, gathering = RelayBell(), Gathering(BATCH_ROWS)
         threading.Thread(target=_wake_at, args=(stop,), name="relay stop", daemon=True).start()
         while not stop.is_set():
-            if self._turn(stop) == 0:
+            if count := self._turn(stop):
+                stop.wait(gathering.pause_seconds(count))
+            else:
                 is_idle = time.monotonic() - self._idle_since > IDLE_AFTER_SECONDS
                 bell.wait(IDLE_POLL_SECONDS if is_idle and bell.is_reliable else POLL_SECONDS)
         bell.close()

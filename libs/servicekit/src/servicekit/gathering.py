@@ -1,0 +1,26 @@
+"""Lets events gather while they come quickly. A round costs a transaction and a replicated write, for one event as for ten."""
+
+import math
+import time
+from collections.abc import Callable
+
+ROUND_SECONDS = 0.1
+
+
+class Gathering:
+    """For a loop whose rounds take up to `batch` events each. Single events never wait, and neither does a backlog."""
+
+    def __init__(self, batch: int, now: Callable[[], float] = time.monotonic) -> None:
+        self._batch = batch
+        self._now = now
+        # When the last two rounds with events ended, the earlier first.
+        self._ends = (-math.inf, -math.inf)
+
+    def pause_seconds(self, count: int) -> float:
+        """How long to pause after a round that has taken `count` events."""
+        if not count:
+            return 0.0
+        now, before_last = self._now(), self._ends[0]
+        self._ends = (self._ends[1], now)
+        is_busy = count > 2 or now - before_last < 2 * ROUND_SECONDS
+        return ROUND_SECONDS if is_busy and count < self._batch else 0.0
