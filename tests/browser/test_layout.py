@@ -145,3 +145,13 @@ def open_crowded(one: Visitor) -> Page:
             one.page.get_by_role("heading", name=CROWDED, level=1).wait_for()
             return one.page
     raise AssertionError("the seeded board has lost its long thread")
+
+
+def test_a_phone_has_room_for_the_boards_and_the_search_box(visitor: NewVisitor) -> None:
+    page = visitor(width=360, language="ko").open("/b/free")
+    for part in (page.locator(".top nav a[href='/popular']"), page.locator(".top nav a").first, page.locator(".seek input")):
+        expect(part).to_be_in_viewport(ratio=1)
+    page.locator(".seek input").focus()
+    ((left, right, _, _),) = page.locator(".seek input").evaluate_all(BOXES)
+    assert 0 < left < 20 and 320 < right < 360
+    expect(page.locator("button.plain:not([aria-pressed])").first).to_have_css("text-decoration-line", "underline")

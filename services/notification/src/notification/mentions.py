@@ -7,18 +7,16 @@ import re
 import unicodedata
 from collections.abc import Iterator
 
+from servicekit.mentions import MENTION, WORD, is_address
+
 # Of one text. More than it may notify: many a word names nobody (`@Override`).
 WORDS_MAX = 50
 # As services/web has them.
 NAME_MIN, NAME_MAX = 2, 20
 WORD_MAX = 40
 
-_LATIN = "A-Za-z0-9Ａ-Ｚａ-ｚ０-９"
-_WORD = f"[{_LATIN}가-힣_＿－-]"
 _JAMO = re.compile("[\u1100-\u11ff]+")
-# Behind Latin letters it is part of an e-mail address or a version, behind a backslash it is escaped.
-_MENTION = re.compile(rf"(?<![{_LATIN}@＠\\])(?<![{_LATIN}][_+%-])[@＠](?P<word>{_WORD}++)(?P<host>\.[a-z]{{2}})?")
-_BEHIND_A_NAME = re.compile(rf"([@＠][A-Za-z]{_WORD}{{0,{NAME_MAX}}}+)(?=[@＠]{_WORD}++(?!\.[A-Za-z]))")
+_BEHIND_A_NAME = re.compile(rf"([@＠][A-Za-z]{WORD}{{0,{NAME_MAX}}}+)(?=[@＠]{WORD}++(?!\.[A-Za-z]))")
 _ADDRESS = re.compile(r"(?:https?://|www\.|\]\(|\.[a-z]{2,6}/)[^\s)]*+", re.IGNORECASE)
 _FENCE = re.compile(r"[\s>]*+(?:(?:[-*+]|\d{1,9}[.)])\s+)?(?P<marks>`{3,}+(?!.*`)|~~~(?= ?[a-z]*\s*$))(?P<rest>.*)")
 _ITEM = re.compile(r"\s*+(?:[-*+]|\d{1,9}[.)])\s")
@@ -49,9 +47,8 @@ def words_in(text: str) -> list[str]:
     prose = _JAMO.sub(lambda found: unicodedata.normalize("NFC", found[0]), "\n\n".join(map(_without_spans, _paragraphs(text))))
     prose = _BEHIND_A_NAME.sub(r"\1 ", _ADDRESS.sub(" ", prose))
     words: dict[str, None] = {}
-    for found in _MENTION.finditer(prose):
-        # 민지@example.com
-        if not (found["host"] and found["word"].isascii()):
+    for found in MENTION.finditer(prose):
+        if not is_address(found):
             words[fold(found["word"][:WORD_MAX])] = None
         if len(words) == WORDS_MAX:
             break

@@ -318,3 +318,21 @@ def test_what_is_deep_and_what_follows_it_is_shown(depth: int) -> None:
 
 def test_an_excerpt_has_no_marks_but_the_numbers_of_a_list() -> None:
     assert excerpt("# **가**\n\n3. [나](https://a.kr 'a>b')\n7. 다\n\n- 라\u202e") == "가 3. 나 7. 다 라"
+
+
+@pytest.mark.parametrize(
+    ("text", "marked"),
+    [
+        ("@mina, **@민지님** 안녕 @hana_k.", ["@mina", "@민지님", "@hana_k"]),
+        ("`@mina` [@mina](https://a.kr) https://a.kr/@mina\n\n```\n@mina\n```", []),
+        ("\\@mina a@b.kr 민지@example.com @_@ @12", []),
+    ],
+)
+def test_mentions_are_marked(text: str, marked: list[str]) -> None:
+    assert re.findall('<span class="mention">(.*?)</span>', render(text)) == marked
+
+
+@pytest.mark.parametrize("alt", ["사진", "Picture"])
+@pytest.mark.parametrize("rest", [f"{'a' * 24}-10x10.jpg)", "aa"], ids=["whole", "cut"])
+def test_a_picture_without_a_description_is_no_word_of_an_excerpt(alt: str, rest: str) -> None:
+    assert excerpt(f"@mina 봐요\n\n![{alt}](/pictures/{rest}") == f"@mina 봐요 [{alt}]"

@@ -4,10 +4,13 @@ Time and size are linear in the length of the text, whatever is stored: a text t
 """
 
 import re
+from functools import cache
 from html import escape, unescape
 from typing import TYPE_CHECKING
 
 import nh3
+from django.conf import settings
+from django.utils import translation
 from django.utils.safestring import SafeString, mark_safe
 from servicekit import excerpts
 from servicekit.aliases import moved
@@ -19,13 +22,14 @@ from board_web.pages.remembering import remembered
 
 REMEMBERED_BYTES = 32 << 20
 TAGS = {
-    *("p", "br", "hr", "strong", "em", "s", "code", "pre", "blockquote", "ul", "ol", "li", "a", "img"),
+    *("p", "br", "hr", "strong", "em", "s", "code", "pre", "blockquote", "ul", "ol", "li", "a", "img", "span"),
     *("h2", "h3", "h4", "h5", "h6", "table", "thead", "tbody", "tr", "th", "td"),
 }
 ATTRIBUTES = {
     "*": {"dir"},
     "a": {"href", "title"},
     "img": {"src", "alt", "title", "width", "height", "loading"},
+    "span": {"class"},
     "ol": {"start"},
     "li": {"value"},
 }
@@ -73,10 +77,25 @@ def excerpt(text: str) -> str:
             number = int(tag[2] or numbers[-1])
             numbers[-1] = number + 1
             return f"{number}. "
-        return f"{tag[3] or '…'} " if tag[1] == "img" else ""
+        return f"{_picture_text(tag[3] or '…')} " if tag[1] == "img" else ""
 
-    shown = unescape(_TAG.sub(in_place_of, render(_CUT_PICTURE.sub(r"\1", text), top_heading=2)))
+    shown = unescape(_TAG.sub(in_place_of, render(_CUT_PICTURE.sub(lambda cut: _picture_text(cut[1]), text), top_heading=2)))
     return excerpts.excerpt(direction.one_line(shown).lstrip()) or excerpts.excerpt(direction.one_line(text))
+
+
+def _picture_text(alt: str) -> str:
+    """A description that nobody typed is in brackets, so that it is not read as the writer's word."""
+    return f"[{alt}]" if alt in _default_descriptions() else alt
+
+
+@cache
+def _default_descriptions() -> frozenset[str]:
+    """In every language: the writer's need not be the reader's."""
+    found = set()
+    for language, _name in settings.LANGUAGES:
+        with translation.override(language):
+            found.add(translation.gettext("Picture"))
+    return frozenset(found)
 
 
 if not TYPE_CHECKING:

@@ -7,7 +7,9 @@ from typing import Any
 from markdown_it import MarkdownIt
 from markdown_it.rules_core import StateCore
 from markdown_it.token import Token
+from servicekit.mentions import MENTION, is_address
 
+from board_web.accounts.names import NAME_MIN
 from board_web.pages.direction import RIGHT_TO_LEFT, direction_of
 from board_web.pages.markup import links
 from board_web.pages.markup.budget import spend
@@ -27,7 +29,7 @@ _LANGUAGE = re.compile(
 def install(parser: MarkdownIt) -> None:
     """Add these steps to the parser's."""
     parser.core.ruler.after("inline", "definitions", _definitions)
-    for step in (_inlines, _fences, _numbers, _headings, _directions):
+    for step in (_inlines, _mentions, _fences, _numbers, _headings, _directions):
         parser.core.ruler.push(step.__name__, step)
 
 
@@ -104,6 +106,32 @@ def _bare_links(text: str, env: Any) -> Iterator[Token]:
             yield from _link(text[start:end], address)
             done = end
     yield _text(text[done:])
+
+
+def _mentions(state: StateCore) -> None:
+    """`@name` outside of code and links is marked. It is no link: rendering asks no database whether somebody has the name."""
+    for block in state.tokens:
+        # From the source, where an escaped one still has its backslash.
+        words = {found["word"] for found in MENTION.finditer(unmask(block.content))} if block.children else None
+        if words:
+            block.children = list(_with_mentions(block.children or [], words))
+
+
+def _with_mentions(tokens: list[Token], words: set[str]) -> Iterator[Token]:
+    is_in_link = False
+    for token in tokens:
+        is_in_link = token.type == "link_open" or (is_in_link and token.type != "link_close")
+        if token.type != "text" or is_in_link:
+            yield token
+            continue
+        done = 0
+        for found in MENTION.finditer(token.content):
+            word, start, end = found["word"], found.start(), found.end("word")
+            if word in words and len(word) >= NAME_MIN and word[0].isalpha() and not is_address(found):
+                yield from (_text(token.content[done:start]), Token("mention_open", "span", 1, attrs={"class": "mention"}))
+                yield from (_text(token.content[start:end]), Token("mention_close", "span", -1))
+                done = end
+        yield _text(token.content[done:])
 
 
 def _text(content: str) -> Token:
