@@ -23,7 +23,9 @@ from waiting import wait_until
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board
 WRONG_PASSWORDS_MAX = 10
 # What the services have for each other and for the operator.
-INTERNAL = re.compile(r"/v1/(outbox|comparison|replays|entries|articles/states|articles/access|comments/states)$")
+INTERNAL = re.compile(
+    r"/v1/(outbox|comparison|replays|entries|articles/(states|access|cursors)|comments/states|comment-counts/new)$"
+)
 # What several services have is published behind their names.
 SHARED = ("/v1/decisions", "/v1/openapi")
 

@@ -8,9 +8,10 @@ import copy
 import json
 import threading
 import time
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
@@ -352,7 +353,7 @@ class BoardServices:
             raise Refusal(400, "invalid", errors=[{"field": "cursor", "problem": "not ours", "code": "invalid"}])
         first = size * (int(asked.query.get("page", 1)) - 1)
         if "cursor" in asked.query:
-            first += sum(order(one) >= tuple(map(int, place)) for one in found)
+            first += sum(order(one) >= (0, *map(int, place))[-2:] for one in found)
         items = []
         for one in found[first : first + size]:
             item = self._shown(one)
@@ -393,6 +394,9 @@ class BoardServices:
         if parts == ["access"]:
             ids = asked.query["ids"].split(",")
             return {"items": [self._access(one, asked.caller) for one in self.now.articles.values() if one["id"] in ids]}
+        if parts == ["cursors"]:
+            ids, every = sorted(map(int, self.now.articles)), int(asked.query["every"])
+            return {"items": [str(one) for one in ids[every::every]]}
         if parts == ["states"]:
             found = [self.now.articles.get(one, {}) for one in asked.query["ids"].split(",")]
             return {"items": [one for one in found if one and not one.get("hidden_reason")], "next_cursor": None}
@@ -471,6 +475,8 @@ class BoardServices:
     def _comments(self, asked: Question) -> Any:
         if asked.method != "DELETE" and not asked.path.startswith("/v1/writers/"):
             self._require_article(asked)
+        if asked.path == "/v1/comment-counts/new":
+            return self._news(dict(one.split("-") for one in asked.query["since"].split(",")))
         if asked.path.endswith("/first-comment"):
             return self._first_comment(asked.path.split("/")[3], asked)
         if asked.path.endswith("/last-comment"):
@@ -524,6 +530,17 @@ class BoardServices:
         first, size = int(query.get("cursor", 0)), int(query["page_size"])
         next_cursor = str(first + size) if len(found) > first + size else None
         return {"items": found[first : first + size], "next_cursor": next_cursor}
+
+    def _news(self, since: dict[str, str]) -> Json:
+        counts = Counter(
+            (article_id, one["writer_id"])
+            for article_id, at in since.items()
+            for one in self.now.comments.get(article_id, [])
+            if one["created_at"] > format_time(datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=int(at)))
+            and not (one["deleted"] or one["hidden_reason"])
+        )
+        items = [{"article_id": key[0], "writer_id": key[1], "count": count} for key, count in counts.items()]
+        return {"items": items, "has_more": False}
 
     def _first_comment(self, article_id: str, asked: Question) -> Json:
         since = format_time(datetime.fromtimestamp(int(asked.query["since"]) / 1000, UTC))

@@ -7,6 +7,7 @@ from typing import Any
 
 import psycopg
 import pytest
+from article import selectors
 from article.models import Article, Like
 from django.db import connections
 from django.http import HttpResponse
@@ -493,3 +494,11 @@ def test_a_row_that_stays_locked_is_no_defect(client: Client, database: Database
         refused(send(client, "PUT", f"{path}/likes/me"), 503)
         other.rollback()
     assert send(client, "PUT", f"{path}/likes/me").status_code == 200
+
+
+def test_cursors_divide_all_articles(client: Client) -> None:
+    ids = [create(client)["id"] for _ in range(5)]
+    assert get(client, "/v1/articles/cursors?every=100") == {"items": []}
+    cursors = selectors.article_cursors(every=2, limit=9)
+    parts = [get(client, f"/v1/articles?page_size=2&cursor={cursor}")["items"] for cursor in cursors]
+    assert [one["id"] for part in parts for one in reversed(part)] == ids[:4]

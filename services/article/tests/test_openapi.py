@@ -44,6 +44,7 @@ def test_it_says_how_each_answers(document: Any) -> None:
         ("/v1/boards/{board_id}", "patch"): ["200"],
         ("/v1/articles", "get"): ["200"],
         ("/v1/articles", "post"): ["201", "429"],
+        ("/v1/articles/cursors", "get"): ["200"],
         ("/v1/articles/states", "get"): ["200"],
         ("/v1/articles/{article_id}", "get"): ["200"],
         ("/v1/articles/{article_id}", "patch"): ["200"],

@@ -140,3 +140,14 @@ def test_the_first_new_comment_is_the_first_in_thread_order_that_another_wrote(o
     assert found["comment_id"] == reply["id"] and found["cursor"] is not None
     assert first(Client(), cursor=Comment.objects.get(id=reply["id"]).path)["comment_id"] == later["id"]
     assert first(Client(), since=10**14)["comment_id"] is None
+
+
+def test_new_comments_are_counted_by_writer_from_the_time_of_each_article(others: BoardServices) -> None:
+    post, seen, hidden = (others.article() for _ in range(3))
+    for one in (post, post, seen, hidden):
+        write(one["id"])
+    Comment.objects.filter(id=write(post["id"], AUTHOR).json()["id"]).update(hidden_reason="spam")
+    Comment.objects.filter(article_id=hidden["id"]).update(article_id=(unread := others.article(hidden_reason="spam")["id"]))
+    found = Client().get("/v1/comment-counts/new", {"since": f"{post['id']}-0,{seen['id']}-{'9' * 14},{unread}-0"}).json()
+    assert found == {"items": [{"article_id": post["id"], "writer_id": str(WRITER), "count": 2}], "has_more": False}
+    assert Client().get("/v1/comment-counts/new?since=1").status_code == 400

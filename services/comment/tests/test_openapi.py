@@ -49,6 +49,7 @@ def test_it_says_how_each_answers(document: Any) -> None:
         ("/v1/articles/{article_id}/first-comment", "get"): ["200"],
         ("/v1/articles/{article_id}/last-comment", "get"): ["200"],
         ("/v1/comment-counts", "get"): ["200"],
+        ("/v1/comment-counts/new", "get"): ["200"],
         ("/v1/comments/states", "get"): ["200"],
         ("/v1/comments/{comment_id}/hidden", "put"): ["200"],
         ("/v1/comments/{comment_id}/hidden", "delete"): ["200"],

@@ -176,3 +176,13 @@ def test_a_slow_count_does_not_replace_a_later_one(board: Any, monkeypatch: pyte
     monkeypatch.setattr(selectors, "unseen_counts", overtaken)
     badges.announce([MINJI])
     assert announced() == {}
+
+
+def test_a_post_of_somebody_i_blocked_has_no_title(board: Any) -> None:
+    post = board.post(JUN)
+    board.comment(CHULSU, post, "@민지")
+    board.ask(MINJI, "put", f"mutes/{post}")
+    for blocked, title in ((["2"], ""), ([], "제목")):
+        board.ask(MINJI, "put", "blocks", {"user_ids": blocked})
+        found = [*board.lines(MINJI), *board.ask(MINJI, "get", "mutes")["items"], board.ask(MINJI, "get", f"mutes/{post}")]
+        assert [(one["title"], one["article_blocked"]) for one in found] == [(title, bool(blocked))] * 3

@@ -71,6 +71,13 @@ def pinned_list(*, board_id: int, whole: bool = False) -> list[Article]:
     return list(_newest(_listed(whole=whole).filter(board_id=board_id, pinned=True), None, PINNED_MAX))
 
 
+def article_cursors(*, every: int, limit: int) -> list[int]:
+    """Ids with `every` articles between each and the one before. Counted from the oldest, so that new articles move none."""
+    sql = f"""SELECT id FROM (SELECT id, ROW_NUMBER() OVER (ORDER BY id) - 1 AS older FROM {Article._meta.db_table}) numbered
+        WHERE older > 0 AND older / %s * %s = older ORDER BY id LIMIT %s"""
+    return [article_id for (article_id,) in rows(sql, every, every, limit)]
+
+
 def _listed(*, whole: bool) -> QuerySet[Article]:
     return (_shown() if whole else _shown().defer("content")).annotate(beginning=Substr("content", 1, READ_MAX))
 

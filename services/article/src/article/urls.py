@@ -5,7 +5,7 @@ from servicekit.decisions.api import DecisionsView
 from servicekit.fields import IdConverter
 from servicekit.outbox.report_api import OutboxView
 
-from article import api, boards_api, moderation_api, writers_api
+from article import api, boards_api, cursors_api, moderation_api, writers_api
 
 register_converter(IdConverter, "id")
 
@@ -14,6 +14,7 @@ urlpatterns = [
     path("v1/boards/<id:board_id>", boards_api.BoardView.as_view()),
     path("v1/articles", api.ArticlesView.as_view()),
     path("v1/articles/states", api.StatesView.as_view()),
+    path("v1/articles/cursors", cursors_api.CursorsView.as_view()),
     path("v1/articles/access", api.AccessView.as_view()),
     path("v1/articles/<id:article_id>", api.ArticleView.as_view()),
     path("v1/articles/<id:article_id>/text", api.TextView.as_view()),

@@ -1,9 +1,10 @@
 """Reading."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
 
 from django.core.exceptions import PermissionDenied
+from django.db.models import Count, Q
 from servicekit.identity import Caller
 from servicekit.pagination import PAGE_SIZE_MAX
 from servicekit.plain_sql import rows
@@ -87,6 +88,15 @@ def first_comment_since(article_id: int, since: datetime, *, after_path: str | N
     if after_path is not None:
         found = found.filter(path__gt=after_path)
     return (found if reader is None else found.exclude(writer_id=reader.id)).order_by("path").first()
+
+
+def counts_by_writer(since: Mapping[int, datetime], *, limit: int) -> list[tuple[int, int, int]]:
+    """Article, writer, and how many comments that everybody can read they wrote after the time that `since` has for it."""
+    if not since:
+        return []
+    is_new = Q(*(Q(article_id=article_id, created_at__gt=at) for article_id, at in since.items()), _connector=Q.OR)
+    found = Comment.objects.filter(is_new, deleted=False, hidden_reason="")
+    return list(found.values_list("article_id", "writer_id").annotate(Count("id")).order_by("article_id", "writer_id")[:limit])
 
 
 def path_before_page_of(comment: Comment, page_size: int) -> str | None:

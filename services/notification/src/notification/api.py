@@ -23,9 +23,10 @@ Json = dict[str, Any]
 class ArticleOutput(serializers.Serializer[Any]):
     article_id = IdField(allow_null=True, help_text="Null for a decision about all texts of the caller.")
     title = serializers.CharField(
-        allow_null=True, help_text="Empty if the article is deleted or hidden, or its writer has left; null while `delayed`."
+        allow_null=True, help_text="Empty if it is deleted or hidden, or its writer has left or is blocked; null while `delayed`."
     )
     article_shown = serializers.BooleanField(help_text="False if the article is deleted or hidden.")
+    article_blocked = serializers.BooleanField(help_text="Whether the caller has blocked the writer of the article.")
     muted = serializers.BooleanField(help_text="Whether the caller has muted the article.")
 
 
@@ -90,9 +91,11 @@ class BlocksInput(serializers.Serializer[Any]):
     user_ids = serializers.ListField(child=IdInputField(), max_length=services.BLOCKS_MAX)
 
 
-def _article(article_id: int | None, article: Text | None, *, is_muted: bool) -> Json:
+def _article(article_id: int | None, article: Text | None, blocked: set[int], *, is_muted: bool) -> Json:
     title, is_shown = (article.excerpt, article.is_shown) if article is not None else ("", False)
-    return {"article_id": article_id, "title": title, "article_shown": is_shown, "muted": is_muted}
+    is_blocked = article is not None and article.writer_id in blocked
+    state = {"article_shown": is_shown, "article_blocked": is_blocked, "muted": is_muted}
+    return {"article_id": article_id, "title": "" if is_blocked else title, **state}
 
 
 def _comment_id(one: Notification) -> int | None:
@@ -101,10 +104,10 @@ def _comment_id(one: Notification) -> int | None:
 
 def _notifications(member_id: int, found: Sequence[Notification]) -> list[Json]:
     muted = selectors.muted_among(member_id, {one.text.article_id for one in found if one.text is not None})
-    items = []
+    items, blocked = [], selectors.blocked_by(member_id)
     for one in found:
         article_id = one.text.article_id if one.text is not None else None
-        item = _article(article_id, one.article, is_muted=article_id in muted)
+        item = _article(article_id, one.article, blocked, is_muted=article_id in muted)
         excerpt = one.text.excerpt if one.text is not None and one.text.is_comment and item["article_shown"] else ""
         item |= {
             "comment_id": _comment_id(one),
@@ -199,8 +202,9 @@ class MutesView(OwnView):
         query = query_of(request, IdQuery)
         found = selectors.mutes(caller_of(request).id, before_id=query["cursor"], limit=query["page_size"] + 1)
         ids, next_cursor = page([mute.article_id for mute in found], query["page_size"], str)
-        articles = selectors.articles(ids)
-        return self.answer(MuteListOutput, listed([_article(one, articles.get(one), is_muted=True) for one in ids], next_cursor))
+        articles, blocked = selectors.articles(ids), selectors.blocked_by(caller_of(request).id)
+        items = [_article(one, articles.get(one), blocked, is_muted=True) for one in ids]
+        return self.answer(MuteListOutput, listed(items, next_cursor))
 
 
 class MuteView(OwnView):
@@ -209,9 +213,8 @@ class MuteView(OwnView):
     @extend_schema(responses=ArticleOutput)
     def get(self, request: Request, article_id: int) -> Response:
         is_muted = bool(selectors.muted_among(caller_of(request).id, [article_id]))
-        return self.answer(
-            ArticleOutput, _article(article_id, selectors.articles([article_id]).get(article_id), is_muted=is_muted)
-        )
+        article, blocked = selectors.articles([article_id]).get(article_id), selectors.blocked_by(caller_of(request).id)
+        return self.answer(ArticleOutput, _article(article_id, article, blocked, is_muted=is_muted))
 
     @extend_schema(request=None, responses=ArticleOutput)
     def put(self, request: Request, article_id: int) -> Response:

@@ -132,6 +132,10 @@ def muted_among(member_id: int, article_ids: Iterable[int]) -> set[int]:
     return set(Mute.objects.filter(member_id=member_id, article_id__in=article_ids).values_list("article_id", flat=True))
 
 
+def blocked_by(member_id: int) -> set[int]:
+    return set(Block.objects.filter(member_id=member_id).values_list("blocked_id", flat=True))
+
+
 def articles(article_ids: Iterable[int]) -> dict[int, Text]:
     """Those of them that are known here."""
     return {one.article_id: one for one in Text.objects.filter(key__in=[key_of(ARTICLE, one) for one in article_ids])}

@@ -123,3 +123,18 @@ def test_visits_go_with_their_account_also_those_that_wait(join: Join, services:
     account_delete(user, by=user)
     visits.write()
     assert not Visit.objects.exists() and not visits.waiting(int(minji.id), {int(other)})
+
+
+def test_a_list_does_not_count_people_i_blocked(join: Join, services: BoardServices, post: str, write: Write) -> None:
+    minji, jun, olga = join("minji"), join("jun"), join("olga")
+    services.now.articles[post]["writer_id"] = olga.id
+    minji.post("/u/jun/block", "/u/jun")
+    write()
+    minji.get(f"/a/{post}")
+    write(writer_id=jun.id)
+    lists = ("/", "/b/free", "/u/olga")
+    assert [marks(minji, path) for path in lists] == [[]] * 3
+    write(), write()
+    assert [marks(minji, path) for path in lists] == [["2"]] * 3
+    services.down.add("comment")
+    assert marks(minji) == ["3"]

@@ -62,7 +62,7 @@ def test_any_text_stays_text(guest: Visitor, services: BoardServices) -> None:
     (entry,) = entries(guest, "/feed.atom")
     assert entry.findtext(f"{ATOM}title") == '<b>"a" & ]]> 한글 🙂'
     assert entry.findtext(f"{ATOM}summary") == "굵게 <script> &"
-    assert preview(guest, f"/a/{post['id']}")["title"] == post["title"]
+    assert preview(guest, f"/a/{post['id']}")["title"] == post["title"].replace("\x01\uffff", "")
 
 
 @pytest.mark.parametrize("path", DOCUMENTS)
@@ -115,8 +115,19 @@ def test_the_sitemap_is_bounded_and_crawlers_may_read_all_of_it(
 ) -> None:
     monkeypatch.setattr(crawlers, "SITEMAP_PAGES", 2)
     posts = [f"http://testserver/a/{services.article()['id']}" for _ in range(201)]
-    listed = [one.text or "" for one in fromstring(guest.get("/sitemap.xml").response.content).iter(f"{SITEMAP}loc")]
-    assert [one for one in listed if "/a/" in one] == posts[:0:-1] and "http://testserver/b/free" in listed
+
+    def places(address: str, kind: str) -> list[str]:
+        root = fromstring(guest.get(address.removeprefix("http://testserver")).response.content)
+        assert root.tag == SITEMAP + kind
+        return [one.text or "" for one in root.iter(f"{SITEMAP}loc")]
+
+    parts = places("/sitemap.xml", "sitemapindex")
+    newest, older = (places(part, "urlset") for part in parts)
+    assert [one for one in newest if "/a/" in one] == posts[:0:-1] and "http://testserver/b/free" in newest
+    assert older == posts[-2::-1]
+    listed = parts + newest + older
+    monkeypatch.setattr(crawlers, "SITEMAP_PAGES", 3)
+    assert set(posts) < set(places("/sitemap.xml?again", "urlset"))
     robots = RobotFileParser()
     robots.parse(guest.get("/robots.txt").html.splitlines())
     assert robots.site_maps() == ["http://testserver/sitemap.xml"]

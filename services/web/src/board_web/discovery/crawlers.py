@@ -6,12 +6,14 @@ from xml.etree.ElementTree import Element
 from django.http import HttpRequest, HttpResponse
 from django.views.decorators.http import require_safe
 from servicekit.pagination import PAGE_SIZE_MAX
+from servicekit.problems import Unavailable
 
 from board_web.discovery.documents import add, answer, document
 from board_web.pages import board
 from board_web.pages.origin import origin_of
 
-# Of PAGE_SIZE_MAX posts each. Crawlers reach older ones through the lists.
+_NAMESPACE = "http://www.sitemaps.org/schemas/sitemap/0.9"
+# In one part of the sitemap, of PAGE_SIZE_MAX posts each.
 SITEMAP_PAGES = 10
 # Pages that need an account, that only lead to others, or of which there is no end.
 NOT_FOR_CRAWLERS = (
@@ -33,18 +35,38 @@ def robots(request: HttpRequest) -> HttpResponse:
 
 @document("application/xml")
 def sitemap(request: HttpRequest) -> HttpResponse:
-    origin, urls = origin_of(request), Element("urlset", xmlns="http://www.sitemaps.org/schemas/sitemap/0.9")
-    for path in ("/", "/popular", *(f"/b/{one['slug']}" for one in board.boards.for_people())):
-        add(add(urls, "url"), "loc", origin + path)
-    for item in _newest():
+    """All posts while they fit into one part; then an index of the parts."""
+    origin = origin_of(request)
+    try:
+        cursors = board.article_cursors(SITEMAP_PAGES * PAGE_SIZE_MAX)
+    except Unavailable:
+        cursors = []
+    if not cursors:
+        return _part(origin, None)
+    index = Element("sitemapindex", xmlns=_NAMESPACE)
+    for name in ("newest", *reversed(cursors)):
+        add(add(index, "sitemap"), "loc", f"{origin}/sitemap-{name}.xml")
+    return answer(index)
+
+
+@document("application/xml")
+def sitemap_part(request: HttpRequest, before: int | None = None) -> HttpResponse:
+    return _part(origin_of(request), None if before is None else str(before))
+
+
+def _part(origin: str, cursor: str | None) -> HttpResponse:
+    urls = Element("urlset", xmlns=_NAMESPACE)
+    if cursor is None:
+        for path in ("/", "/popular", *(f"/b/{one['slug']}" for one in board.boards.for_people())):
+            add(add(urls, "url"), "loc", origin + path)
+    for item in _posts(cursor):
         url = add(urls, "url")
         add(url, "loc", f"{origin}/a/{item['id']}")
         add(url, "lastmod", item["modified_at"])
     return answer(urls)
 
 
-def _newest() -> Iterator[board.Json]:
-    cursor = None
+def _posts(cursor: str | None) -> Iterator[board.Json]:
     for _ in range(SITEMAP_PAGES):
         page = board.articles(board_id=None, page_size=PAGE_SIZE_MAX, cursor=cursor)
         yield from page["items"]

@@ -10,4 +10,6 @@ urlpatterns = [
     path("popular.atom", feeds.popular),
     path("robots.txt", crawlers.robots),
     path("sitemap.xml", crawlers.sitemap),
+    path("sitemap-newest.xml", crawlers.sitemap_part),
+    path("sitemap-<id:before>.xml", crawlers.sitemap_part),
 ]

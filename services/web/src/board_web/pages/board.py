@@ -81,6 +81,12 @@ def _listed(query: Json, path: str = "articles") -> Json:
     return {"lag_ms": int(answer.headers.get("X-Projection-Lag-Ms", 0)), **answer.body}
 
 
+def article_cursors(every: int) -> list[str]:
+    """Cursors of `articles` that divide all of them into parts of this size; none for the newest part."""
+    found: list[str] = ask("GET", f"{settings.ARTICLE_URL}/v1/articles/cursors", query={"every": every}).body["items"]
+    return found
+
+
 def articles_by(writer_id: int, *, page_size: int, cursor: str | None) -> Json:
     """As `articles`, of one writer. Nobody but read-view can tell them."""
     return _listed({"page_size": page_size, "cursor": cursor}, f"writers/{writer_id}/articles")
@@ -219,9 +225,20 @@ def last_comment_id(article_id: int, user: User | None) -> str | None:
     return found
 
 
+def comment_counts_since(since: dict[str, str], user: User) -> Json:
+    """`{items: [{article_id, writer_id, count}], has_more}` of up to 100 articles, each with its own time."""
+    query = {"since": ",".join(f"{article_id}-{_milliseconds(at)}" for article_id, at in since.items())}
+    found: Json = ask("GET", f"{settings.COMMENT_URL}/v1/comment-counts/new", user=user, query=query).body
+    return found
+
+
+def _milliseconds(at: str) -> int:
+    return round(datetime.fromisoformat(at).timestamp() * 1000)
+
+
 def first_comment_since(article_id: int, user: User, *, since: str, cursor: str | None, page_size: int) -> Json:
     """`{article_id, comment_id, cursor}` of the first in thread order, behind `cursor`, that another wrote after `since`."""
-    query = {"since": round(datetime.fromisoformat(since).timestamp() * 1000), "cursor": cursor, "page_size": page_size}
+    query = {"since": _milliseconds(since), "cursor": cursor, "page_size": page_size}
     found: Json = ask("GET", f"{settings.COMMENT_URL}/v1/articles/{article_id}/first-comment", user=user, query=query).body
     return found
 

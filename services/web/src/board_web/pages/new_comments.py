@@ -1,12 +1,16 @@
 """Which comments are new to a member: those that others have written since the last visit. A thread never opened has none."""
 
 import re
+from collections import Counter
 from datetime import datetime
 from typing import Any
 
 from django.http import HttpRequest
+from servicekit.problems import Unavailable
 
 from board_web.accounts.models import User
+from board_web.pages import board
+from board_web.pages.upstream import Refused
 from board_web.visits.noting import Seen, visits
 
 Json = dict[str, Any]
@@ -19,6 +23,23 @@ def count(article: Json, seen: Seen) -> int:
     """For a list, which knows only totals: when some were deleted as well, it says too few."""
     has_newer = (article.get("last_comment_at") or "") > seen.until and article["comment_count"] > 0
     return max(1, article["comment_count"] - seen.comment_count) if has_newer else 0
+
+
+def leave_out(blocked: frozenset[str], articles: list[Json], reader: User | None) -> None:
+    """Count `new_comments` without blocked people. That takes a request; without its whole answer the totals stay."""
+    marked = [one for one in articles if one.get("new_comments")]
+    if reader is None or not blocked or not marked:
+        return
+    try:
+        found = board.comment_counts_since({one["id"]: one["seen"].until for one in marked}, reader)
+    except (Refused, Unavailable):
+        return
+    if not found["has_more"]:
+        counts, left_out = Counter[str](), blocked | {str(reader.id)}
+        for item in found["items"]:
+            counts[item["article_id"]] += 0 if item["writer_id"] in left_out else item["count"]
+        for one in marked:
+            one["new_comments"] = counts[one["id"]]
 
 
 def since_of(request: HttpRequest) -> str | None:

@@ -18,6 +18,7 @@ from board_web.accounts.selectors import user_by_name
 from board_web.moderation.blocks import ids_blocked_by
 from board_web.pages import board, people
 from board_web.pages.kept_lists import kept_for_guests
+from board_web.pages.new_comments import leave_out
 from board_web.pages.own_writes import OwnWrites
 from board_web.pages.paging import Place
 from board_web.pages.read_counts import add_views
@@ -60,6 +61,7 @@ def home(request: HttpRequest) -> HttpResponse:
         items = _with_own(own, items, None) if is_first else own.complete_items(items)
     _complete([*(popular or []), *(items or [])])
     add_views(items or [], user_of(request))
+    leave_out(blocked, items or [], user_of(request))
     context = {
         "is_first": is_first,
         "older": older,
@@ -143,6 +145,7 @@ def show_board(request: HttpRequest, slug: str) -> HttpResponse:
     items = _without(blocked, items)
     people.add_names(items)
     add_views(items, user_of(request))
+    leave_out(blocked, items, user_of(request))
     context = {
         "board": shown,
         "may_write": board.may_write(user_of(request), shown),
@@ -192,6 +195,8 @@ def show_person(request: HttpRequest, person: User, cursor: str | None) -> HttpR
     items = [item for item in items if item["writer_id"] == str(person.id) and item["id"] not in hidden]
     _complete(items)
     add_views(items, user_of(request))
+    if any(item.get("new_comments") for item in items):
+        leave_out(ids_blocked_by(user_of(request)), items, user_of(request))
     context = {
         "person": person,
         "posts": posts,

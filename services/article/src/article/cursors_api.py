@@ -1,0 +1,35 @@
+"""The REST API for a sitemap: where the parts of the list of all articles begin, without reading the list."""
+
+from typing import Any
+
+from drf_spectacular.utils import extend_schema
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.response import Response
+from rest_framework.views import APIView
+from servicekit.fields import IdField
+from servicekit.pagination import PAGE_SIZE_MAX
+from servicekit.parsing import query_of
+
+from article import selectors
+
+# An index of sitemaps may name 50,000, and the newest part has no cursor.
+CURSORS_MAX = 49_999
+
+
+class CursorsQuery(serializers.Serializer[Any]):
+    every = serializers.IntegerField(min_value=PAGE_SIZE_MAX, max_value=50_000, help_text="Articles in a part, hidden ones too.")
+
+
+class CursorsOutput(serializers.Serializer[Any]):
+    items = serializers.ListField(child=IdField())
+
+
+class CursorsView(APIView):
+    """Parts of all articles."""
+
+    @extend_schema(operation_id="articles_cursors", parameters=[CursorsQuery], responses=CursorsOutput)
+    def get(self, request: Request) -> Response:
+        """A cursor of the list of all articles for each part except the newest, the oldest first."""
+        found = selectors.article_cursors(every=query_of(request, CursorsQuery)["every"], limit=CURSORS_MAX)
+        return Response(CursorsOutput({"items": found}).data)

@@ -1,0 +1,52 @@
+"""The REST API for lists that mark new comments: who wrote how many since a reader's visits."""
+
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+from drf_spectacular.utils import extend_schema
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.response import Response
+from rest_framework.views import APIView
+from servicekit.fields import ID, IdField, StringField
+from servicekit.pagination import PAGE_SIZE_MAX
+from servicekit.parsing import query_of
+
+from comment import selectors
+from comment.api import token_of
+from comment.articles import articles
+
+ITEMS_MAX = 2000
+_VISIT = f"{ID}-[0-9]{{1,14}}"
+
+
+class NewsQuery(serializers.Serializer[Any]):
+    since = StringField(
+        f"{_VISIT}(,{_VISIT}){{0,{PAGE_SIZE_MAX - 1}}}",
+        help_text="Comma-separated: an article's id, `-`, milliseconds since 1970.",
+    )
+
+
+class WriterCountOutput(serializers.Serializer[Any]):
+    article_id = IdField()
+    writer_id = IdField()
+    count = serializers.IntegerField()
+
+
+class NewsOutput(serializers.Serializer[Any]):
+    items = WriterCountOutput(many=True)
+    has_more = serializers.BooleanField(help_text=f"Whether there are more than these {ITEMS_MAX}.")
+
+
+class NewsView(APIView):
+    """By writer, so that the caller can leave people out without naming them."""
+
+    @extend_schema(operation_id="comment_counts_new", parameters=[NewsQuery], responses=NewsOutput)
+    def get(self, request: Request) -> Response:
+        """How many comments each person wrote below some articles after a time; none for one that the caller may not read."""
+        visits = [one.split("-") for one in query_of(request, NewsQuery)["since"].split(",")]
+        since = {int(article_id): datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=int(at)) for article_id, at in visits}
+        readable = articles.readable(since, token_of(request))
+        found = selectors.counts_by_writer({one: since[one] for one in readable}, limit=ITEMS_MAX + 1)
+        items = [dict(zip(("article_id", "writer_id", "count"), one, strict=True)) for one in found[:ITEMS_MAX]]
+        return Response(NewsOutput({"items": items, "has_more": len(found) > ITEMS_MAX}).data)
