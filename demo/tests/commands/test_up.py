@@ -70,6 +70,16 @@ def test_the_number_of_brokers_reaches_the_supervisor(
     assert [command[-2:] for command in started] == [["--brokers", str(brokers)]]
 
 
+def test_a_database_of_the_shell_is_said_to_be_ignored(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys) -> None:
+    monkeypatch.delenv(up.EXTERNAL_BROKER, raising=False)
+    monkeypatch.setenv("DATABASE_URL", "postgres://me:secret@db/mine")
+    monkeypatch.setattr(up.Supervisor, "run", lambda self, on_ready: None)
+    assert up.run(build_parser().parse_args(["up", "--data", str(tmp_path)])) == 0
+    said = capsys.readouterr().out
+    assert "ignoring DATABASE_URL" in said
+    assert "secret" not in said
+
+
 def test_a_board_of_another_number_of_brokers_is_not_begun(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv(up.EXTERNAL_BROKER, raising=False)
     (tmp_path / "broker").mkdir()
