@@ -144,6 +144,8 @@ def test_a_group_rebalances(broker, faults, topic) -> None:
         (lambda faults: faults.fail("Produce", KafkaError._MSG_TIMED_OUT), "no error that a broker sends"),
         (lambda faults: faults.fail("Produce", 7, times=0), "times is a number from 1 on"),
         (lambda faults: faults.fail("Produce", 7, topic=["a", "b"]), "topic is one name"),
+        (lambda faults: faults.fail("Produce", 7, group="g"), "names no group"),
+        (lambda faults: faults.fail("Heartbeat", 27, topic="t"), "names no topic"),
         (lambda faults: faults.delay("Fetch", -1), "0 to 3600 seconds"),
         (lambda faults: faults.disconnect("Fetch", "during"), "'before' or 'after'"),
         (lambda faults: faults.fail("Produce", 7, topic="never").wait(0), "0 of 1 Produce requests"),

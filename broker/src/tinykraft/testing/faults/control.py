@@ -16,7 +16,9 @@ from tinykraft.testing.faults.table import (
     DISCONNECT_AFTER,
     DISCONNECT_BEFORE,
     FAIL,
+    GROUP_FIELDS,
     REBALANCE,
+    TOPIC_ARRAYS,
     FaultTable,
     Rule,
     SeenRequest,
@@ -159,10 +161,19 @@ class Faults:
         for name in ("topic", "client_id", "group"):
             if not isinstance(value := getattr(rule, name), str | None):
                 raise TypeError(f"{name} is one name, not {value!r}; ask for a fault for each")
+        _check_named(rule)
         rule.id = secrets.token_hex(8)
         with self._table.rules() as rules:
             rules.append(rule)
         return Fault(self._table, rule)
+
+
+def _check_named(rule: Rule) -> None:
+    """A fault that can never happen would let a test pass without it."""
+    fields = {field.name for api in served_on(BROKER) if api.title == rule.api for field in api.request.FIELDS}
+    for name, places in (("topic", TOPIC_ARRAYS), ("group", GROUP_FIELDS)):
+        if getattr(rule, name) is not None and fields.isdisjoint(places):
+            raise ValueError(f"a {rule.api} request names no {name}; leave {name}= out, or choose the client with client_id=")
 
 
 def _api(name: str) -> str:

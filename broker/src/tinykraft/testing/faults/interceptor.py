@@ -13,13 +13,21 @@ from tinykraft_wire.protocol.message import Response
 from tinykraft.server.api_table import Api
 from tinykraft.server.services import BrokerServices, CloseConnection, Handler, RequestContext
 from tinykraft.testing.faults.errors import error_response, has_error
-from tinykraft.testing.faults.table import DELAY, DISCONNECT_AFTER, DISCONNECT_BEFORE, FAIL, FaultTable, Rule, SeenRequest
+from tinykraft.testing.faults.table import (
+    DELAY,
+    DISCONNECT_AFTER,
+    DISCONNECT_BEFORE,
+    FAIL,
+    TOPIC_ARRAYS,
+    FaultTable,
+    Rule,
+    SeenRequest,
+)
 from tinykraft.testing.settings import CLIENT_ID
 
 REASON = "the test has asked for it"
 # How soon a delayed response is sent after its fault was cleared.
 POLL_MS = 50
-TOPIC_ARRAYS = ("topic_data", "topics", "topic_names", "v3_and_below_topics")
 RESPONSE_TOPIC_ARRAYS = ("responses", "topics", "results")
 # They answer each topic by itself. Of other requests all topics are refused, if any is.
 BY_TOPIC = (

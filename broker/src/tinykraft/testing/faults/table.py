@@ -21,6 +21,9 @@ FAIL, DELAY, DISCONNECT_BEFORE, DISCONNECT_AFTER, REBALANCE = (
     "disconnect after",
     "rebalance",
 )
+# The fields in which requests name topics and groups. OffsetFetch has its topics within its groups as well.
+TOPIC_ARRAYS = ("topic_data", "topics", "topic_names", "v3_and_below_topics")
+GROUP_FIELDS = ("group_id", "groups", "groups_names", "coordinator_keys")
 # About 300,000 requests.
 REQUESTS_BYTES_MAX = 64 * 1024 * 1024
 
