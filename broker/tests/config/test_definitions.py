@@ -211,6 +211,7 @@ def test_what_nothing_reads_says_why_and_stands_in_the_readme() -> None:
     """A setting that is taken has an effect, or a reason in the one place that lists those without."""
     tables = [SOURCES / "config" / name for name in ("definitions.py", "later.py", "security.py")]
     wire = Path(tinykraft_wire.__file__).parent
+    tables.append(wire / "client/client_file.py")  # librdkafka has settings of the same names
     elsewhere = [path for root in (SOURCES, wire / "tls", wire / "client") for path in root.rglob("*.py") if path not in tables]
     text = "\n".join(path.read_text(encoding="utf-8") for path in elsewhere)
     # What Kafka's shipped file says is not read by being written down.

@@ -1,7 +1,7 @@
 """Whether readers liked an article when they last opened it, and how far its likes had been counted then.
 
-While that `like_version` stays, nobody has liked it or taken a like back, as far as the page's own number knows: so read-view need
-not ask the article service again.
+While that `like_version` stays, nobody has liked it or taken a like back, as far as the page's own number knows: so read-view
+need not ask the article service again.
 """
 
 import threading
