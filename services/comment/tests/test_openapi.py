@@ -27,7 +27,7 @@ def test_it_has_every_path_and_method(document: Any) -> None:
         if view is not None and issubclass(view, APIView) and "openapi" not in str(pattern.pattern):
             path = "/" + str(pattern.pattern).replace("<id:", "{").replace(">", "}")
             served |= {(path, method) for method in ("get", "post", "put", "patch", "delete") if hasattr(view, method)}
-    assert len(served) == 17
+    assert len(served) == 18
     assert {(path, method) for path, operations in document["paths"].items() for method in operations} == served
 
 
