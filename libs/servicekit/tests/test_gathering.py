@@ -1,3 +1,5 @@
+"""When events are left to gather before they are handled."""
+
 import pytest
 from servicekit.gathering import ROUND_SECONDS, Gathering
 
