@@ -157,6 +157,9 @@ def client_settings(
     if unknown := unknown_among(of_options):
         names = ", ".join([*supported, "sasl.*", "ssl.*"])
         raise UsageError(f"the setting {', '.join(unknown)} is not supported; supported are {names}")
+    protocol = (of_file | of_options).get("security.protocol", "PLAINTEXT").strip().upper()
+    if idle := [name for name in of_options if name.startswith("ssl.") and not protocol.endswith("SSL")]:
+        raise UsageError(f"the setting {', '.join(idle)} is not supported with security.protocol={protocol}; set SSL or SASL_SSL")
     if unused := unknown_among(of_file):
         # A line that has lost its place in a JAAS entry may hold a password, even in its name.
         shown = [name if SETTING_NAME.fullmatch(name) else "a line that is no setting" for name in unused]
