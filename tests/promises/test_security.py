@@ -16,7 +16,7 @@ from tinykraft.testing.rights import acls_of
 from tinykraft.testing.topics import replace_topic
 from waiting import wait_until
 
-NAME, TOPIC = "security-5", "orders"
+NAME, TOPIC = "security-6", "orders"
 RIGHTS = {"shop": "write topic order*", "guest": "write topic *; deny write topic orders", "gone": "write topic orders"}
 LATER_RIGHT = "write topic orders"
 
