@@ -263,7 +263,8 @@ def test_what_is_in_memory_is_read_without_waiting(twin: Twin) -> None:
     twin.forget(file)
     if file.cached_bytes(1, 0):
         pytest.skip("this file system is in memory itself")
-    assert file.pread_cached(300, 1000) == b""
+    # The read starts the disk, which may be done before a thread that was interrupted looks again.
+    assert any(twin.forget(file) or file.pread_cached(300, 1000) == b"" for _ in range(100))
     answers: list[OSError | None] = []
     twin.storage.read_soon(file, 100_000, 50_000, answers.append)
     twin.run_one()
