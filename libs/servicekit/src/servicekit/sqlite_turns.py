@@ -73,7 +73,7 @@ def turn() -> Iterator[None]:
     with ExitStack() as until_done:
         # If the place is missing, or full, SQLite says so better.
         with suppress(OSError):
-            file = until_done.enter_context(database.with_name(f"{database.name}-turn").open("w"))
+            file = until_done.enter_context(database.with_name(f"{database.name}-turn").open("a"))
             # Ended by closing the file, and so by the end of a process as well.
             if not _queues.setdefault(database, _Queue()).lock(file.fileno()):
                 raise OperationalError(f"the database is locked: other writers have held {file.name} for {WAIT_SECONDS:g} s")
