@@ -8,6 +8,7 @@ from axe_playwright_python.sync_playwright import Axe
 from browser.conftest import NewVisitor
 from browser.test_quality import RULES, transfers
 from browser.visitor import Theme, Visitor
+from demo.services import GROUPS
 from playwright.sync_api import Locator, expect
 from redis import Redis
 from repeats import soak_after
@@ -75,7 +76,7 @@ def test_a_post_leads_to_its_record_and_back(visitor: NewVisitor, script: bool) 
     one.page.get_by_role("link", name="지나온 길").click()
     one.page.wait_for_url("**/console/journey/**")
     groups = one.page.locator(".journey .done", has_text="읽었습니다")
-    wait_until(lambda: bool(one.page.reload()) and groups.count() == 2, "both groups")
+    wait_until(lambda: bool(one.page.reload()) and groups.count() == len(GROUPS), "every group")
 
 
 def test_new_records_come_while_somebody_looks(visitor: NewVisitor, board: EmbeddedBoard) -> None:

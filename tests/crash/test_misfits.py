@@ -55,9 +55,7 @@ def identity(cluster: Cluster) -> str:
 
 def voters(cluster: Cluster) -> list[str]:
     """Of the settings of all brokers: id@host:port."""
-    command = Path(f"/proc/{cluster.brokers[1].pid}/cmdline").read_text().split("\0")
-    (setting,) = [one for one in command if one.startswith("controller.quorum.voters=")]
-    return setting.partition("=")[2].split(",")
+    return cluster.brokers[1].settings["controller.quorum.voters"].split(",")
 
 
 @contextmanager
