@@ -148,9 +148,10 @@ def _tile(tile: maps.Tile | None, words: dict[str, str]) -> str:
 def _reader(reader: maps.Reader | None) -> str:
     if reader is None:
         return "<td></td>"
+    # Always in a span: an open page would keep a bare text as the sign behind the next number, and it would move.
     if reader.committed is None:
-        return "<td>–</td>"
+        return "<td><span>–</span></td>"
     if reader.lag is None:
-        return f"<td>{number(reader.committed)}</td>"
+        return f"<td><span>{number(reader.committed)}</span></td>"
     kind, sign = ("lag", f"−{number(reader.lag)}") if reader.lag else ("read", "✓")
     return f'<td class="{kind}"><span>{number(reader.committed)}</span> {sign}</td>'
