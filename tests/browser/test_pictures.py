@@ -11,6 +11,8 @@ from playwright.sync_api import FilePayload, Route, expect
 from running_board import ANSWER_TIMEOUT_SECONDS, EmbeddedBoard
 
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board
+# Not "free": other tests weigh the page of its newest post, which must be text.
+BOARD = "show"
 # With a film behind it, as phones write them: more than any other request may have.
 PHOTO = FilePayload(name="IMG_1.jpg", mimeType="image/jpeg", buffer=photo((2000, 1000)) + bytes(2 << 20))
 GIVE = """(field, [kind, bytes]) => {
@@ -34,7 +36,7 @@ def shown(one: Visitor, board: EmbeddedBoard, alt: str) -> None:
 def test_a_photo_is_chosen_pasted_and_dropped(visitor: NewVisitor, board: EmbeddedBoard) -> None:
     one = visitor(width=360)
     one.sign_up()
-    one.write("산에 다녀왔습니다")
+    one.write("산에 다녀왔습니다", board=BOARD)
     page, text = one.page, one.page.get_by_label("댓글 쓰기")
     text.fill("저도요")
     with page.expect_file_chooser() as chooser:
@@ -70,7 +72,7 @@ def test_without_javascript_a_file_that_is_too_large_costs_no_text(
     one.sign_up()
     with (tmp_path / "film.jpg").open("wb") as film:
         film.truncate(110 * 10**6)
-    page = one.open("/b/free/new")
+    page = one.open(f"/b/{BOARD}/new")
     page.get_by_label("제목").fill("사진 한 장")
     page.get_by_label("내용").fill("남는 글")
     page.get_by_label("사진 넣기").set_input_files(tmp_path / "film.jpg")
