@@ -75,6 +75,12 @@ def read(consumer: Consumer, timeout_seconds: float) -> list[Message]:
     return [first, *consumer.consume(BATCH - 1, timeout=0)] if first is not None else []
 
 
+def _known_ends(consumer: Consumer, messages: Sequence[Message]) -> dict[Partition, int]:
+    """Where the logs of these records ended when they were last fetched."""
+    partitions = {(str(one.topic()), int(one.partition() or 0)) for one in messages if one.error() is None}
+    return {partition: consumer.get_watermark_offsets(TopicPartition(*partition), cached=True)[1] for partition in partitions}
+
+
 class BrakePulled(Exception):
     """Too many dead letters in a row."""
 
@@ -236,6 +242,8 @@ class GroupConsumer:
         messages = read(consumer, max(POLL_SECONDS, self._looked_at + LOOK_SECONDS - time.monotonic() if is_quiet else 0))
         if messages:
             self._read_at = time.monotonic()
+        # Before the effects: meanwhile the client fetches on, and learns of later ends.
+        ends = _known_ends(consumer, messages)
         # After a rebalance: commit the projection's position before any new effect, even if it is lower.
         self._commit(consumer, self._next, asynchronous=True)
         try:
@@ -249,7 +257,7 @@ class GroupConsumer:
                 self._check_range(consumer, message)
                 self._pass_markers(consumer, message)
                 self._take(message)
-            self._notice_ends(consumer, messages)
+            self._caught_up |= {partition for partition, end in ends.items() if 0 <= end <= self._next.get(partition, -1)}
             self._look(consumer, is_idle=not messages)
         except PositionMoved as error:
             log.warning("the projection has another position: %s", error)
@@ -283,13 +291,6 @@ class GroupConsumer:
             ends = {key: consumer.get_watermark_offsets(TopicPartition(*key), cached=True)[1] for key in self._next}
             store.note_progress({key: Progress(at, max(at, ends[key]), key in ended) for key, at in self._next.items()})
         self._caught_up.clear()
-
-    def _notice_ends(self, consumer: Consumer, messages: Sequence[Message]) -> None:
-        """After a batch: note partitions whose log had no further records when it was fetched."""
-        for topic, number in {(str(one.topic()), int(one.partition() or 0)) for one in messages if one.error() is None}:
-            ends = consumer.get_watermark_offsets(TopicPartition(topic, number), cached=True)
-            if 0 <= ends[1] <= self._next.get((topic, number), -1):
-                self._caught_up.add((topic, number))
 
     def _told_of_trouble(self, error: KafkaError) -> None:
         log.warning("the broker: %s", error.str())
