@@ -182,7 +182,8 @@ def containers_on_postgresql(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) ->
     """This process as the container of the commands, with empty databases; service -> URL."""
     with ExitStack() as stack:
         try:
-            urls = stored.create_databases(stack.enter_context(postgresql("board")), OWNERS)
+            names = [name for name, service in SERVICES.items() if service.database]
+            urls = stored.create_databases(stack.enter_context(postgresql("board")), names)
         except PostgresMissing as missing:
             pytest.skip(str(missing))
         monkeypatch.setenv(containers.MARK, "1")
@@ -193,7 +194,7 @@ def containers_on_postgresql(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) ->
             path = tmp_path / ("public" if "PUBLIC" in variable else "private") / name
             path.parent.mkdir(exist_ok=True)
             monkeypatch.setenv(variable, str(path))
-        yield urls
+        yield {name: urls[name] for name in OWNERS}
 
 
 def test_postgresql_takes_a_backup_of_sqlite_and_gives_one_of_one_moment(

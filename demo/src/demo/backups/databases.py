@@ -34,6 +34,7 @@ class Database:
     def __init__(self, service: Service, process: "subprocess.Popen[bytes]", errors: IO[bytes]) -> None:
         assert process.stdin is not None and process.stdout is not None
         self.name = service.name
+        self.is_of_consumer = bool(service.group)
         self._process, self._errors = process, errors
         self._input, self._output = process.stdin, process.stdout
 
@@ -105,14 +106,15 @@ def started(layout: Layout, service: Service, *arguments: str) -> Iterator[Datab
                 pass
 
 
-def take_snapshots(databases: list[Database]) -> None:
-    """Of one moment in all of them. DemoError when a database stays locked."""
-    _answers(databases)
+def take_snapshots(databases: list[Database]) -> list[Database]:
+    """Of one moment in those that it returns: not of consumers that have never started. DemoError when one stays locked."""
+    first = _answers(databases)
+    databases = [one for one in databases if not (one.is_of_consumer and first[one.name] == b"empty\n")]
     deadline = time.monotonic() + SNAPSHOT_TIMEOUT_SECONDS
     while True:
         held = _answers(databases, b"hold\n")
         if set(_answers(databases, b"release\n").values()) == {b"released\n"}:
-            return
+            return databases
         if time.monotonic() > deadline:
             busy = ", ".join(name for name, answer in held.items() if answer != b"held\n") or "the services"
             raise DemoError(

@@ -71,9 +71,8 @@ def _check_board(layout: Layout) -> None:
 def _members(layout: Layout, readers: list[databases.Database], progress: Progress) -> Members:
     """Files come after the snapshot, so that every upload which a row names is there, unless it has been deleted."""
     tasks = {reader: progress.add_task(reader.name, total=None) for reader in readers}
-    databases.take_snapshots(readers)
-    for reader, task in tasks.items():
-        yield archive.database_member(reader.name), reader.dump(partial(_report, progress, task))
+    for reader in databases.take_snapshots(readers):
+        yield archive.database_member(reader.name), reader.dump(partial(_report, progress, tasks[reader]))
     for directory in dict.fromkeys(places.key_directories(layout)):
         yield from _files(archive.KEYS, directory, progress)
     yield from _files(archive.UPLOADS, layout.data / archive.UPLOADS, progress)

@@ -1,4 +1,5 @@
 """`manage.py dump_rows`: one service's part of `./board backup`, which gives the orders on standard input, one a line.
+It begins with `ready`, or with `empty` if its database was never migrated.
 
 hold       holds the writers and takes a snapshot; answers `held`, or `busy`
 release    answers `released` if they were held until now, or `late`
@@ -11,6 +12,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError
 from django.db import DatabaseError, OperationalError, connection
+from django.db.migrations.recorder import MigrationRecorder
 
 from servicekit import dumps, snapshots
 
@@ -25,7 +27,7 @@ class Command(BaseCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         try:
             connection.ensure_connection()
-            _answer("ready")
+            _answer("ready" if MigrationRecorder(connection).has_table() else "empty")
             while (order := sys.stdin.readline().strip()) == "hold":
                 in_time = _hold()
                 sys.stdin.readline()
