@@ -233,7 +233,7 @@ def test_without_its_origins_a_run_says_so_and_the_next_one_repairs(
     origins.is_down = True
     found = report()
     assert (found["complete"], found["repaired"]) == (False, 0)
-    assert "the origin does not answer: HTTPError" in found["problem"]
+    assert "the origin does not answer: 503 at " in found["problem"]
     origins.is_down = False
     assert report()["repaired"] == 1
     assert contents(client, LIVE) == before

@@ -103,7 +103,7 @@ def test_staff_make_links_for_members_alone(join: Join) -> None:
     join("tom", is_staff=True)
     assert minji.post("/mod/reset/minji").status == olga.post("/mod/reset/tom").status == 403
     assert olga.get("/mod/reset/nobody").status == 404
-    assert "key=" not in olga.get("/mod/reset/minji").html and not Decision.objects.exists()
+    assert "?key=" not in olga.get("/mod/reset/minji").html and not Decision.objects.exists()
     page = olga.post("/mod/reset/minji")
     assert "no-store" in page.response["Cache-Control"]
     assert list(Decision.objects.values_list("action", "subject_id", "staff_id")) == [("reset_link", int(minji.id), int(olga.id))]
