@@ -250,7 +250,13 @@ def test_only_files_of_this_storage_are_fsynced(twin: Twin) -> None:
         twin.storage.fsync_soon([Foreign()], lambda error: None)  # type: ignore[list-item]
 
 
-def test_what_is_in_memory_is_read_without_waiting(twin: Twin) -> None:
+def preadv_of_a_slow_disk(descriptor: int, buffers: list[bytearray], position: int, flags: int = 0) -> int:
+    """A read that does not wait still starts the disk, and a virtual one may have answered before the call returns."""
+    assert flags & os.RWF_NOWAIT, "this read would wait for the disk"
+    raise BlockingIOError
+
+
+def test_what_is_in_memory_is_read_without_waiting(twin: Twin, monkeypatch: pytest.MonkeyPatch) -> None:
     """What was written is in memory, and what was read from the disk."""
     content = bytes(range(256)) * 1024
     file = twin.storage.open(twin.path("log"))
@@ -263,8 +269,9 @@ def test_what_is_in_memory_is_read_without_waiting(twin: Twin) -> None:
     twin.forget(file)
     if file.cached_bytes(1, 0):
         pytest.skip("this file system is in memory itself")
-    # The read starts the disk, which may be done before a thread that was interrupted looks again.
-    assert any(twin.forget(file) or file.pread_cached(300, 1000) == b"" for _ in range(100))
+    monkeypatch.setattr(os, "preadv", preadv_of_a_slow_disk)
+    assert file.pread_cached(300, 1000) == b""
+    monkeypatch.undo()
     answers: list[OSError | None] = []
     twin.storage.read_soon(file, 100_000, 50_000, answers.append)
     twin.run_one()
