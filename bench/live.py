@@ -26,10 +26,15 @@ class OpenPage:
     def __init__(self, board: RunningBoard) -> None:
         self._stream = requests.get(f"{board.urls['web']}/live", params={"age": 0}, stream=True, timeout=TIMEOUT_SECONDS)
         self.heard: list[tuple[str, int, float]] = []
+        self.is_done = False
         threading.Thread(target=self._listen, daemon=True).start()
 
     def _listen(self) -> None:
         for line in self._stream.iter_lines(chunk_size=1):
+            if self.is_done:
+                # A board with an open page is not idle.
+                self._stream.close()
+                return
             if line.startswith(b"data: "):
                 now = time.monotonic()
                 for article_id, facts in json.loads(line[6:])["articles"].items():
@@ -75,6 +80,7 @@ def _waits(clicks: list[tuple[str, int, float]], page: OpenPage) -> Figures:
             assert time.monotonic() < deadline, f"the likes of {article_id} were never seen"
             time.sleep(0.01)
         waits.append(seen[0] - clicked)
+    page.is_done = True
     waits.sort()
     half, most = waits[len(waits) // 2], waits[len(waits) * 99 // 100]
     return {"like to number on another page, p50, s": half, "like to number on another page, p99, s": most}
