@@ -32,7 +32,7 @@ def test_a_post_and_what_becomes_of_it(visitor: NewVisitor, script: bool, width:
     writer.open(path)
     expect(writer.page.get_by_role("button", name=re.compile("좋아요 1"))).to_have_attribute("aria-pressed", "false")
     writer.comment_of("숫자로도").get_by_role("link", name="답글").click()
-    writer.page.get_by_role("textbox", name="댓글 쓰기").fill("네, 랙이 6입니다.")
+    writer.page.locator("textarea").fill("네, 랙이 6입니다.")
     writer.press("등록")
     expect(writer.comment_of("숫자로도").locator("ol")).to_contain_text("랙이 6")
     writer.page.locator("article").get_by_role("link", name="수정").click()
