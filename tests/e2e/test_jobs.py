@@ -14,6 +14,7 @@ from demo.services import SERVICES
 from redis import Redis
 from repeats import soak_after
 from running_board import EmbeddedBoard
+from servicekit.outbox import changes
 from waiting import wait_until
 
 COMMANDS = Path(__file__).resolve().parents[2] / "docs" / "commands.md"
@@ -43,7 +44,8 @@ def test_a_falsified_count_is_right_after_the_next_comparison(kind: str, request
         board.must("jobs")
         wait_until(lambda: like_counts() == (20, 20), "the counts of the origin")
         # Celery has nothing in Valkey.
-        assert {key.split(":")[0] for key in valkey.keys("*")} <= {one.package for one in SERVICES.values()}
+        owners = {changes.KEY_PREFIX, *(one.package for one in SERVICES.values())}
+        assert {key.split(":")[0] for key in valkey.keys("*")} <= owners
     status = board.must("status")
     assert "read-view and its origins: compared " in status
     assert "popular and its origins: compared " in status

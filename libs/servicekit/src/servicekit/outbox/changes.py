@@ -15,6 +15,8 @@ from servicekit.project import valkey_url
 
 log = logging.getLogger(__name__)
 NOTED_SECONDS = 2
+# The notes belong to no single service, so their keys do not begin with the name of one.
+KEY_PREFIX = "changed"
 
 
 class Changes:
@@ -24,11 +26,11 @@ class Changes:
         self._quiet_until = 0.0
 
     def note(self, subject: str) -> None:
-        self._send("SET", f"changed:{subject}", "", "EX", NOTED_SECONDS)
+        self._send("SET", f"{KEY_PREFIX}:{subject}", "", "EX", NOTED_SECONDS)
 
     def is_quiet(self, subject: str) -> bool:
         """Whether Valkey answers, and has no note about this subject."""
-        return self._send("EXISTS", f"changed:{subject}") == 0
+        return self._send("EXISTS", f"{KEY_PREFIX}:{subject}") == 0
 
     def _send(self, *command: str | int) -> object:
         """None without an answer."""
