@@ -6,7 +6,6 @@ Offsets beyond a log's ends are set to them, with a warning. The plan comes from
 import argparse
 import csv
 import io
-import re
 import sys
 import time
 from collections.abc import Iterable, Mapping
@@ -23,13 +22,9 @@ from tinykraft.cli.groups import DEAD, EMPTY, describe_group
 from tinykraft.cli.offsets import EARLIEST, LATEST, TopicPartition, list_offsets
 from tinykraft.cli.options import partitions_of
 from tinykraft.cli.tables import print_table
+from tinykraft.config.durations import DURATION, parse_duration_ms  # noqa: F401 - the released place of DURATION
 
 SCENARIOS = ("to_offset", "shift_by", "to_datetime", "by_duration", "to_earliest", "to_latest", "to_current", "from_file")
-DURATION = re.compile(
-    r"(?P<sign>[-+]?)P(?:(?P<days>[-+]?\d+)D)?"
-    r"(?:T(?:(?P<hours>[-+]?\d+)H)?(?:(?P<minutes>[-+]?\d+)M)?(?:(?P<seconds>[-+]?\d+(?:[.,]\d{0,9})?)S)?)?",
-    re.ASCII | re.IGNORECASE,
-)
 Plan = dict[TopicPartition, int]
 
 
@@ -137,12 +132,10 @@ def moment_ms(text: str) -> int:
 
 def duration_ms(text: str) -> int:
     """`PnDTnHnMnS` as Java reads it. UsageError."""
-    found = DURATION.fullmatch(text)
-    if found is None or text[-1] in "PpTt":
+    milliseconds = parse_duration_ms(text)
+    if milliseconds is None:
         raise UsageError(f"--by-duration {text} is not of the form PnDTnHnMnS, e.g. PT1H30M or P7D")
-    parts = {name: float((found[name] or "0").replace(",", ".")) for name in ("days", "hours", "minutes", "seconds")}
-    milliseconds = round(timedelta(**parts) / timedelta(milliseconds=1))
-    return -milliseconds if found["sign"] == "-" else milliseconds
+    return milliseconds
 
 
 # The plan as text.

@@ -10,6 +10,7 @@ from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Any
 
 from tinykraft.config.definitions import BROKER_SETTINGS, BY_NAME, TOPIC_ONLY, TOPIC_SETTINGS, find, parse_topic
+from tinykraft.config.group_definitions import ASSIGNORS, check_sessions, known_assignors
 from tinykraft.config.later import DYNAMIC_TUNING, TUNING, can_do_without, is_ignored_by_kafka
 from tinykraft.config.listeners import PROTOCOL_MAP, find_override, is_override_of, override_name, security_protocols
 from tinykraft.config.security import STANDARD_AUTHORIZER, SecurityProtocol
@@ -119,11 +120,13 @@ class BrokerConfig:
         if values["queued.max.request.bytes"] <= 0:
             # In Kafka that is no bound; here everything has one.
             values["queued.max.request.bytes"] = BY_NAME["queued.max.request.bytes"].default
-        # A cluster that is set up for groups is set up for transactions: on one broker, and as safely on three.
-        replicas = self.given.get("transaction.state.log.replication.factor", values["offsets.topic.replication.factor"])
-        values["transaction.state.log.replication.factor"] = replicas
-        if "transaction.state.log.min.isr" not in self.given:
-            values["transaction.state.log.min.isr"] = min(values["transaction.state.log.min.isr"], replicas)
+        # A cluster that is set up for groups is set up for transactions and share groups: on one broker, and as safely on three.
+        for topic in ("transaction.state.log", "share.coordinator.state.topic"):
+            replicas = self.given.get(f"{topic}.replication.factor", values["offsets.topic.replication.factor"])
+            values[f"{topic}.replication.factor"] = replicas
+            if f"{topic}.min.isr" not in self.given:
+                values[f"{topic}.min.isr"] = min(values[f"{topic}.min.isr"], replicas)
+        values |= {name: known_assignors(name, values[name]) for name in ASSIGNORS}
         self._take(values)
         self._check()
 
@@ -167,6 +170,8 @@ class BrokerConfig:
             setting = _find(name, "")
             if name not in BY_NAME and not any(is_override_of(name, listener) for listener in self._protocols):
                 found.append(f"{name} has no effect: the listeners are {', '.join(self._protocols).lower()}")
+            elif name in ASSIGNORS and len(value) != len(self.value(name)):
+                found.append(f"{name}={_listed(value)} is taken as {_listed(self.value(name))}: Java classes cannot be loaded")
             elif setting.without_effect and setting.render(value) not in (setting.render(setting.default), SHIPPED.get(name)):
                 found.append(f"{name}={setting.render(value)} has no effect: {setting.without_effect}")
         if tuning := sorted(TUNING.intersection(self._done_without)):
@@ -208,6 +213,7 @@ class BrokerConfig:
         self._check_metadata_directory()
         self._check_voters()
         self._check_authorizer()
+        check_sessions(self._values, "group.")
         names = [endpoint.name for endpoint in self.listeners]
         for name in self.controller_listener_names:
             if name not in names:

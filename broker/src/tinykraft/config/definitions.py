@@ -6,6 +6,7 @@ that this broker lacks are in `later`: none is silently ignored. Leaves out: rea
 
 from typing import Any
 
+from tinykraft.config.group_definitions import GROUP_COORDINATOR_SETTINGS
 from tinykraft.config.security import SECURITY_SETTINGS, SecurityProtocol
 from tinykraft.config.setting import ConfigError, Setting, nearest
 
@@ -497,22 +498,7 @@ BROKER_SETTINGS = (
         "How long a leader keeps asking before it leaves the retry to the producer.",
         low=0,
     ),
-    Setting(
-        "share.coordinator.state.topic.replication.factor",
-        "int",
-        3,
-        "Replicas of __share_group_state.",
-        low=1,
-        without_effect="share groups are not supported yet",
-    ),
-    Setting(
-        "share.coordinator.state.topic.min.isr",
-        "int",
-        2,
-        "min.insync.replicas of __share_group_state.",
-        low=1,
-        without_effect="share groups are not supported yet",
-    ),
+    *GROUP_COORDINATOR_SETTINGS,
     Setting("unclean.leader.election.interval.ms", "long", 300_000, "Interval of checks for unclean leader elections.", low=1),
     Setting(
         "unclean.recovery.timeout.ms",

@@ -6,19 +6,21 @@ from enum import IntEnum
 
 from tinykraft.config.broker import BrokerConfig
 from tinykraft.config.definitions import BROKER_SETTINGS, BY_NAME, TOPIC_SETTINGS
+from tinykraft.config.groups import GROUP_SETTINGS
 from tinykraft.config.later import DYNAMIC_TUNING
 from tinykraft.config.listeners import find_override
 from tinykraft.config.setting import Setting
 
 
 class ConfigSource(IntEnum):
-    """The source of a value, from the highest to the lowest priority."""
+    """The source of a value, from the highest to the lowest priority; a group's own ranks as a topic's."""
 
     TOPIC = 1
     DYNAMIC_BROKER = 2
     DYNAMIC_DEFAULT_BROKER = 3
     STATIC_BROKER = 4
     DEFAULT = 5
+    GROUP = 8
 
 
 TYPE_NUMBERS = {"boolean": 1, "string": 2, "int": 3, "long": 5, "double": 6, "list": 7, "password": 9}
@@ -65,6 +67,15 @@ def topic_entries(broker: BrokerConfig, overrides: Mapping[str, str], dynamic: D
         if setting.topic is not None:
             synonyms += _broker_synonyms(broker, setting, dynamic)
         found.append(_entry(name, setting, value, synonyms))
+    return found
+
+
+def group_entries(broker: BrokerConfig, overrides: Mapping[str, str], dynamic: DynamicSettings) -> list[ConfigEntry]:
+    """Every setting of a group, by name."""
+    found = []
+    for name, setting in sorted(GROUP_SETTINGS.items()):
+        synonyms = [Synonym(name, overrides[name], ConfigSource.GROUP)] if name in overrides else []
+        found.append(_entry(name, setting, None, synonyms + _broker_synonyms(broker, setting, dynamic)))
     return found
 
 

@@ -18,20 +18,9 @@ controller.quorum.fetch.max.bytes controller.quorum.fetch.snapshot.max.bytes con
 controller.quota.window.size.seconds controller.socket.timeout.ms cordoned.log.dirs create.topic.policy.class.name
 delegation.token.expiry.check.interval.ms delegation.token.expiry.time.ms delegation.token.max.lifetime.ms
 delegation.token.secret.key delete.records.purgatory.purge.interval.requests early.start.listeners
-fetch.purgatory.purge.interval.requests follower.fetch.last.tiered.offset.enable group.consumer.assignment.interval.ms
-group.consumer.assignors group.consumer.heartbeat.interval.ms group.consumer.max.assignment.interval.ms
-group.consumer.max.heartbeat.interval.ms group.consumer.max.session.timeout.ms group.consumer.max.size
-group.consumer.migration.policy group.consumer.min.assignment.interval.ms group.consumer.min.heartbeat.interval.ms
-group.consumer.min.session.timeout.ms group.consumer.regex.refresh.interval.ms group.consumer.session.timeout.ms
+fetch.purgatory.purge.interval.requests follower.fetch.last.tiered.offset.enable
 group.coordinator.append.linger.ms group.coordinator.background.threads group.coordinator.cached.buffer.max.bytes
-group.coordinator.rebalance.protocols group.coordinator.threads group.share.assignment.interval.ms group.share.assignors
-group.share.delivery.count.limit group.share.heartbeat.interval.ms group.share.initialize.retry.interval.ms
-group.share.max.assignment.interval.ms group.share.max.delivery.count.limit group.share.max.heartbeat.interval.ms
-group.share.max.partition.max.record.locks group.share.max.record.lock.duration.ms group.share.max.session.timeout.ms
-group.share.max.share.sessions group.share.max.size group.share.min.assignment.interval.ms
-group.share.min.delivery.count.limit group.share.min.heartbeat.interval.ms group.share.min.partition.max.record.locks
-group.share.min.record.lock.duration.ms group.share.min.session.timeout.ms group.share.partition.max.record.locks
-group.share.persister.class.name group.share.record.lock.duration.ms group.share.session.timeout.ms
+group.coordinator.threads group.share.persister.class.name
 group.streams.assignment.interval.ms group.streams.heartbeat.interval.ms group.streams.initial.rebalance.delay.ms
 group.streams.max.assignment.interval.ms group.streams.max.heartbeat.interval.ms group.streams.max.session.timeout.ms
 group.streams.max.size group.streams.max.standby.replicas group.streams.min.assignment.interval.ms
@@ -70,11 +59,8 @@ sasl.oauthbearer.assertion.private.key.file sasl.oauthbearer.assertion.private.k
 sasl.oauthbearer.assertion.template.file sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms
 sasl.oauthbearer.jwks.endpoint.retry.backoff.ms sasl.oauthbearer.jwt.retriever.class sasl.oauthbearer.jwt.validator.class
 security.providers server.max.startup.time.ms
-share.coordinator.append.linger.ms share.coordinator.cached.buffer.max.bytes
-share.coordinator.cold.partition.snapshot.interval.ms share.coordinator.load.buffer.size
-share.coordinator.snapshot.update.records.per.snapshot share.coordinator.state.topic.compression.codec
-share.coordinator.state.topic.num.partitions share.coordinator.state.topic.prune.interval.ms
-share.coordinator.state.topic.segment.bytes share.coordinator.threads share.coordinator.write.timeout.ms
+share.coordinator.append.linger.ms share.coordinator.cached.buffer.max.bytes share.coordinator.load.buffer.size
+share.coordinator.state.topic.compression.codec share.coordinator.threads
 share.fetch.purgatory.purge.interval.requests socket.connection.setup.timeout.max.ms socket.connection.setup.timeout.ms
 socket.listen.backlog.size ssl.engine.factory.class ssl.keymanager.algorithm ssl.provider
 ssl.secure.random.implementation ssl.trustmanager.algorithm
@@ -111,9 +97,7 @@ DEFAULTS = dict(pair.split("=") for pair in _DEFAULTS.split())
 _DYNAMIC = (
     ("background.threads", "int", 10, 1),
     ("follower.fetch.last.tiered.offset.enable", "boolean", False, None),
-    ("group.consumer.assignment.interval.ms", "int", 1000, 0),
     ("group.coordinator.cached.buffer.max.bytes", "int", 1048588, 524288),
-    ("group.share.assignment.interval.ms", "int", 1000, 0),
     ("group.streams.assignment.interval.ms", "int", 1000, 0),
     ("log.cleaner.dedupe.buffer.size", "long", 134217728, None),
     ("log.cleaner.io.buffer.load.factor", "double", 0.9, None),

@@ -17,8 +17,8 @@ from tinykraft.config.later import LATER, can_do_without
 from tinykraft.config.listeners import LISTENER_PREFIX, find_override
 from tinykraft.config.setting import ConfigError, nearest, shown
 
-# The values of Kafka's shipped server.properties that differ from the built-in defaults. `__transaction_state`
-# follows `__consumer_offsets`.
+# The values of Kafka's shipped server.properties that differ from the built-in defaults. The other internal topics
+# follow `__consumer_offsets`.
 SHIPPED = {
     "node.id": "1",
     "process.roles": "broker,controller",
@@ -26,8 +26,6 @@ SHIPPED = {
     "controller.listener.names": "CONTROLLER",
     "controller.quorum.voters": "1@localhost:9093",
     "offsets.topic.replication.factor": "1",
-    "share.coordinator.state.topic.replication.factor": "1",
-    "share.coordinator.state.topic.min.isr": "1",
 }
 VOTERS = "controller.quorum.voters"
 # A listener on every interface.

@@ -1,4 +1,4 @@
-"""Decisions about settings of topics and brokers. Source: ``ConfigurationControlManager``."""
+"""Decisions about settings of topics, brokers and groups. Source: ``ConfigurationControlManager``."""
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -19,6 +19,7 @@ from tinykraft_wire.protocol.messages.metadata_records import ClearElrRecord, Co
 
 from tinykraft.config import ConfigError, TopicConfig
 from tinykraft.config.definitions import find, find_topic, parse_topic
+from tinykraft.config.groups import check_group, find_group, parse_group
 from tinykraft.config.later import DYNAMIC_TUNING, LATER, TUNING
 from tinykraft.config.listeners import find_override
 from tinykraft.config.security import STORE_SETTINGS
@@ -26,10 +27,11 @@ from tinykraft.config.setting import Password, Setting
 from tinykraft.controller.context import DecisionContext
 from tinykraft.core import Result
 from tinykraft.metadata.features import has_elr, metadata_version
-from tinykraft.metadata.image import BROKER_RESOURCE, TOPIC_RESOURCE
+from tinykraft.metadata.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
 from tinykraft.metadata.records import ELR_RECORDS_SINCE
 
 MIN_INSYNC_REPLICAS = "min.insync.replicas"
+PARSERS = {TOPIC_RESOURCE: parse_topic, GROUP_RESOURCE: parse_group}
 
 
 class Operation(IntEnum):
@@ -135,6 +137,11 @@ def _alter(resource: AlterConfigsResource, context: DecisionContext) -> list[Rec
     settings = {key: value for key, value in after.items() if value is not None}
     if kind == TOPIC_RESOURCE:
         check_together(settings, context)
+    elif kind == GROUP_RESOURCE:
+        try:
+            check_group(context.config.changed_by(context.dynamic), settings)
+        except ConfigError as error:
+            raise KafkaError(ErrorCode.INVALID_CONFIG, str(error)) from error
     else:
         _check_defaults({**context.dynamic, **settings} if name else settings, context)
     return changed
@@ -192,10 +199,13 @@ def _check_resource(kind: int, name: str, context: DecisionContext) -> None:
         if name not in context.image.topics:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"The topic '{name}' does not exist.")
         return
+    if kind == GROUP_RESOURCE:
+        if not name:
+            raise KafkaError(ErrorCode.INVALID_REQUEST, "Default group resources are not allowed.")
+        return
     if kind != BROKER_RESOURCE:
-        raise KafkaError(
-            ErrorCode.INVALID_REQUEST, f"Settings of resource type {kind} cannot be changed; topics (2) and brokers (4) can."
-        )
+        problem = f"Settings of resource type {kind} cannot be changed; topics (2), brokers (4) and groups (32) can."
+        raise KafkaError(ErrorCode.INVALID_REQUEST, problem)
     if name and not name.isdecimal():
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"Node id must be an integer, but it is: {name}")
     if name and int(name) not in context.image.brokers:
@@ -206,6 +216,8 @@ def _setting(kind: int, name: str) -> Setting:
     try:
         if kind == TOPIC_RESOURCE:
             return find_topic(name)
+        if kind == GROUP_RESOURCE:
+            return find_group(name)
         if name in LATER and name not in TUNING:
             raise ConfigError(f"{name} is not supported yet")
         setting = DYNAMIC_TUNING.get(name) if name in TUNING else find_override(name) or find(name)
@@ -228,10 +240,10 @@ def _new_value(kind: int, item: AlterableConfig, current: dict[str, str], contex
     if operation is not Operation.SET:
         text = _listed(setting, item, current, context, append=operation is Operation.APPEND)
     try:
-        value = parse_topic(item.name, text) if kind == TOPIC_RESOURCE else setting.parse_change(text)
+        value = PARSERS[kind](item.name, text) if kind in PARSERS else setting.parse_change(text)
     except ConfigError as error:
-        # Kafka's brokers answer for their own settings in another way than the controller for those of topics.
-        code = ErrorCode.INVALID_CONFIG if kind == TOPIC_RESOURCE else ErrorCode.INVALID_REQUEST
+        # Kafka's brokers answer for their own settings in another way than the controller for those of topics and groups.
+        code = ErrorCode.INVALID_CONFIG if kind in PARSERS else ErrorCode.INVALID_REQUEST
         raise KafkaError(code, str(error)) from error
     return value.value if isinstance(value, Password) else setting.render(value)
 

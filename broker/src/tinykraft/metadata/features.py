@@ -6,11 +6,14 @@ the protocol of KIP-890. They need every broker, since any of them may come to l
 
 from collections.abc import Iterable, Mapping
 
+from tinykraft.config import BrokerConfig
 from tinykraft.metadata.image import FeatureRange, MetadataImage
 from tinykraft.metadata.records import (
     ELR_FEATURE,
+    GROUP_FEATURE,
     METADATA_VERSION,
     METADATA_VERSION_FEATURE,
+    SHARE_FEATURE,
     SUPPORTED_FEATURES,
     TRANSACTION_FEATURE,
 )
@@ -56,3 +59,21 @@ def why_no_transactions(image: MetadataImage) -> str | None:
         f"the release of broker {', '.join(map(str, lacking))} has no transactions: "
         "restart it on this release, or remove it with `kafka-cluster.sh unregister` if it will not come back"
     )
+
+
+def why_no_consumer_groups(image: MetadataImage, config: BrokerConfig) -> str | None:
+    """Why the protocol of KIP-848 has to be refused, for a log or an error message; None when it is served."""
+    if "consumer" not in config.value("group.coordinator.rebalance.protocols"):
+        return "group.coordinator.rebalance.protocols does not name consumer: add it, or set group.protocol=classic"
+    return _why_off(image, GROUP_FEATURE, "consumer groups of KIP-848")
+
+
+def why_no_share_groups(image: MetadataImage) -> str | None:
+    """As `why_no_consumer_groups`, for KIP-932."""
+    return _why_off(image, SHARE_FEATURE, "share groups")
+
+
+def _why_off(image: MetadataImage, feature: str, what: str) -> str | None:
+    if image.features.get(feature):
+        return None
+    return f"{what} are off in this cluster: run `tinykraft features --bootstrap-server HOST:PORT upgrade --feature {feature}=1`"

@@ -18,7 +18,7 @@ from tinykraft.metadata.quotas import Entity, entity_of
 
 NO_LEADER = -1
 # ConfigResource types.
-TOPIC_RESOURCE, BROKER_RESOURCE = 2, 4
+TOPIC_RESOURCE, BROKER_RESOURCE, GROUP_RESOURCE = 2, 4, 32
 ResourceKey = tuple[int, str]
 
 

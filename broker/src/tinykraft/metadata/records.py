@@ -20,12 +20,15 @@ ELR_FEATURE = "eligible.leader.replicas.version"
 ELR_VERSION = 1
 TRANSACTION_FEATURE = "transaction.version"
 TRANSACTION_VERSION = 2
+GROUP_FEATURE, SHARE_FEATURE = "group.version", "share.version"
 # The levels that this release could finalise: no more than what is built. Apache Kafka 4.3 begins with 3.3-IV3 as well.
 SUPPORTED_FEATURES = {
     METADATA_VERSION_FEATURE: (7, METADATA_VERSION),
     "kraft.version": (0, 0),
     TRANSACTION_FEATURE: (0, TRANSACTION_VERSION),
     ELR_FEATURE: (0, ELR_VERSION),
+    GROUP_FEATURE: (0, 1),
+    SHARE_FEATURE: (0, 1),
 }
 # The metadata versions from which controllers register, replicas have log directories, and partitions an ELR.
 CONTROLLER_RECORDS_SINCE, DIRECTORY_RECORDS_SINCE, ELR_RECORDS_SINCE = 15, 17, 23

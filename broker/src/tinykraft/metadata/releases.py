@@ -5,7 +5,14 @@ What this broker supports of them is `records.SUPPORTED_FEATURES`. Source: ``Met
 
 from collections.abc import Mapping
 
-from tinykraft.metadata.records import ELR_FEATURE, ELR_RECORDS_SINCE, METADATA_VERSION_FEATURE, TRANSACTION_FEATURE
+from tinykraft.metadata.records import (
+    ELR_FEATURE,
+    ELR_RECORDS_SINCE,
+    GROUP_FEATURE,
+    METADATA_VERSION_FEATURE,
+    SHARE_FEATURE,
+    TRANSACTION_FEATURE,
+)
 
 KRAFT_FEATURE = "kraft.version"
 RELEASES = dict(
@@ -24,9 +31,9 @@ CHANGED_RECORDS = frozenset({8, 11, 13, 14, 15, 17, 23, 30})
 FEATURES = {
     KRAFT_FEATURE: (1, 21),
     TRANSACTION_FEATURE: (2, 24),
-    "group.version": (1, 22),
+    GROUP_FEATURE: (1, 22),
     ELR_FEATURE: (1, 26),
-    "share.version": (1, 28),
+    SHARE_FEATURE: (1, 28),
     "streams.version": (1, 29),
 }
 # The metadata version that a level of a feature needs.

@@ -1,6 +1,6 @@
-"""DescribeConfigs (API key 32), versions 1-4: settings of topics and brokers, and where each value comes from.
+"""DescribeConfigs (API key 32), versions 1-4: settings of topics, brokers and groups, and where each value comes from.
 
-Source: ``ConfigHelper``. Not done: loggers, client metrics, groups as resources; they are refused by type.
+Source: ``ConfigHelper``. Not done: loggers and client metrics as resources; they are refused by type.
 """
 
 from tinykraft_wire.protocol.acls import AclOperation
@@ -15,9 +15,9 @@ from tinykraft_wire.protocol.messages.describe_configs import (
 )
 
 from tinykraft.clock.slices import Steps, finish
-from tinykraft.config.entries import ConfigEntry, DynamicSettings, broker_entries, cluster_entries, topic_entries
+from tinykraft.config.entries import ConfigEntry, DynamicSettings, broker_entries, cluster_entries, group_entries, topic_entries
 from tinykraft.metadata import topic_names
-from tinykraft.metadata.image import BROKER_RESOURCE, TOPIC_RESOURCE
+from tinykraft.metadata.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
 from tinykraft.server.services import BrokerServices, Reply, RequestContext
 
 # A request for more resources is handled in steps of so many.
@@ -62,10 +62,13 @@ def _entries(kind: int, name: str, broker: BrokerServices) -> list[ConfigEntry]:
         if name not in image.topics:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
         return topic_entries(broker.config, image.config(TOPIC_RESOURCE, name), dynamic)
+    if kind == GROUP_RESOURCE:
+        if not name:
+            raise KafkaError(ErrorCode.INVALID_REQUEST, "Group name must not be empty")
+        return group_entries(broker.config, image.config(GROUP_RESOURCE, name), dynamic)
     if kind != BROKER_RESOURCE:
-        raise KafkaError(
-            ErrorCode.INVALID_REQUEST, f"Unsupported resource type: {kind}; topics (2) and brokers (4) can be described."
-        )
+        problem = f"Unsupported resource type: {kind}; topics (2), brokers (4) and groups (32) can be described."
+        raise KafkaError(ErrorCode.INVALID_REQUEST, problem)
     if name == "":
         return cluster_entries(broker.config, dynamic)
     if name != str(broker.node_id):

@@ -1,0 +1,20 @@
+"""Durations as Kafka's settings and tools take them: the ISO 8601 form that Java's ``Duration.parse`` reads."""
+
+import re
+from datetime import timedelta
+
+DURATION = re.compile(
+    r"(?P<sign>[-+]?)P(?:(?P<days>[-+]?\d+)D)?"
+    r"(?:T(?:(?P<hours>[-+]?\d+)H)?(?:(?P<minutes>[-+]?\d+)M)?(?:(?P<seconds>[-+]?\d+(?:[.,]\d{0,9})?)S)?)?",
+    re.ASCII | re.IGNORECASE,
+)
+
+
+def parse_duration_ms(text: str) -> int | None:
+    """None when the text is not of the form PnDTnHnMn.nS. The result may be negative."""
+    found = DURATION.fullmatch(text)
+    if found is None or text[-1] in "PpTt":
+        return None
+    parts = {name: float((found[name] or "0").replace(",", ".")) for name in ("days", "hours", "minutes", "seconds")}
+    milliseconds = round(timedelta(**parts) / timedelta(milliseconds=1))
+    return -milliseconds if found["sign"] == "-" else milliseconds

@@ -1,0 +1,109 @@
+"""The settings of one consumer group or share group: its own (resource type GROUP), with the broker's as defaults.
+
+Source: ``GroupConfig``. Leaves out: where they are stored (`metadata.group_configs`).
+"""
+
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any
+
+from tinykraft.config.broker import BrokerConfig
+from tinykraft.config.definitions import BY_NAME
+from tinykraft.config.durations import parse_duration_ms
+from tinykraft.config.group_definitions import GROUP_COORDINATOR_SETTINGS, bound_names, check_sessions
+from tinykraft.config.later import NO_FEATURE
+from tinykraft.config.setting import ConfigError, Setting, nearest
+
+OFFSET_RESET, BY_DURATION = "share.auto.offset.reset", "by_duration:"
+_ONLY_OF_GROUPS = (
+    Setting(OFFSET_RESET, "string", "latest", "Where a share group begins: earliest, latest or by_duration:PnDTnHnMn.nS."),
+    Setting(
+        "share.isolation.level",
+        "string",
+        "read_uncommitted",
+        "Whether a share group gets the records of open and aborted transactions.",
+        choices=("read_committed", "read_uncommitted"),
+    ),
+    Setting("share.renew.acknowledge.enable", "boolean", True, "Whether members may renew their locks."),
+)
+_OF_STREAMS = (
+    ("assignment.interval.ms", 1000, 0),
+    ("heartbeat.interval.ms", 5000, 1),
+    ("initial.rebalance.delay.ms", 3000, 0),
+    ("num.standby.replicas", 0, 0),
+    ("session.timeout.ms", 45_000, 1),
+)
+# By the name that a group uses. A setting that is named `group.…` is the broker's default for it.
+GROUP_SETTINGS = {
+    setting.name.removeprefix("group."): setting
+    for setting in (
+        *(one for one in GROUP_COORDINATOR_SETTINGS if one.name.count(".") > 2 and bound_names(one.name)[0] in BY_NAME),
+        *_ONLY_OF_GROUPS,
+        *(
+            Setting(f"group.streams.{name}", "int", default, f"Without effect: {NO_FEATURE}.", low, without_effect=NO_FEATURE)
+            for name, default, low in _OF_STREAMS
+        ),
+    )
+}
+
+
+def find_group(name: str) -> Setting:
+    """The setting of groups with that name, without the broker's upper bound; ConfigError names the nearest one."""
+    if name not in GROUP_SETTINGS:
+        raise ConfigError(f"Unknown group config name: {name}{nearest(name, list(GROUP_SETTINGS))}")
+    return replace(GROUP_SETTINGS[name], name=name, high=None)
+
+
+def parse_group(name: str, text: str) -> Any:
+    """The typed value of a group's setting; ConfigError says what is allowed."""
+    value = find_group(name).parse(text)
+    if name == OFFSET_RESET and value not in ("earliest", "latest") and _duration_ms(value) is None:
+        raise ConfigError(f"{name}={value} is not allowed: it takes earliest, latest or by_duration:PnDTnHnMn.nS")
+    return value
+
+
+def check_group(broker: BrokerConfig, own: Mapping[str, str]) -> None:
+    """ConfigError when a group may not have these settings. The words are Kafka's, since its tools print them."""
+    for name, text in own.items():
+        value = parse_group(name, text)
+        if (allowed := _within_bounds(broker, name, value)) != value:
+            lowest, highest = bound_names(GROUP_SETTINGS[name].name)
+            side, bound = ("greater", lowest) if value < allowed else ("less", highest)
+            raise ConfigError(f"{name} must be {side} than or equal to {bound}, which is {broker.value(bound)}")
+    check_sessions(GroupConfig(broker, own).values)
+
+
+class GroupConfig:
+    """See the module. Another controller may have allowed more than this broker does: such values move to the nearest bound."""
+
+    def __init__(self, broker: BrokerConfig, own: Mapping[str, str]) -> None:
+        self.values = {
+            name: broker.value(one.name) if one.name in BY_NAME else one.default for name, one in GROUP_SETTINGS.items()
+        }
+        for name, text in own.items():
+            with suppress(ConfigError):
+                self.values[name] = _within_bounds(broker, name, parse_group(name, text))
+
+    def value(self, name: str) -> Any:
+        """The typed value of the setting with Kafka's name, such as `share.record.lock.duration.ms`."""
+        return self.values[name]
+
+    @property
+    def reset_duration_ms(self) -> int | None:
+        """How far back a share group begins; None when it begins at the earliest or the latest offset."""
+        return _duration_ms(self.values[OFFSET_RESET])
+
+
+def _duration_ms(reset: str) -> int | None:
+    duration = parse_duration_ms(reset.removeprefix(BY_DURATION)) if reset.startswith(BY_DURATION) else None
+    return None if duration is None or duration < 0 else duration
+
+
+def _within_bounds(broker: BrokerConfig, name: str, value: Any) -> Any:
+    """The broker's own default is always allowed."""
+    default = GROUP_SETTINGS[name].name
+    if default not in BY_NAME:
+        return value
+    lowest, highest = map(broker.value, bound_names(default))
+    return min(max(value, min(lowest, broker.value(default))), max(highest, broker.value(default)))

@@ -1,0 +1,27 @@
+"""The settings of each group as of a metadata image. They are asked for with every heartbeat and fetch, so they are kept."""
+
+from collections.abc import Mapping
+
+from tinykraft.config import BrokerConfig
+from tinykraft.config.groups import GroupConfig
+from tinykraft.metadata.image import BROKER_RESOURCE, GROUP_RESOURCE, MetadataImage, ResourceKey
+
+
+class GroupConfigs:
+    """Keeps one object for each group that has settings, and one for all others."""
+
+    def __init__(self, config: BrokerConfig) -> None:
+        self._static = self._current = config
+        self._source: Mapping[ResourceKey, Mapping[str, str]] | None = None
+        self._kept: dict[str | None, GroupConfig] = {}
+
+    def of(self, image: MetadataImage, group_id: str) -> GroupConfig:
+        if image.configs is not self._source:
+            self._source, self._kept = image.configs, {}
+            dynamic = {**image.config(BROKER_RESOURCE, ""), **image.config(BROKER_RESOURCE, str(self._static.node_id))}
+            self._current = self._static.changed_by(dynamic)
+        own = image.config(GROUP_RESOURCE, group_id)
+        key = group_id if own else None
+        if key not in self._kept:
+            self._kept[key] = GroupConfig(self._current, own)
+        return self._kept[key]
