@@ -1,0 +1,112 @@
+"""The assignors' promises, for any subscriptions and any earlier targets."""
+
+from collections import Counter
+from uuid import UUID
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from tinykraft.clock.slices import finish
+from tinykraft.group.assignors import ASSIGNORS, WORK_PER_STEP, Subscriber
+
+TOPICS = A, B, C, D = [UUID(int=number) for number in range(1, 5)]
+subscriptions = st.frozensets(st.sampled_from(TOPICS))
+
+
+@st.composite
+def groups(draw, *, alike=False):
+    """Earlier targets name partitions and topics that are gone, and topics that their member has given up."""
+    counts = draw(st.dictionaries(st.sampled_from(TOPICS), st.integers(1, 12)))
+    names = [f"m{number}" for number in range(draw(st.integers(1, 7)))]
+    targets = {name: {} for name in names}
+    for topic in TOPICS:
+        for partition, owner in enumerate(draw(st.lists(st.sampled_from([None, *names]), max_size=14))):
+            if owner:
+                targets[owner][topic] = targets[owner].get(topic, frozenset()) | {partition}
+    common = draw(subscriptions)
+    return {name: Subscriber(common if alike else draw(subscriptions), targets[name]) for name in names}, counts
+
+
+def assign(name, members, counts):
+    return finish(ASSIGNORS[name](members, counts))
+
+
+def flat(assignment):
+    return {(topic, partition) for topic, partitions in assignment.items() for partition in partitions}
+
+
+@pytest.mark.parametrize("name", ASSIGNORS)
+@given(groups())
+def test_every_subscribed_partition_goes_to_one_of_its_subscribers(name, group):
+    members, counts = group
+    result = assign(name, members, counts)
+    wanted = {topic for member in members.values() for topic in member.topics}
+    assert Counter(one for assignment in result.values() for one in flat(assignment)) == {
+        (topic, partition): 1 for topic in wanted for partition in range(counts.get(topic, 0))
+    }
+    assert result.keys() == members.keys()
+    assert all(result[one].keys() <= members[one].topics and all(result[one].values()) for one in members)
+
+
+@pytest.mark.parametrize("name", ASSIGNORS)
+@given(groups())
+def test_the_order_of_the_input_does_not_matter_and_a_second_run_changes_nothing(name, group):
+    members, counts = group
+    result = assign(name, members, counts)
+    backwards = {
+        one: members[one]._replace(assignment=dict(reversed(members[one].assignment.items()))) for one in reversed(members)
+    }
+    assert assign(name, backwards, dict(reversed(counts.items()))) == result
+    again = assign(name, {one: members[one]._replace(assignment=result[one]) for one in members}, counts)
+    assert all(again[one] is result[one] for one in members)
+
+
+@given(groups())
+def test_uniform_leaves_no_partition_that_could_go_to_a_member_with_two_fewer(group):
+    members, counts = group
+    result = assign("uniform", members, counts)
+    loads = {one: len(flat(result[one])) for one in members}
+    for giver in members:
+        for taker in members:
+            assert loads[giver] - loads[taker] <= 1 or not result[giver].keys() & members[taker].topics
+
+
+@given(groups(alike=True))
+def test_uniform_moves_as_few_as_possible_between_equal_subscriptions(group):
+    members, counts = group
+    result = assign("uniform", members, counts)
+    everything = {one for assignment in result.values() for one in flat(assignment)}
+    each, extra = divmod(len(everything), len(members))
+    had = sorted((len(flat(member.assignment) & everything) for member in members.values()), reverse=True)
+    could_stay = sum(min(count, each + (number < extra)) for number, count in enumerate(had))
+    assert sum(len(flat(result[one]) & flat(members[one].assignment)) for one in members) == could_stay
+
+
+def test_uniform_shares_each_topic_with_a_newcomer():
+    both = frozenset({A, B})
+    everything = {A: frozenset(range(4)), B: frozenset(range(4))}
+    result = assign("uniform", {"old": Subscriber(both, everything), "new": Subscriber(both, {})}, {A: 4, B: 4})
+    assert result == {"old": {A: {0, 1}, B: {0, 1}}, "new": {A: {2, 3}, B: {2, 3}}}
+
+
+def test_ranges_line_up_across_topics_and_static_members_come_first():
+    both = frozenset({A, B})
+    members = {"a": Subscriber(both, {}), "b": Subscriber(both, {}, "two"), "c": Subscriber(both | {C}, {}, "one")}
+    assert assign("range", members, {A: 5, B: 5, C: 2}) == {
+        "c": {A: {0, 1}, B: {0, 1}, C: {0, 1}},
+        "b": {A: {2, 3}, B: {2, 3}},
+        "a": {A: {4}, B: {4}},
+    }
+
+
+@pytest.mark.parametrize("name", ASSIGNORS)
+def test_a_large_group_takes_many_steps_and_their_number_is_linear(name):
+    topics = frozenset(UUID(int=number) for number in range(1, 201))
+    members = {f"m{number}": Subscriber(topics, {}) for number in range(500)}
+    steps = sum(1 for _ in ASSIGNORS[name](members, dict.fromkeys(topics, 50)))
+    assert 10_000 / WORK_PER_STEP <= steps <= 5 * 10_000 / WORK_PER_STEP
+
+
+@pytest.mark.parametrize("name", ASSIGNORS)
+def test_a_group_without_members_gets_nothing(name):
+    assert assign(name, {}, {A: 3}) == {}
