@@ -25,6 +25,23 @@ def test_the_settings_of_a_topic_are_set_shown_and_deleted(run: Run, make_topic:
     ]
 
 
+def test_a_group_has_settings_before_it_has_members(run: Run, fresh: Fresh) -> None:
+    group = fresh("작업")
+    assert run("configs", "--describe", "--group", group).lines == [
+        f"The group '{group}' doesn't exist and doesn't have dynamic config."
+    ]
+    done = run("configs", "--alter", "--group", group, "--add-config", "share.record.lock.duration.ms=20000")
+    assert done.lines == [f"Completed updating config for group {group}."]
+    assert run("configs", "--describe", "--group", group).lines == [
+        f"Dynamic configs for group {group} are:",
+        "share.record.lock.duration.ms=20000 sensitive=false synonyms={DYNAMIC_GROUP_CONFIG:share.record.lock.duration.ms=20000, "
+        "DEFAULT_CONFIG:group.share.record.lock.duration.ms=30000}",
+    ]
+    assert f"Dynamic configs for group {group} are:" in run("configs", "--describe", "--entity-type", "groups").lines
+    refused = run("configs", "--alter", "--group", group, "--add-config", "share.record.lock.duration.ms=2000")
+    assert "must be greater than or equal to group.share.min.record.lock.duration.ms, which is 15000" in refused.err
+
+
 def test_brokers_and_their_default_and_no_password_of_theirs(run: Run) -> None:
     assert run("configs", "--alter", "--broker-defaults", "--add-config", "max.connections=90000").lines == [
         "Completed updating default config for brokers in the cluster."

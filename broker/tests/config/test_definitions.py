@@ -15,6 +15,7 @@ from tinykraft.config.definitions import (
     find_topic,
     parse_topic,
 )
+from tinykraft.config.group_definitions import BOUNDED, bound_names
 from tinykraft.config.setting import ConfigError
 from tinykraft.config.sources import BOOTSTRAP_SERVERS
 
@@ -209,7 +210,9 @@ SOURCES = Path(config.__file__).parents[1]
 @pytest.mark.full
 def test_what_nothing_reads_says_why_and_stands_in_the_readme() -> None:
     """A setting that is taken has an effect, or a reason in the one place that lists those without."""
-    tables = [SOURCES / "config" / name for name in ("definitions.py", "later.py", "security.py")]
+    tables = [
+        SOURCES / "config" / name for name in ("definitions.py", "group_definitions.py", "groups.py", "later.py", "security.py")
+    ]
     wire = Path(tinykraft_wire.__file__).parent
     tables.append(wire / "client/client_file.py")  # librdkafka has settings of the same names
     elsewhere = [path for root in (SOURCES, wire / "tls", wire / "client") for path in root.rglob("*.py") if path not in tables]
@@ -222,8 +225,11 @@ def test_what_nothing_reads_says_why_and_stands_in_the_readme() -> None:
     assert listed == {setting.name: setting.without_effect for setting in BROKER_SETTINGS if setting.without_effect}
     for setting in BROKER_SETTINGS:
         names = {setting.name, attribute(setting.name)} | ({attribute(setting.topic)} if setting.topic else set())
+        if setting.name in BOUNDED:  # read under the name that it has for a group, or with the kind of group left open
+            names |= {setting.name.removeprefix("group."), setting.name.split(".", 2)[2]}
         is_read = any(re.search(rf"[\"._]{re.escape(name)}\b", _without_annotations(text)) for name in names)
         is_read |= any(one.coarser == setting.name for one in BROKER_SETTINGS)
+        is_read |= any(setting.name in bound_names(name) for name in BOUNDED)
         # Their choices are the classes that are built in.
         is_read |= setting.name.endswith(".callback.handler.class")
         assert is_read == (not setting.without_effect), setting.name

@@ -1,6 +1,7 @@
-"""`tinykraft configs`: settings of topics and brokers, SCRAM users and quotas, with the options and output of kafka-configs.sh.
+"""`tinykraft configs`: settings of topics, brokers and groups, SCRAM users and quotas, as kafka-configs.sh takes and shows them.
 
 --alter --topic orders --add-config 'retention.ms=60000,cleanup.policy=[compact,delete]'
+--alter --group workers --add-config share.auto.offset.reset=earliest
 --alter --user alice --add-config 'SCRAM-SHA-512=[password=alice-secret]'
 --alter --user alice --add-config producer_byte_rate=1048576
 --describe --entity-type users
@@ -21,6 +22,8 @@ from tinykraft_wire.protocol.messages.incremental_alter_configs import (
     IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 )
+from tinykraft_wire.protocol.messages.list_config_resources import ListConfigResourcesRequest, ListConfigResourcesResponse
+from tinykraft_wire.protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 
 from tinykraft.cli import configs_clients
 from tinykraft.cli.cluster import Cluster
@@ -29,14 +32,17 @@ from tinykraft.cli.failures import UsageError, check
 from tinykraft.cli.options import Parser, client_settings, connect, make_parser, read_properties, run
 from tinykraft.cli.wire import Connection
 from tinykraft.config.entries import ConfigSource
-from tinykraft.metadata.image import BROKER_RESOURCE, TOPIC_RESOURCE
+from tinykraft.metadata.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
 
-TOPICS, BROKERS = "topics", "brokers"
-RESOURCES = {TOPICS: TOPIC_RESOURCE, BROKERS: BROKER_RESOURCE}
-TYPES = (TOPICS, BROKERS, USERS, CLIENTS, IPS)
+TOPICS, BROKERS, GROUPS = "topics", "brokers", "groups"
+RESOURCES = {TOPICS: TOPIC_RESOURCE, BROKERS: BROKER_RESOURCE, GROUPS: GROUP_RESOURCE}
+OWN_SOURCES = {TOPICS: ConfigSource.TOPIC, BROKERS: ConfigSource.DYNAMIC_BROKER, GROUPS: ConfigSource.GROUP}
+TYPES = (TOPICS, BROKERS, GROUPS, USERS, CLIENTS, IPS)
 # Operations of IncrementalAlterConfigs.
 SET, DELETE = 0, 1
-SOURCES = {source.value: f"{source.name}_CONFIG" for source in ConfigSource} | {ConfigSource.TOPIC.value: "DYNAMIC_TOPIC_CONFIG"}
+SOURCES = {source.value: f"{source.name}_CONFIG" for source in ConfigSource} | {
+    source.value: f"DYNAMIC_{source.name}_CONFIG" for source in (ConfigSource.TOPIC, ConfigSource.GROUP)
+}
 _KEY = r"[$\w.-]+"
 # Brackets group a value with commas; it ends at the bracket before the next key.
 _ADDED = re.compile(rf"\s*({_KEY})\s*=\s*(?:\[(.*?)\]\s*(?:,(?=\s*{_KEY}\s*=)|,?\s*\Z)|([^,\[]*)(?:,|\Z))", re.DOTALL | re.ASCII)
@@ -57,13 +63,13 @@ def _parser() -> Parser:
     made.add_argument("--entity-default", dest="names", action="append_const", const=DEFAULT, help="the default of a type")
     for kind in TYPES:
         made.add_argument(f"--{kind[:-1]}", dest=kind, metavar="NAME", help=f"as --entity-type {kind} --entity-name NAME")
-        if kind != TOPICS:
+        if kind not in (TOPICS, GROUPS):
             made.add_argument(f"--{kind[:-1]}-defaults", dest=kind, action="store_const", const=DEFAULT, help="its default")
     added = made.add_mutually_exclusive_group()
     added.add_argument("--add-config", action="append", default=[], metavar="K=V,K=[V,V]", help="settings to set")
     added.add_argument("--add-config-file", metavar="FILE", help="a properties file of them; keeps a password out of `ps`")
     made.add_argument("--delete-config", action="append", default=[], metavar="K,K", help="settings to remove")
-    made.refuse("--group", "--broker-logger", "--client-metrics")
+    made.refuse("--broker-logger", "--client-metrics")
     return made
 
 
@@ -106,6 +112,8 @@ def _entity(options: argparse.Namespace) -> Entity:
         raise UsageError("one --entity-type is needed, or users and clients together")
     if entity.get(TOPICS) == DEFAULT:
         raise UsageError("topics have no default entity; set the broker's setting with --entity-type brokers --entity-default")
+    if entity.get(GROUPS) == DEFAULT:
+        raise UsageError("groups have no default entity; their defaults are the broker's group.consumer.* and group.share.*")
     if not re.fullmatch("[0-9]{0,10}", entity.get(BROKERS) or ""):
         raise UsageError(f"the name of a broker is its id, not {entity[BROKERS]}")
     return entity
@@ -140,6 +148,8 @@ def _describe(cluster: Cluster, kind: str, name: str | None, *, everything: bool
         existing = [*(str(node_id) for node_id in sorted(one.broker_id for one in cluster.describe().brokers)), DEFAULT]
     elif controllers and name is not None:
         existing = [name]
+    elif kind == GROUPS:
+        existing = _groups(cluster)
     else:
         existing = sorted(str(topic.name) for topic in cluster.metadata(None).topics)
     if name is not None and name not in existing and not everything:
@@ -154,13 +164,22 @@ def _describe(cluster: Cluster, kind: str, name: str | None, *, everything: bool
         check(result.error_code, f"{kind[:-1]} '{one}'" if one else kind, result.error_message)
         if one:
             print(f"{'All' if everything else 'Dynamic'} configs for {kind[:-1]} {one} are:")
-            own = ConfigSource.TOPIC if kind == TOPICS else ConfigSource.DYNAMIC_BROKER
+            own = OWN_SOURCES[kind]
         else:
             print(f"Default configs for {kind} in the cluster are:")
             own = ConfigSource.DYNAMIC_DEFAULT_BROKER
         for entry in sorted(result.configs, key=lambda entry: entry.name):
             if everything or entry.config_source == own:
                 print(_line(entry))
+
+
+def _groups(cluster: Cluster) -> list[str]:
+    """Those that exist, and those that only have settings so far."""
+    request = ListConfigResourcesRequest(resource_types=[GROUP_RESOURCE])
+    found = {one.resource_name for one in cluster.any().ask(request, ListConfigResourcesResponse).config_resources}
+    for node_id in cluster.node_ids():
+        found |= {one.group_id for one in cluster.node(node_id).ask(ListGroupsRequest(), ListGroupsResponse).groups}
+    return sorted(found)
 
 
 def _line(entry: DescribeConfigsResourceResult) -> str:

@@ -11,10 +11,13 @@ DURATION = re.compile(
 
 
 def parse_duration_ms(text: str) -> int | None:
-    """None when the text is not of the form PnDTnHnMn.nS. The result may be negative."""
+    """None when the text is not of the form PnDTnHnMn.nS, or is millions of years. The result may be negative."""
     found = DURATION.fullmatch(text)
     if found is None or text[-1] in "PpTt":
         return None
     parts = {name: float((found[name] or "0").replace(",", ".")) for name in ("days", "hours", "minutes", "seconds")}
-    milliseconds = round(timedelta(**parts) / timedelta(milliseconds=1))
+    try:
+        milliseconds = round(timedelta(**parts) / timedelta(milliseconds=1))
+    except (OverflowError, ValueError):
+        return None
     return -milliseconds if found["sign"] == "-" else milliseconds

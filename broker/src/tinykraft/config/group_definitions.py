@@ -4,7 +4,8 @@ Names, defaults and bounds are those of Apache Kafka 4.3 (``GroupCoordinatorConf
 ``ShareCoordinatorConfig``). Leaves out: what a single group sets for itself (`groups`).
 """
 
-from collections.abc import Iterator, Mapping
+import re
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -66,9 +67,7 @@ GROUP_COORDINATOR_SETTINGS = (
         choices=("bidirectional", "upgrade", "downgrade", "disabled"),
         any_case=True,
     ),
-    Setting(
-        "group.consumer.regex.refresh.interval.ms", "int", 600_000, "Interval at which patterns are matched anew.", low=10_000
-    ),
+    Setting("group.consumer.regex.refresh.interval.ms", "int", 600_000, "How often patterns are matched anew.", low=10_000),
     *_membership("share"),
     Setting("group.share.max.size", "int", 200, "Maximum number of members of a share group.", low=1, high=1000),
     Setting("group.share.max.share.sessions", "int", 2000, "Maximum number of share sessions on this broker.", low=1),
@@ -115,6 +114,8 @@ GROUP_COORDINATOR_SETTINGS = (
     ),
     Setting("share.coordinator.write.timeout.ms", "int", 5000, "Maximum wait for the replicas of __share_group_state.", low=1),
 )
+# The defaults of what a group may set, within bounds.
+BOUNDED = tuple(one.name.replace(".min.", ".") for one in GROUP_COORDINATOR_SETTINGS if re.match(r"group\.\w+\.min\.", one.name))
 
 
 def known_assignors(name: str, given: tuple[str, ...]) -> tuple[str, ...]:
@@ -123,11 +124,17 @@ def known_assignors(name: str, given: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(names[text] for text in given if text in names)) or tuple(ASSIGNORS[name])
 
 
+def outside_bounds(value: Callable[[str], Any]) -> Iterator[str]:
+    """Defaults that lie outside the bounds of groups. They apply here, but Apache Kafka does not start with them."""
+    for name in BOUNDED:
+        lowest, highest = bound_names(name)
+        if not value(lowest) <= value(name) <= value(highest):
+            yield f"{name}={value(name)} also needs {lowest if value(name) < value(lowest) else highest}={value(name)}"
+
+
 def check_sessions(values: Mapping[str, Any], prefix: str = "") -> None:
     """ConfigError when members would be removed between two of their heartbeats."""
     for kind in KINDS:
         session, heartbeat = f"{prefix}{kind}.session.timeout.ms", f"{prefix}{kind}.heartbeat.interval.ms"
         if values[session] <= values[heartbeat]:
-            raise ConfigError(
-                f"{session} must be greater than {heartbeat}, but they are {values[session]} and {values[heartbeat]}"
-            )
+            raise ConfigError(f"{session} must be greater than {heartbeat}, which is {values[heartbeat]}")

@@ -11,7 +11,7 @@ from typing import Any
 from tinykraft.config.broker import BrokerConfig
 from tinykraft.config.definitions import BY_NAME
 from tinykraft.config.durations import parse_duration_ms
-from tinykraft.config.group_definitions import GROUP_COORDINATOR_SETTINGS, bound_names, check_sessions
+from tinykraft.config.group_definitions import BOUNDED, bound_names, check_sessions
 from tinykraft.config.later import NO_FEATURE
 from tinykraft.config.setting import ConfigError, Setting, nearest
 
@@ -38,7 +38,7 @@ _OF_STREAMS = (
 GROUP_SETTINGS = {
     setting.name.removeprefix("group."): setting
     for setting in (
-        *(one for one in GROUP_COORDINATOR_SETTINGS if one.name.count(".") > 2 and bound_names(one.name)[0] in BY_NAME),
+        *(BY_NAME[name] for name in BOUNDED),
         *_ONLY_OF_GROUPS,
         *(
             Setting(f"group.streams.{name}", "int", default, f"Without effect: {NO_FEATURE}.", low, without_effect=NO_FEATURE)
@@ -103,7 +103,7 @@ def _duration_ms(reset: str) -> int | None:
 def _within_bounds(broker: BrokerConfig, name: str, value: Any) -> Any:
     """The broker's own default is always allowed."""
     default = GROUP_SETTINGS[name].name
-    if default not in BY_NAME:
+    if default not in BOUNDED:
         return value
     lowest, highest = map(broker.value, bound_names(default))
     return min(max(value, min(lowest, broker.value(default))), max(highest, broker.value(default)))

@@ -1,6 +1,7 @@
 """ListConfigResources (API key 74), versions 0-1: the names of everything that has settings (KIP-1142).
 
-Version 0 asks for subscriptions to client metrics only. This broker has none of those. A group is listed when it has settings of its own.
+Version 0 asks for subscriptions to client metrics only. This broker has none of those.
+A group is listed when it has settings of its own.
 """
 
 from tinykraft_wire.protocol.errors import ErrorCode

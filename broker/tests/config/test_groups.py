@@ -1,0 +1,76 @@
+"""The settings of groups: a group's own over the broker's, within the broker's bounds."""
+
+import pytest
+from tinykraft.config import BrokerConfig, ConfigError
+from tinykraft.config.groups import GroupConfig, check_group
+from tinykraft.metadata.group_configs import GroupConfigs
+from tinykraft.metadata.image import BROKER_RESOURCE, GROUP_RESOURCE, MetadataImage
+from tinykraft_wire.protocol.messages.metadata_records import ConfigRecord
+
+LOCK, RESET = "share.record.lock.duration.ms", "share.auto.offset.reset"
+
+
+def broker(**settings: str) -> BrokerConfig:
+    return BrokerConfig({"node.id": "1"} | {name.replace("_", "."): text for name, text in settings.items()})
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "said"),
+    [
+        (LOCK, "14999", "greater than or equal to group.share.min.record.lock.duration.ms, which is 15000"),
+        (LOCK, "60001", "less than or equal to group.share.max.record.lock.duration.ms, which is 60000"),
+        (LOCK, "soon", "a whole number"),
+        ("share.delivery.count.limit", "11", "less than or equal to group.share.max.delivery.count.limit"),
+        ("share.isolation.level", "committed", "read_committed or read_uncommitted"),
+        ("share.record.lock.duration", "20000", f"did you mean {LOCK}"),
+        *((RESET, text, "earliest, latest or by_duration") for text in ("none", "by_duration:", "by_duration:-PT1H")),
+        (RESET, "by_duration:P" + "9" * 400 + "D", "earliest, latest or by_duration"),
+    ],
+)
+def test_a_refusal_says_what_is_allowed(name: str, text: str, said: str) -> None:
+    with pytest.raises(ConfigError, match=said):
+        check_group(broker(), {name: text})
+
+
+def test_a_group_may_go_as_far_as_its_broker_allows() -> None:
+    own = {"share.delivery.count.limit": "25", RESET: "by_duration:P1DT0.5S"}
+    generous = broker(group_share_max_delivery_count_limit="25")
+    check_group(generous, own)
+    assert GroupConfig(generous, own).value("share.delivery.count.limit") == 25
+    assert GroupConfig(generous, own).reset_duration_ms == 86_400_500
+
+
+def test_what_another_controller_allowed_moves_to_the_nearest_bound() -> None:
+    config = GroupConfig(broker(), {LOCK: "1000", "share.delivery.count.limit": "25", RESET: "sideways", "of.a.later.kafka": "1"})
+    assert [config.value(name) for name in (LOCK, "share.delivery.count.limit", RESET)] == [15_000, 10, "latest"]
+
+
+def test_a_session_outlasts_a_heartbeat() -> None:
+    with pytest.raises(ConfigError, match=r"group\.share\.session\.timeout\.ms must be greater than"):
+        broker(group_share_session_timeout_ms="5000")
+    with pytest.raises(ConfigError, match=r"^consumer\.session\.timeout\.ms must be greater than"):
+        check_group(broker(group_consumer_min_session_timeout_ms="1000"), {"consumer.session.timeout.ms": "5000"})
+
+
+def test_assignors_are_known_by_name_and_by_class_and_others_are_named() -> None:
+    config = broker(group_consumer_assignors="org.example.Own, org.apache.kafka.coordinator.group.assignor.RangeAssignor,uniform")
+    assert config.value("group.consumer.assignors") == ("range", "uniform")
+    assert "is taken as range,uniform" in config.without_effect()[0]
+
+
+def test_the_state_of_share_groups_is_kept_as_safely_as_offsets() -> None:
+    names = ("share.coordinator.state.topic.replication.factor", "share.coordinator.state.topic.min.isr")
+    assert [*map(broker().value, names)] == [3, 2]
+    assert [*map(broker(offsets_topic_replication_factor="1").value, names)] == [1, 1]
+
+
+def test_changes_at_run_time_reach_a_group() -> None:
+    configs, image = GroupConfigs(broker()), MetadataImage()
+    assert configs.of(image, "a") is configs.of(image, "b")
+    changes = [
+        ConfigRecord(resource_type=GROUP_RESOURCE, resource_name="a", name=LOCK, value="20000"),
+        ConfigRecord(resource_type=BROKER_RESOURCE, resource_name="", name="group.share.assignment.interval.ms", value="7"),
+    ]
+    image = image.apply(changes, 1)
+    assert [configs.of(image, group).value(LOCK) for group in "ab"] == [20_000, 30_000]
+    assert [configs.of(image, group).value("share.assignment.interval.ms") for group in "ab"] == [7, 7]
