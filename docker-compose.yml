@@ -304,10 +304,12 @@ services:
         features() {
           tinykraft features $$cluster "$$@"
         }
-        for try in 1 2 3 4 5; do
-          features describe | grep --quiet '^Feature: transaction.version .* FinalizedVersionLevel: [01] ' || break
-          features upgrade --feature transaction.version=2 && break
-          sleep 1
+        for wanted in transaction.version=2 group.version=1 share.version=1; do
+          for try in 1 2 3 4 5; do
+            features describe | grep --quiet "^Feature: $${wanted%=*} .* FinalizedVersionLevel: $${wanted#*=} " && break
+            features upgrade --feature $$wanted && break
+            sleep 1
+          done
         done
 
   databases:

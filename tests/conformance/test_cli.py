@@ -261,6 +261,4 @@ def test_what_stands_in_the_way_of_coming_back(target: Target) -> None:
     output(ours("migrate", target, "check"))
     back = ours("migrate", target, "check", "--back")
     mending = re.findall(r"--feature (\S+)=0", back.stdout)
-    assert (back.returncode, mending) == (
-        (0, []) if target.name == "ours" else (1, ["group.version", "share.version", "streams.version"])
-    )
+    assert (back.returncode, mending) == ((0, []) if target.name == "ours" else (1, ["streams.version"]))

@@ -32,31 +32,43 @@ def test_levels_are_raised_and_lowered(run: Run, older: str) -> None:
         return found.status, found.lines, found.err.removeprefix("tinykraft features: ").strip()
 
     before = {ELR: "0", "kraft.version": "0", "metadata.version": "3.9-IV0", "transaction.version": "0"}
+    before |= {"group.version": "0", "share.version": "0"}
     one = ("--feature", "transaction.version=1")
     assert said("upgrade", *one, "--dry-run") == (0, ["transaction.version can be upgraded to 1."], "")
-    status, lines, error = said("upgrade", *one, "--feature", "group.version=1")
+    status, lines, error = said("upgrade", *one, "--feature", "streams.version=1")
     assert (status, error) == (1, "2 out of 2 operation(s) failed.")
     assert [line.partition(". ")[0] for line in lines] == [
-        "Could not upgrade group.version to 1",
+        "Could not upgrade streams.version to 1",
         "Could not upgrade transaction.version to 1",
     ]
     assert lines[1].endswith("Local controller 1 does not support this feature.")
     assert finalized(run, older) == before
     assert said("upgrade", "--release-version", "4.3") == (
         0,
-        [f"{ELR} was upgraded to 1.", "metadata.version was upgraded to 30.", "transaction.version was upgraded to 2."],
-        "left at 0, since the brokers lack them: group.version, kraft.version, share.version, streams.version",
+        [
+            f"{ELR} was upgraded to 1.",
+            "group.version was upgraded to 1.",
+            "metadata.version was upgraded to 30.",
+            "share.version was upgraded to 1.",
+            "transaction.version was upgraded to 2.",
+        ],
+        "left at 0, since the brokers lack them: kraft.version, streams.version",
     )
     assert said("downgrade", *one) == (0, ["transaction.version was downgraded to 1."], "")
     assert said("disable", "--feature", ELR) == (0, [f"{ELR} was disabled."], "")
     status, lines, _ = said("downgrade", "--metadata", "4.2", "--unsafe", "--dry-run")
     assert (status, lines[1].partition(". ")[0]) == (1, "Can not downgrade metadata.version to 29")
-    assert finalized(run, older) == before | {"metadata.version": "4.3-IV0", "transaction.version": "1"}
+    assert finalized(run, older) == before | {
+        "metadata.version": "4.3-IV0",
+        "transaction.version": "1",
+        "group.version": "1",
+        "share.version": "1",
+    }
 
 
 def test_a_node_is_described_in_columns(run: Run, controller_address: str) -> None:
     found = run("features", "describe", "--node-id", "1", server=controller_address, option="--bootstrap-controller")
-    assert found.out.splitlines()[2].rpartition(" ")[0] == (
+    assert found.out.splitlines()[3].rpartition(" ")[0] == (
         "Feature: metadata.version                          SupportedMinVersion: 3.3-IV3          "
         "SupportedMaxVersion: 4.3-IV0          FinalizedVersionLevel: 4.3-IV0          Epoch:"
     )

@@ -66,7 +66,7 @@ def test_the_cluster_id_is_needed(capsys: pytest.CaptureFixture[str]) -> None:
     [
         ("-r 2.8", "Unknown metadata.version '2.8'"),
         ("-f other=1", "Unsupported feature: other. Supported features are: "),
-        ("-f group.version=1", "--feature group.version=1 is not supported: this release has the levels 0 to 0"),
+        ("-f streams.version=1", "--feature streams.version=1 is not supported: this release has the levels 0 to 0"),
         ("-f metadata.version=31", "this release has the levels 7 to 30"),
         ("-r 4.3 -f metadata.version=30", "Use --release-version instead of --feature metadata.version=X"),
         ("-r 3.9 -f eligible.leader.replicas.version=1", "because it depends on metadata.version level 23"),

@@ -58,6 +58,14 @@ def test_a_file_that_apache_kafka_does_not_understand_alike(run: Run, tmp_path: 
     assert [line.split(" lacks ")[1].split(",")[0] for line in found.lines if " lacks " in line] == missing
 
 
+def test_a_default_of_groups_with_which_apache_kafka_does_not_start(run: Run, tmp_path: Path) -> None:
+    file = tmp_path / "server.properties"
+    file.write_text(WHOLE + "group.consumer.heartbeat.interval.ms=500\n")
+    found = run("migrate", "check", "-c", str(file))
+    assert found.status == 1
+    assert found.lines[1].endswith("=500 also needs group.consumer.min.heartbeat.interval.ms=500")
+
+
 def test_a_file_that_this_broker_does_not_understand(run: Run, tmp_path: Path) -> None:
     file = tmp_path / "server.properties"
     file.write_text(WHOLE + "authorizer.class.name=org.example.Own\n")

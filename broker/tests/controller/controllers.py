@@ -16,6 +16,7 @@ from ..raft.quorum import CLUSTER_ID, PORT, Quorum, Voter
 from .cluster import codes, create, topic
 
 FEATURES = {"metadata.version": 30, "eligible.leader.replicas.version": 1, "transaction.version": 2}
+FEATURES |= {"group.version": 1, "share.version": 1}
 SESSION_MS = 9000
 
 

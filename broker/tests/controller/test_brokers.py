@@ -47,7 +47,7 @@ def able(name: str, lowest: int, highest: int) -> Feature:
 METADATA_FEATURE = able("metadata.version", 7, METADATA_VERSION)
 ELR_FEATURE = able("eligible.leader.replicas.version", 0, ELR_VERSION)
 TRANSACTION_FEATURE = able("transaction.version", 0, 2)
-OTHER_FEATURES = [ELR_FEATURE, TRANSACTION_FEATURE]
+OTHER_FEATURES = [ELR_FEATURE, TRANSACTION_FEATURE, able("group.version", 0, 1), able("share.version", 0, 1)]
 
 
 def registration(broker_id: int = 1, life: int = 5, **changes: Any) -> BrokerRegistrationRequest:
@@ -113,6 +113,8 @@ def test_an_empty_log_begins_with_the_features_and_one_minimum_for_all() -> None
         "metadata.version": METADATA_VERSION,
         "eligible.leader.replicas.version": ELR_VERSION,
         "transaction.version": 2,
+        "group.version": 1,
+        "share.version": 1,
     }
     assert cluster.image.configs == {(BROKER_RESOURCE, ""): {"min.insync.replicas": "2"}}
     assert activation_records(cluster.image, Cluster((), min_insync_replicas="3").config) == [], "whatever another file says"

@@ -33,7 +33,9 @@ from .cluster import CLUSTER_ID, Cluster, create, topic
 
 Ranges = Mapping[str, tuple[int, int]]
 UP, DOWN, UNSAFE = UpgradeType
-OLDER_RELEASE = {name: levels for name, levels in SUPPORTED_FEATURES.items() if name != TRANSACTIONS}
+GROUPS = {"group.version": 1, "share.version": 1}
+WITHOUT_GROUPS = {name: levels for name, levels in SUPPORTED_FEATURES.items() if name not in GROUPS}
+OLDER_RELEASE = {name: levels for name, levels in WITHOUT_GROUPS.items() if name != TRANSACTIONS}
 OLDER_LEVELS = {METADATA: 30, ELR: 1}
 
 
@@ -109,7 +111,7 @@ def test_a_level_rises_when_every_broker_and_every_voter_has_the_release() -> No
     start_controller(cluster, 3)
     assert change(cluster, UP, {TRANSACTIONS: 2}, validate_only=True) is None
     assert cluster.records == []
-    assert change(cluster, UP, {TRANSACTIONS: 2}) is None
+    assert change(cluster, UP, {TRANSACTIONS: 2, **GROUPS}) is None
     assert cluster.image.features == NEWEST_LEVELS
 
 
@@ -119,6 +121,8 @@ def test_the_older_release_comes_back_only_after_a_downgrade() -> None:
     cluster.decide(unregister, UnregisterBrokerRequest(broker_id=2))
     assert start_broker(cluster, 2, OLDER_RELEASE) is ErrorCode.UNSUPPORTED_VERSION
     assert change(cluster, DOWN, {TRANSACTIONS: 0}) is None
+    assert start_broker(cluster, 2, OLDER_RELEASE) is ErrorCode.UNSUPPORTED_VERSION
+    assert change(cluster, DOWN, dict.fromkeys(GROUPS, 0)) is None
     assert start_broker(cluster, 2, OLDER_RELEASE) is ErrorCode.NONE
     assert "broker 2 has no transactions" in str(why_no_transactions(cluster.image))
 
@@ -140,10 +144,18 @@ def test_a_new_cluster_makes_room_for_a_voter_of_an_older_release() -> None:
     assert (cluster.image.features, cluster.image.brokers[2].fenced) == (OLDER_LEVELS, False)
 
 
-def test_a_cluster_that_has_used_transactions_makes_no_room() -> None:
+def test_only_what_the_older_voter_lacks_is_taken_back() -> None:
     cluster = begun()
-    cluster.replay([TopicRecord(name="__transaction_state", topic_id=UUID(int=9))])
+    assert start_broker(cluster, 2, WITHOUT_GROUPS) is ErrorCode.NONE
+    assert cluster.image.features == OLDER_LEVELS | {TRANSACTIONS: 2}
+
+
+@pytest.mark.parametrize("name", ["__transaction_state", "__consumer_offsets", "__share_group_state"])
+def test_a_cluster_that_may_have_used_a_feature_makes_no_room(name: str) -> None:
+    cluster = begun()
+    cluster.replay([TopicRecord(name=name, topic_id=UUID(int=9))])
     assert start_broker(cluster, 2, OLDER_RELEASE) is ErrorCode.UNSUPPORTED_VERSION
+    assert cluster.image.features == NEWEST_LEVELS
 
 
 @pytest.mark.parametrize(
@@ -155,7 +167,8 @@ def test_a_cluster_that_has_used_transactions_makes_no_room() -> None:
         (UP, TRANSACTIONS, 3, "Local controller 1 only supports versions 0-2"),
         (UP, METADATA, 31, "Local controller 1 only supports versions 7-30"),
         (DOWN, METADATA, 0, "Local controller 1 only supports versions 7-30"),
-        (UP, "group.version", 1, "Local controller 1 does not support this feature."),
+        (UP, "group.version", 2, "Local controller 1 only supports versions 0-1"),
+        (UP, "streams.version", 1, "Local controller 1 does not support this feature."),
         (UP, "kraft.version", 1, "Local controller 1 does not support this feature."),
         (UP, "other", 1, "Local controller 1 does not support this feature."),
         (DOWN, "other", 0, "Feature other not found."),
@@ -173,7 +186,7 @@ def test_one_refusal_holds_for_all_features(kind: int, name: str, level: int, re
 @pytest.mark.parametrize("kind", UpgradeType)
 def test_the_present_levels_may_be_asked_for(kind: UpgradeType) -> None:
     cluster = running()
-    assert change(cluster, kind, {**NEWEST_LEVELS, "kraft.version": 0, "group.version": 0}) is None
+    assert change(cluster, kind, {**NEWEST_LEVELS, "kraft.version": 0, "streams.version": 0}) is None
     assert change(cluster, kind, {}) is None
     assert cluster.image.features == NEWEST_LEVELS
 

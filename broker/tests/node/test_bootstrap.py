@@ -20,7 +20,7 @@ from .machines import CLUSTER_ID, IDS, Machines
 def test_of_apache_kafkas_levels_those_count_that_are_built(machine: Machine) -> None:
     machine.storage.make_directory("/data")
     assert read_bootstrap(machine.storage, "/data") == NEWEST_LEVELS
-    write_bootstrap(machine.storage, "/data", {"metadata.version": 31, "group.version": 1, "transaction.version": 1})
+    write_bootstrap(machine.storage, "/data", {"metadata.version": 31, "streams.version": 1, "transaction.version": 1})
     assert read_bootstrap(machine.storage, "/data") == {"metadata.version": 30, "transaction.version": 1}
 
 

@@ -1,6 +1,6 @@
 """Raises the feature levels of the board's own brokers after an upgrade, with `tinykraft features` (docs/upgrading.md).
 
-A cluster that the board only uses is never changed. The board itself needs no level, so a failure is only a warning.
+A cluster that the board only uses is never changed. Posts and comments need no level, so a failure is only a warning.
 """
 
 import re
@@ -16,7 +16,8 @@ from demo.prepare import REQUEST_TIMEOUT_SECONDS, Check
 
 # Features are named one by one: on Apache Kafka a whole release would include some that close the way back.
 FEATURE, LEVEL = "transaction.version", 2
-FINALIZED = re.compile(rf"^Feature: {re.escape(FEATURE)} .* FinalizedVersionLevel: (\d+)", re.MULTILINE)
+GROUP_LEVELS = {"group.version": 1, "share.version": 1}
+FINALIZED = re.compile(r"^Feature: (\S+) .* FinalizedVersionLevel: (\d+)", re.MULTILINE)
 # A controller says what it supports a moment after its broker is ready.
 RETRY_SECONDS, PAUSE_SECONDS = 10.0, 0.2
 
@@ -25,23 +26,25 @@ def raise_levels(layout: Layout, check: Check, say: Callable[[str], None]) -> No
     """Call this once all brokers are ready. Says nothing when there is nothing to raise."""
     if layout.external_broker:
         return
-    found = FINALIZED.search(_features(layout, "describe").stdout)
-    if found is None or int(found[1]) >= LEVEL:
-        return
-    upgrade = ("upgrade", "--feature", f"{FEATURE}={LEVEL}")
+    found = {name: int(level) for name, level in FINALIZED.findall(_features(layout, "describe").stdout)}
+    for name, level in {FEATURE: LEVEL, **GROUP_LEVELS}.items():
+        if found.get(name, level) < level:
+            say(_raise(layout, name, found[name], level, check))
+
+
+def _raise(layout: Layout, name: str, before: int, level: int, check: Check) -> str:
+    """What became of it."""
+    upgrade = ("upgrade", "--feature", f"{name}={level}")
     deadline = time.monotonic() + RETRY_SECONDS
     while (done := _features(layout, *upgrade)).returncode != 0:
         if time.monotonic() > deadline:
-            say(
-                f"warning: {FEATURE} stays at {found[1]}: {(done.stdout or done.stderr).strip()}\n    try again with "
+            return (
+                f"warning: {name} stays at {before}: {(done.stdout or done.stderr).strip()}\n    try again with "
                 f"{PROGRAM} broker features {shlex.join([*clients.options(layout), *upgrade])}"
             )
-            return
         check()
         time.sleep(PAUSE_SECONDS)
-    say(
-        f"raised {FEATURE} of the brokers from {found[1]} to {LEVEL}; releases without transactions cannot run them at this level"
-    )
+    return f"raised {name} of the brokers from {before} to {level}; releases without that feature cannot run them at this level"
 
 
 def _features(layout: Layout, *arguments: str) -> "subprocess.CompletedProcess[str]":

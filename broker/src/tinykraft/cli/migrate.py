@@ -33,6 +33,7 @@ from tinykraft.cli.topics_describe import MIN_ISR, min_isr_of, topic_settings
 from tinykraft.config import ConfigError
 from tinykraft.config.definitions import parse_topic
 from tinykraft.config.entries import ConfigSource
+from tinykraft.config.group_definitions import outside_bounds
 from tinykraft.config.sources import ANY_HOST
 from tinykraft.metadata.records import SUPPORTED_FEATURES
 from tinykraft.metadata.releases import KRAFT_FEATURE
@@ -43,7 +44,7 @@ CHECK = "check"
 KRAFT_VERSION = KRAFT_FEATURE
 # An alias for programs that import it from here.
 TRANSACTIONS = TRANSACTION_STATE
-OTHER_GROUPS = ("Consumer", "Share", "Streams")
+OTHER_GROUPS = ("Streams",)
 # Each has a default that Apache Kafka lacks, or another one there.
 TOLD_TO_KAFKA = ("node.id", "process.roles", "listeners", "controller.listener.names", "controller.quorum.voters", "log.dirs")
 # Listeners with these names need no listener.security.protocol.map there.
@@ -199,7 +200,9 @@ def _settings_for_kafka(path: str) -> Iterator[str]:
         yield f"{path} has inter.broker.listener.name and security.inter.broker.protocol; Apache Kafka takes only one"
     # The file may be one that only Apache Kafka starts with.
     with contextlib.suppress(ConfigError):
-        yield from (f"{path}: {problem}" for problem in dict.fromkeys(stores_for_kafka(load_config(path, []))))
+        config = load_config(path, [])
+        yield from (f"{path}: {problem}" for problem in dict.fromkeys(stores_for_kafka(config)))
+        yield from (f"{path}: on Apache Kafka, {problem}" for problem in outside_bounds(config.value))
 
 
 # Back.

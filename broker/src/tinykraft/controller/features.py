@@ -23,17 +23,19 @@ from tinykraft.config import BrokerConfig
 from tinykraft.controller.configs import MIN_INSYNC_REPLICAS
 from tinykraft.controller.context import DecisionContext
 from tinykraft.core import Result
-from tinykraft.metadata.features import metadata_version, supported_levels, transaction_version
+from tinykraft.metadata.features import metadata_version, supported_levels
 from tinykraft.metadata.image import BROKER_RESOURCE, MetadataImage
 from tinykraft.metadata.records import (
     CONTROLLER_RECORDS_SINCE,
     ELR_FEATURE,
+    GROUP_FEATURE,
     METADATA_VERSION_FEATURE,
+    SHARE_FEATURE,
     SUPPORTED_FEATURES,
     TRANSACTION_FEATURE,
 )
 from tinykraft.metadata.releases import CHANGED_RECORDS, FEATURES, KRAFT_FEATURE, unmet_dependency
-from tinykraft.metadata.topic_names import TRANSACTION_STATE
+from tinykraft.metadata.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 
 log = logging.getLogger("tinykraft.controller")
 ALL_FAILED = "The update failed for all features since the following feature had an error: "
@@ -41,6 +43,8 @@ ALL_FAILED = "The update failed for all features since the following feature had
 REASON_LENGTH_MAX = 1000
 # An envelope is refused like this by a controller that does not know the request in it.
 TOO_OLD = "the release of the active controller cannot change feature levels: restart every node on this release first"
+# Features that came after the first release, and the internal topic that exists once a client has used them.
+STORED_IN = {TRANSACTION_FEATURE: TRANSACTION_STATE, GROUP_FEATURE: CONSUMER_OFFSETS, SHARE_FEATURE: SHARE_GROUP_STATE}
 
 
 def level_records(levels: Mapping[str, int]) -> list[Record]:
@@ -67,15 +71,15 @@ def one_minimum(image: MetadataImage, config: BrokerConfig) -> list[Record]:
 
 
 def room_for_older_voter(request: BrokerRegistrationRequest, context: DecisionContext) -> dict[str, int]:
-    """The levels to take back so that a voter of a release without transactions can join a new cluster.
+    """The levels to take back so that a voter of an earlier release can join a new cluster.
 
-    The first controller chose the levels before it knew the other voters. Its choice binds only once transactions were used.
+    The first controller chose the levels before it knew the other voters. Its choice binds once a feature may be in use.
     """
     image, node_id = context.image, request.broker_id
-    is_new = node_id in context.voter_ids and node_id not in image.brokers and node_id not in image.controllers
-    is_older = all(one.name != TRANSACTION_FEATURE for one in request.features)
-    is_unused = transaction_version(image) and TRANSACTION_STATE not in image.topics
-    return {TRANSACTION_FEATURE: 0} if is_new and is_older and is_unused else {}
+    if node_id not in context.voter_ids or node_id in image.brokers or node_id in image.controllers:
+        return {}
+    lacking = image.features.keys() - {one.name for one in request.features}
+    return {name: 0 for name, topic in STORED_IN.items() if name in lacking and topic not in image.topics}
 
 
 def update_features(request: UpdateFeaturesRequest, context: DecisionContext) -> Result[Record, UpdateFeaturesResponse]:

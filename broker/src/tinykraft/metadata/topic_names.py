@@ -4,9 +4,10 @@ NAME_MAX = 249
 CHARACTERS = frozenset("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-")
 CONSUMER_OFFSETS = "__consumer_offsets"
 TRANSACTION_STATE = "__transaction_state"
+SHARE_GROUP_STATE = "__share_group_state"
 CLUSTER_METADATA = "__cluster_metadata"
 # Topics of the cluster itself: clients may read and not write them.
-INTERNAL = frozenset({CONSUMER_OFFSETS, TRANSACTION_STATE})
+INTERNAL = frozenset({CONSUMER_OFFSETS, TRANSACTION_STATE, SHARE_GROUP_STATE})
 
 
 def problem(name: str) -> str | None:

@@ -27,10 +27,15 @@ def test_features(node: Node) -> None:
     """metadata.version is finalised at 4.3-IV0; what is not built is not promised."""
     response = node.ask(ASKED, 4)
     supported = {one.name: (one.min_version, one.max_version) for one in response.supported_features}
-    elr = "eligible.leader.replicas.version"
-    assert supported == {"metadata.version": (7, 30), "kraft.version": (0, 0), "transaction.version": (0, 2), elr: (0, 1)}
+    switches = ("eligible.leader.replicas.version", "group.version", "share.version")
+    assert supported == {
+        "metadata.version": (7, 30),
+        "kraft.version": (0, 0),
+        "transaction.version": (0, 2),
+        **dict.fromkeys(switches, (0, 1)),
+    }
     finalized = {one.name: (one.min_version_level, one.max_version_level) for one in response.finalized_features}
-    assert finalized == {"metadata.version": (30, 30), "transaction.version": (2, 2), elr: (1, 1)}
+    assert finalized == {"metadata.version": (30, 30), "transaction.version": (2, 2), **dict.fromkeys(switches, (1, 1))}
     assert response.finalized_features_epoch == node.services.metadata.image.offset > 0
     # Version 3 cannot say a minimum of 0.
     assert [one.name for one in node.ask(ASKED, 3).supported_features] == ["metadata.version"]
