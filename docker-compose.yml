@@ -145,6 +145,12 @@ x-broker-environment: &broker-environment
   KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR: "3"
   KAFKA_TRANSACTION_STATE_LOG_MIN_ISR: "2"
   KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS: "0"
+  # Under the consumer protocol the brokers decide how soon a killed consumer is replaced; Kafka's default is 45 s.
+  KAFKA_GROUP_CONSUMER_SESSION_TIMEOUT_MS: "5000"
+  KAFKA_GROUP_CONSUMER_MIN_SESSION_TIMEOUT_MS: "5000"
+  KAFKA_GROUP_CONSUMER_HEARTBEAT_INTERVAL_MS: "2000"
+  KAFKA_GROUP_CONSUMER_MIN_HEARTBEAT_INTERVAL_MS: "2000"
+  KAFKA_GROUP_CONSUMER_ASSIGNMENT_INTERVAL_MS: "0"
   # Apache Kafka deletes the segments before a cut only at this check, and a purge waits for that.
   KAFKA_LOG_RETENTION_CHECK_INTERVAL_MS: "10000"
   TINYKRAFT_METRICS: ":9404"

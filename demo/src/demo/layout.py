@@ -38,6 +38,14 @@ STOP_TIMEOUT_SECONDS = 4.0
 FETCH_WAIT_MS = 8000
 # Between the no-op records of an idle controller, each of which costs every broker an fsync.
 NO_OP_INTERVAL_MS = 10_000
+# Under the consumer protocol the brokers decide how soon a killed consumer is replaced (ADR 0069); Kafka's default is 45 s.
+CONSUMER_GROUP_SETTINGS = {
+    "group.consumer.session.timeout.ms": "5000",
+    "group.consumer.min.session.timeout.ms": "5000",
+    "group.consumer.heartbeat.interval.ms": "2000",
+    "group.consumer.min.heartbeat.interval.ms": "2000",
+    "group.consumer.assignment.interval.ms": "0",
+}
 # Relative to the data directory, in which brokers run: KAFKA_OPTS cannot hold every path.
 JAAS_OPTION = Secrets(Path(DIRECTORY)).jaas_option
 
@@ -306,6 +314,7 @@ class Layout:
             "controller.quorum.voters": ",".join(f"{one}@{HOST}:{self.controller_port(one)}" for one in self.broker_ids),
             "log.dir": str(self.data / name),
             "group.initial.rebalance.delay.ms": "0",
+            **CONSUMER_GROUP_SETTINGS,
             # Apache Kafka deletes the segments before a cut only at this check, and a purge waits for that.
             "log.retention.check.interval.ms": "10000",
         }

@@ -21,6 +21,7 @@ from servicekit import crash_points, kafka_config
 from servicekit.consuming.batches import apply_batch
 from servicekit.consuming.continuity import Continuity, PositionsWithIds, TopicChanged, offsets_of
 from servicekit.consuming.dead_letters import DeadLetterFailed, DeadLetters
+from servicekit.consuming.group_protocol import CLASSIC_SESSION_TIMEOUT_MS, GroupProtocol
 from servicekit.consuming.log_ends import is_end
 from servicekit.consuming.positions import (
     DependencyDown,
@@ -50,7 +51,7 @@ QUIET_SECONDS = 5.0
 EARLY_SECONDS = 0.01
 BRAKE_AFTER = 20
 TRIES_MAX = 3
-SESSION_TIMEOUT_MS = 6000
+SESSION_TIMEOUT_MS = CLASSIC_SESSION_TIMEOUT_MS
 BACK_OFF_SECONDS = (0.1, 0.3, 1.0, 2.0)
 
 
@@ -101,6 +102,7 @@ class GroupConsumer:
         self._bootstrap_servers, self._group, self._topics = bootstrap_servers, group, list(topics)
         self._overrides = dict(overrides or {})
         self._projection = projection
+        self._protocol = GroupProtocol(group)
         self._dead_letters = DeadLetters(bootstrap_servers, group)
         store = projection.store
         self._continuity = Continuity(bootstrap_servers, group, store) if isinstance(store, PositionsWithIds) else None
@@ -156,37 +158,37 @@ class GroupConsumer:
         """Join the group, and consume until leaving it."""
         # Without its store a member would only hold partitions that another could read.
         self._projection.store.adopt()
+        options = {"bootstrap.servers": self._bootstrap_servers, **kafka_options()}
+        overrides = {**self._overrides, **kafka_config.for_consumer()}
         consumer = Consumer(
             {
-                "bootstrap.servers": self._bootstrap_servers,
-                **kafka_options(),
+                **options,
                 "group.id": self._group,
                 "client.id": self._group,
                 "auto.offset.reset": "earliest",
                 "enable.auto.commit": False,
                 "enable.partition.eof": True,
-                "partition.assignment.strategy": "cooperative-sticky",
-                "session.timeout.ms": SESSION_TIMEOUT_MS,
-                "heartbeat.interval.ms": SESSION_TIMEOUT_MS // 3,
+                **self._protocol.choose(options | overrides),
                 "fetch.wait.max.ms": fetch_wait_ms(),
                 "reconnect.backoff.max.ms": 1000,
                 "on_commit": self._told_of_commit,
                 "error_cb": self._told_of_trouble,
-                **self._overrides,
-                **kafka_config.for_consumer(),
+                **overrides,
             }
         )
         self._next, self._uncommitted, self._gaps, self._at_end = {}, set(), {}, set()
         self._committing = self._lost_the_store = False
         consumer.subscribe(self._topics, on_assign=self._assigned, on_revoke=self._revoked, on_lost=self._lost)
         try:
-            while not stop.is_set():
+            while not stop.is_set() and not self._protocol.is_outdated():
+                self._protocol.check_topics(consumer, set(self._topics) - {topic for topic, _ in self._next}, stop)
                 self._turn(consumer, stop)
         finally:
             consumer.close()
 
     def _assigned(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
         """Continue from the projection's position, not from the committed offset."""
+        self._protocol.assigned()
         try:
             stored = self._projection.store.begin([(p.topic, p.partition) for p in partitions])
             self._uncommitted |= stored.keys()
@@ -206,6 +208,7 @@ class GroupConsumer:
         self._lost(consumer, partitions)
 
     def _lost(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
+        self._protocol.revoked()
         for partition in partitions:
             self._next.pop((partition.topic, partition.partition), None)
             self._uncommitted.discard((partition.topic, partition.partition))
@@ -240,6 +243,7 @@ class GroupConsumer:
     def _turn(self, consumer: Consumer, stop: threading.Event) -> None:
         is_quiet = time.monotonic() - self._read_at > QUIET_SECONDS and not self._uncommitted
         messages = read(consumer, max(POLL_SECONDS, self._looked_at + LOOK_SECONDS - time.monotonic() if is_quiet else 0))
+        self._protocol.check_fatal(messages)
         if messages:
             self._read_at = time.monotonic()
         # Before the effects: meanwhile the client fetches on, and learns of later ends.
@@ -424,7 +428,7 @@ class GroupConsumer:
             # Paused partitions return no records; rebalances are still handled, and may assign other partitions.
             paused |= self._next.keys()
             consumer.pause([TopicPartition(*partition) for partition in self._next])
-            consumer.poll(self._back_off())
+            self._protocol.check_fatal(read(consumer, self._back_off()))
             try:
                 self._reposition(consumer)
             except DependencyDown as still:

@@ -33,7 +33,6 @@ RESERVED: dict[str, tuple[tuple[str, ...], str]] = {
         ("cooperative-sticky", "org.apache.kafka.clients.consumer.cooperativestickyassignor"),
         "the consumers take partitions one by one",
     ),
-    "group.protocol": (("classic",), "the consumers use the classic protocol"),
     "group.id": ((), _SHARED),
     "group.instance.id": ((), _SHARED),
     "transactional.id": ((), _SHARED),
@@ -60,6 +59,7 @@ _OF_PRODUCERS = (
 _OF_CONSUMERS = (
     *("session.timeout.ms", "heartbeat.interval.ms", "max.poll.interval.ms", "fetch.", "max.partition.fetch.bytes", "queued."),
     *("check.crcs", "auto.commit.interval.ms", "enable.auto.offset.store", "coordinator.query.interval.ms"),
+    *("group.protocol", "group.remote.assignor"),
 )
 # Anything else may be a password on a line of its own.
 _NAME = re.compile(r"[a-z]+([._][a-z]+)+")

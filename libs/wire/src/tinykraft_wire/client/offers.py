@@ -1,0 +1,59 @@
+"""Whether a cluster offers consumer groups of KIP-848, for clients that cannot find out themselves.
+
+With `group.protocol=consumer`, librdkafka waits for ever and without an error at a broker that lacks the API.
+"""
+
+import queue
+import threading
+import time
+from contextlib import closing
+
+from tinykraft_wire.client.blocking import BlockingConnection
+from tinykraft_wire.client.exchange import RequestFailed
+from tinykraft_wire.client.security import ClientSecurity
+from tinykraft_wire.protocol.api_keys import ApiKey
+from tinykraft_wire.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
+
+CLIENT_ID = "offers"
+DEFAULT_PORT = "9092"
+FEATURE = "group.version"
+# Version 0 was the early access of Kafka 3.7 to 3.9, which librdkafka does not speak.
+HEARTBEAT_VERSION = 1
+_REQUEST = ApiVersionsRequest(client_software_name="tinykraft-wire", client_software_version="0")
+
+
+def offers_consumer_groups(bootstrap_servers: str, security: ClientSecurity, timeout_s: float) -> bool | None:
+    """What the first broker that answers says; None when none does in time, or lets this client in.
+
+    All are asked at once, so that one that hangs delays nothing.
+    """
+    servers = bootstrap_servers.replace(",", " ").split()
+    answers: queue.SimpleQueue[bool | None] = queue.SimpleQueue()
+    for server in servers:
+        threading.Thread(target=lambda at: answers.put(_ask(at, security, timeout_s)), args=(server,), daemon=True).start()
+    deadline = time.monotonic() + timeout_s
+    for _ in servers:
+        try:
+            answer = answers.get(timeout=max(0.0, deadline - time.monotonic()))
+        except queue.Empty:
+            break
+        if answer is not None:
+            return answer
+    return None
+
+
+def has_consumer_groups(versions: ApiVersionsResponse) -> bool:
+    """The broker has the API, and the cluster has turned it on."""
+    apis = {one.api_key: one.max_version for one in versions.api_keys}
+    levels = {one.name: one.max_version_level for one in versions.finalized_features}
+    return apis.get(ApiKey.CONSUMER_GROUP_HEARTBEAT, -1) >= HEARTBEAT_VERSION and levels.get(FEATURE, 0) >= 1
+
+
+def _ask(server: str, security: ClientSecurity, timeout_s: float) -> bool | None:
+    address = server.rpartition("://")[2]
+    host, _, port = (address if ":" in address.rpartition("]")[2] else f"{address}:{DEFAULT_PORT}").rpartition(":")
+    try:
+        with closing(BlockingConnection(host.strip("[]"), int(port), CLIENT_ID, timeout_s, security)) as connection:
+            return has_consumer_groups(connection.ask(_REQUEST, ApiVersionsResponse))
+    except (OSError, ValueError, OverflowError, RequestFailed):
+        return None
