@@ -64,6 +64,8 @@ KAFKA_4_3 = {
     "DescribeTopicPartitions": (75, 0, 0, 0, "b"),
     "ConsumerGroupHeartbeat": (68, 0, 1, 0, "b"),
     "ShareGroupHeartbeat": (76, 1, 1, 0, "b"),
+    "ShareFetch": (78, 1, 2, 0, "b"),
+    "ShareAcknowledge": (79, 1, 2, 0, "b"),
     "StreamsGroupHeartbeat": (88, 0, 0, 0, "b"),
     "SaslHandshake": (17, 0, 1, None, "bc"),
     "SaslAuthenticate": (36, 0, 2, 2, "bc"),
