@@ -1,0 +1,34 @@
+"""DeleteShareGroupOffsets (92): a share group without members forgets topics (KIP-932).
+
+There is one version.
+"""
+
+from tinykraft_wire.protocol.message import Request, Response, Struct
+from tinykraft_wire.protocol.types import UUID, array, int16, int32, string, uuid_
+
+
+class DeleteShareGroupOffsetsRequestTopic(Struct):
+    topic_name: str = string()
+
+
+class DeleteShareGroupOffsetsRequest(Request, key=92, versions="0", flexible="0+", listeners=("broker",)):
+    """The topics to forget."""
+
+    group_id: str = string()
+    topics: list[DeleteShareGroupOffsetsRequestTopic] = array(DeleteShareGroupOffsetsRequestTopic)
+
+
+class DeleteShareGroupOffsetsResponseTopic(Struct):
+    topic_name: str = string()
+    topic_id: UUID = uuid_()
+    error_code: int = int16()
+    error_message: str | None = string(nullable="0+", default=None)
+
+
+class DeleteShareGroupOffsetsResponse(Response, key=92, versions="0", flexible="0+"):
+    """An error code for each topic."""
+
+    throttle_time_ms: int = int32()
+    error_code: int = int16()
+    error_message: str | None = string(nullable="0+", default=None)
+    responses: list[DeleteShareGroupOffsetsResponseTopic] = array(DeleteShareGroupOffsetsResponseTopic)

@@ -1,0 +1,53 @@
+"""Keys and values of `__share_group_state`.
+
+A key on disk is preceded by its number as an int16, a value by its version.
+"""
+
+from tinykraft_wire.protocol.message import Record, Struct
+from tinykraft_wire.protocol.types import UUID, array, int8, int16, int32, int64, string, uuid_
+
+
+class ShareSnapshotKey(Record, key=0, versions="0"):
+    """Which share partition."""
+
+    group_id: str = string("0")
+    topic_id: UUID = uuid_("0")
+    partition: int = int32("0")
+
+
+class StateBatch(Struct):
+    first_offset: int = int64()
+    last_offset: int = int64()
+    delivery_state: int = int8()
+    delivery_count: int = int16()
+
+
+class ShareSnapshotValue(Record, key=0, versions="0", flexible="0+"):
+    """All that is stored of a share partition."""
+
+    snapshot_epoch: int = int32()
+    state_epoch: int = int32()
+    leader_epoch: int = int32()
+    start_offset: int = int64()
+    delivery_complete_count: int = int32(default=-1, tag=0)
+    create_timestamp: int = int64()
+    write_timestamp: int = int64()
+    state_batches: list[StateBatch] = array(StateBatch)
+
+
+class ShareUpdateKey(Record, key=1, versions="0"):
+    """Which share partition. Its updates add up, so the topic must never be compacted."""
+
+    group_id: str = string("0")
+    topic_id: UUID = uuid_("0")
+    partition: int = int32("0")
+
+
+class ShareUpdateValue(Record, key=1, versions="0", flexible="0+"):
+    """A change since the last snapshot; a start offset of -1 leaves that as it is."""
+
+    snapshot_epoch: int = int32()
+    leader_epoch: int = int32()
+    start_offset: int = int64()
+    delivery_complete_count: int = int32(default=-1, tag=0)
+    state_batches: list[StateBatch] = array(StateBatch)

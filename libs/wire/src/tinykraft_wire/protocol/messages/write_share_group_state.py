@@ -1,0 +1,46 @@
+"""WriteShareGroupState (85): the leader of a partition stores what has changed (KIP-932).
+
+1 adds the count of finished records, for the lag.
+"""
+
+from tinykraft_wire.protocol.message import Request, Response, Struct
+from tinykraft_wire.protocol.messages.share_state_records import StateBatch
+from tinykraft_wire.protocol.types import UUID, array, int16, int32, int64, string, uuid_
+
+
+class PartitionData(Struct):
+    partition: int = int32()
+    state_epoch: int = int32()
+    leader_epoch: int = int32()
+    start_offset: int = int64()
+    delivery_complete_count: int = int32("1+", default=-1, ignorable=True)
+    state_batches: list[StateBatch] = array(StateBatch)
+
+
+class WriteStateData(Struct):
+    topic_id: UUID = uuid_()
+    partitions: list[PartitionData] = array(PartitionData)
+
+
+class WriteShareGroupStateRequest(Request, key=85, versions="0-1", flexible="0+", listeners=("broker",)):
+    """Changes to share partitions of one group."""
+
+    group_id: str = string()
+    topics: list[WriteStateData] = array(WriteStateData)
+
+
+class PartitionResult(Struct):
+    partition: int = int32()
+    error_code: int = int16()
+    error_message: str | None = string(nullable="0+", default=None)
+
+
+class WriteStateResult(Struct):
+    topic_id: UUID = uuid_()
+    partitions: list[PartitionResult] = array(PartitionResult)
+
+
+class WriteShareGroupStateResponse(Response, key=85, versions="0-1", flexible="0+"):
+    """An error code for each partition."""
+
+    results: list[WriteStateResult] = array(WriteStateResult)
