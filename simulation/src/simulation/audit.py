@@ -19,7 +19,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from tinykraft.metadata.topic_names import CLUSTER_METADATA
+from tinykraft.storage.port import Lane
 from tinykraft.storage.simulated import CrashMode
+from tinykraft.storage.simulated_nodes import Directory
 from tinykraft_wire.protocol import codec
 from tinykraft_wire.protocol.messages.raft_records import LeaderChangeMessage
 
@@ -62,6 +64,8 @@ class Audit:
         self._agreed: dict[int, int] = {}
         self._quorum_leaders: dict[int, int] = {}
         self._votes: dict[tuple[int, int], int] = {}
+        # By node: the epoch of the vote that is new in its present `quorum-state`.
+        self._new_votes: dict[int, int] = {}
         self._quorum_files: dict[int, Any] = {}
         self._checkpoints: dict[int, Any] = {}
         # By host: the life in which its disk was last read, and how often its metadata log restarted after a snapshot.
@@ -149,10 +153,21 @@ class Audit:
         self._quorum_files[node_id] = file
         state = json.loads(bytes(file.content))  # type: ignore[union-attr]
         epoch, vote, leader = state["leaderEpoch"], state["votedId"], state["leaderId"]
+        self._new_votes.pop(node_id, None)
+        if vote != NOBODY and (node_id, epoch) not in self._votes:
+            self._new_votes[node_id] = epoch
         if vote != NOBODY and self._votes.setdefault((node_id, epoch), vote) != vote:
             raise broken(f"node {node_id} has voted twice in epoch {epoch}: for {self._votes[node_id, epoch]} and {vote}")
         if leader != NOBODY:
             self._led(leader, epoch)
+
+    def _forget_unfinished_vote(self, node_id: int) -> None:
+        """A node that still waits for its vote to be durable has told nobody, so a power cut may take the vote back."""
+        storage = self.hosts[node_id].storage
+        if node_id in self._new_votes and (storage.is_interrupted or storage.fsyncs(Lane.QUORUM).waiting):
+            directory = storage.inside(DATA)[METADATA_DIRECTORY.rpartition("/")[2]]
+            if isinstance(directory, Directory) and "quorum-state" not in directory.survives():
+                del self._votes[node_id, self._new_votes.pop(node_id)], self._quorum_files[node_id]
 
     def _look_at_high_watermarks(self, node_id: int) -> None:
         """Below its high watermark a replica considers its log committed: there all logs must be equal."""
@@ -331,6 +346,7 @@ class Audit:
         node_id = self._id_of(host)
         if mode == "torn":
             # The disk may have lost anything that was read before.
+            self._forget_unfinished_vote(node_id)
             self._unrecovered.add(node_id)
             self.disks[node_id] = Disk(host.storage)
             self._restarts.pop(node_id, None)

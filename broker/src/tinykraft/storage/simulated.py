@@ -88,6 +88,8 @@ class SimulatedStorage:
         self.changes = 0
         # How many operations the node survives, and the chance that decides how much of the last one happens.
         self._operations_left: int | None = None
+        # Whether the node has died within an operation, until its crash is carried out.
+        self.is_interrupted = False
         self._death: RandomSource | None = None
         self.locks: dict[str, SimulatedLock] = {}
 
@@ -402,7 +404,7 @@ class SimulatedStorage:
         if self._operations_left is None:
             return
         if self._is_last_operation():
-            self._operations_left = None
+            self._operations_left, self.is_interrupted = None, True
             raise NodeDied(self)
         self._operations_left -= 1
 
@@ -428,7 +430,7 @@ class SimulatedStorage:
         """The node dies: locks are released, open files and pending callbacks are dead. `torn`: the power fails, too."""
         self.life += 1
         self.changes += 1
-        self._operations_left = None
+        self._operations_left, self.is_interrupted = None, False
         self._fsyncs = {lane: Fsyncs(0, fsyncs.done) for lane, fsyncs in self._fsyncs.items()}
         # The other descriptors of the process are closed as well.
         self.descriptors, self.descriptors_max = 0, None
