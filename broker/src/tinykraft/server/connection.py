@@ -9,7 +9,7 @@ per connection, the budget of all, `WRITE_STALL_MS`, `FRAME_MS`, `connections.ma
 import asyncio
 import logging
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import partial
 from types import GeneratorType
 from typing import TYPE_CHECKING, Protocol
@@ -102,6 +102,7 @@ class Connection(asyncio.BufferedProtocol):
         # The id of the node at the other end, once known, and whether the other end is a node at all.
         self._peer_id: int | None = None
         self._is_node = False
+        self._on_close: dict[Callable[[], None], None] = {}
         self.opened_ms = self.last_active_ms = acceptor.clock.monotonic_ms()
         self.stalled_since_ms: int | None = None
 
@@ -132,6 +133,8 @@ class Connection(asyncio.BufferedProtocol):
         self._release()
         slots, self._slots = self._slots, ResponseQueue()
         slots.abandon()
+        while self._on_close:
+            self._on_close.popitem()[0]()
         self._acceptor.closed(self)
         if self._peer_id is not None:
             self._acceptor.services.on_peer_lost(self._peer_id)
@@ -256,6 +259,7 @@ class Connection(asyncio.BufferedProtocol):
             principal=self.principal,
             frame_bytes=len(frame),
             mute=self._mute,
+            on_close=self._on_close,
         )
         if api.listeners == NODES or counted_as == FETCH_FOLLOWER:
             self._is_node = self._acceptor.services.authorizer.allows(context, CLUSTER_ACTION, quiet=True)
@@ -393,11 +397,19 @@ class Connection(asyncio.BufferedProtocol):
             return
         if self.is_held:
             transport.pause_reading()
+            self._hurry()
         elif not transport.is_reading():
             transport.resume_reading()
             if self._frames.since_ms is not None:
                 # While reading was paused, the client could not make progress.
                 self._frames.since_ms = self._acceptor.clock.monotonic_ms()
+
+    def _hurry(self) -> None:
+        """While reading is paused, the end of the stream goes unseen. A client that sends the same again wants both to wait."""
+        if self._waiting and self._slots and (context := self._slots[0].context) is not None and context.hurry is not None:
+            if peek_api(self._waiting[0][0])[0] != self._slots[0].api_key:
+                self._acceptor.clock.call_soon(context.hurry)
+                context.hurry = None
 
     # Endings.
 

@@ -33,6 +33,7 @@ from tinykraft.transaction.coordinator import TransactionCoordinator
 
 if TYPE_CHECKING:
     from tinykraft.server.client_quotas import ClientQuotas
+    from tinykraft.share.manager import SharePartitionManager
 
 log = logging.getLogger("tinykraft.connection")
 OnDone = Callable[[Any], None]
@@ -108,6 +109,19 @@ class BrokerServices:
 
         return ClientQuotas(self.config, self.clock)
 
+    @cached_property
+    def share_partitions(self) -> "SharePartitionManager":
+        from tinykraft.share.manager import SharePartitionManager  # noqa: PLC0415 - most clusters have no share groups
+
+        return SharePartitionManager(
+            self.config, self.metadata, self.replicas, self.persister, decoders=self.decoders, cached_reads=self.logs.cached_reads
+        )
+
+    @property
+    def share_partitions_in_use(self) -> "SharePartitionManager | None":
+        """None until a share consumer has come."""
+        return vars(self).get("share_partitions")
+
     def throttle(self, context: "RequestContext", key: str, throttle_ms: int) -> None:
         """A client has exceeded the quota `key`: run none of its connection's requests for so long."""
         if throttle_ms:
@@ -167,6 +181,10 @@ class RequestContext:
     frame_bytes: int = 0
     throttle_ms: int = 0
     mute: Callable[[int], None] = lambda milliseconds: None
+    # The connection's own: it calls these when it ends, whether or not a request waits.
+    on_close: dict[Callable[[], None], None] = field(default_factory=dict)
+    # A handler that could answer sooner may set it. It is called when a request of another kind waits behind this one.
+    hurry: Callable[[], None] | None = None
 
 
 class Deferred:

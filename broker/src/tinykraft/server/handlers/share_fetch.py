@@ -1,0 +1,308 @@
+"""ShareFetch (API key 78), versions 1-2: store the acknowledgements that come along, then acquire records, or wait for some.
+
+A fetch waits until min_bytes are available or max_wait_ms has passed, and no longer than until its client sends another request.
+It acquires only in the moment in which it answers, so nothing is locked for a client that is gone or over its quota. Partitions
+take turns at being first. Their errors are reported in the response, but end the wait only if the leader has moved, or no
+partition is left. Source: ``KafkaApis``, ``DelayedShareFetch``.
+"""
+
+from collections.abc import Iterator
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.share_acknowledge import FINAL_EPOCH, INITIAL_EPOCH
+from tinykraft_wire.protocol.messages.share_fetch import (
+    PartitionData,
+    ShareAcquireMode,
+    ShareFetchableTopicResponse,
+    ShareFetchRequest,
+    ShareFetchResponse,
+)
+from tinykraft_wire.protocol.types import UUID
+
+from tinykraft.clock.port import Timer
+from tinykraft.metadata.quotas import CONSUMER_BYTE_RATE
+from tinykraft.server.handlers.fetch import FILLED_PER_TURN, MAX_WAIT_MS, RESPONSE_BYTES_MAX
+from tinykraft.server.services import DEFERRED, PARTITIONS_AT_ONCE, BrokerServices, Deferred, RequestContext
+from tinykraft.server.share_requests import Outcomes, ShareRequest
+from tinykraft.share.leader import ShareLeader
+from tinykraft.share.partition import Demand
+from tinykraft.share.ports import SharePartitionKey
+from tinykraft.share.reading import Read, read_log
+from tinykraft.share.sessions import PARTITIONS_MAX, ShareSession
+
+# How many batches of the log one fetch looks at in a turn of the loop.
+BATCHES_PER_TURN = 5_000
+Reads = list[tuple[ShareLeader, Read | KafkaError]]
+
+
+def handle(request: ShareFetchRequest, context: RequestContext, broker: BrokerServices) -> ShareFetchResponse | Deferred:
+    try:
+        asked = ShareRequest(request, context, broker)
+        _validate(request, asked)
+        session = _session(request, asked, context, broker)
+    except KafkaError as error:
+        refusal = ShareFetchResponse(error_code=error.code, error_message=error.message)
+        if error.code is not ErrorCode.SHARE_SESSION_LIMIT_REACHED:
+            return refusal
+        # Clients ask again at once.
+        deadline_ms = broker.clock.monotonic_ms() + min(request.max_wait_ms, MAX_WAIT_MS)
+        context.abandon = broker.clock.call_at(deadline_ms, lambda: context.respond(refusal)).cancel
+        return DEFERRED
+    pending = PendingShareFetch(request, context, broker, asked, session)
+    asked.acknowledge(session, asked.named if any(asked.named.values()) else {}, pending.begin)
+    return DEFERRED
+
+
+def _validate(request: ShareFetchRequest, asked: ShareRequest) -> None:
+    if request.is_renew_ack and (request.max_bytes or request.min_bytes or request.max_records or request.max_wait_ms):
+        raise KafkaError(
+            ErrorCode.INVALID_REQUEST, "maxBytes, minBytes, maxRecords and maxWaitMs must be 0 if isRenewAck is true."
+        )
+    if request.share_acquire_mode not in tuple(ShareAcquireMode):
+        raise KafkaError(ErrorCode.INVALID_REQUEST, f"the acquire mode is 0 or 1, not {request.share_acquire_mode}")
+    if request.share_session_epoch == INITIAL_EPOCH and any(asked.named.values()):
+        raise KafkaError(ErrorCode.INVALID_REQUEST, "the request that opens a share session cannot acknowledge records")
+    if sum(len(topic.partitions) for topic in request.forgotten_topics_data) > PARTITIONS_MAX:
+        raise KafkaError(ErrorCode.INVALID_REQUEST, f"a request forgets at most {PARTITIONS_MAX} partitions")
+
+
+def _session(request: ShareFetchRequest, asked: ShareRequest, context: RequestContext, broker: BrokerServices) -> ShareSession:
+    """Open or continue it, with the partitions that it has from now on. One that would get too many ends."""
+    manager, epoch = broker.share_partitions, request.share_session_epoch
+    if epoch == INITIAL_EPOCH:
+        session, forgotten = manager.sessions.open(asked.group_id, asked.member_id, context.on_close), []
+    else:
+        session, forgotten = manager.sessions.resume(asked.group_id, asked.member_id, epoch), request.forgotten_topics_data
+    if epoch != FINAL_EPOCH:
+        keys = (SharePartitionKey(asked.group_id, topic.topic_id, index) for topic in forgotten for index in topic.partitions)
+        try:
+            manager.sessions.update(session, asked.named, keys)
+        except KafkaError:
+            manager.end_session(session)
+            raise
+    return session
+
+
+class PendingShareFetch:
+    """One request, until it is answered."""
+
+    def __init__(
+        self,
+        request: ShareFetchRequest,
+        context: RequestContext,
+        broker: BrokerServices,
+        asked: ShareRequest,
+        session: ShareSession,
+    ) -> None:
+        self._request, self._context, self._broker, self._asked, self._session = request, context, broker, asked, session
+        limits = broker.metadata.image.quotas
+        self._quota = broker.quotas.find(limits, CONSUMER_BYTE_RATE, context) if limits else None
+        self._max_bytes = min(request.max_bytes, broker.config.fetch_max_bytes, RESPONSE_BYTES_MAX)
+        if self._quota is not None:
+            self._max_bytes = min(self._max_bytes, max(self._quota.burst_bytes, 1))
+        self._deadline_ms = broker.clock.monotonic_ms() + min(request.max_wait_ms, MAX_WAIT_MS)
+        self._reads = broker.logs.cached_reads()
+        self._acknowledged: Outcomes = {}
+        self._leaders: dict[SharePartitionKey, ShareLeader] = {}
+        self._errors: dict[SharePartitionKey, KafkaError] = {}
+        self._timer: Timer | None = None
+        self._may_acquire = request.share_session_epoch != FINAL_EPOCH and request.max_records > 0 and self._max_bytes > 0
+        # Whether to answer with what is available, and whether the request is answered or its client gone.
+        self._is_due = request.max_wait_ms <= 0
+        self._is_over = False
+        # While it waits for its acknowledgements, a further step or the disk. Each of them ends with a look.
+        self._is_busy = True
+        # After a look that found only aborted records, the next one reads as far as it may.
+        self._reads_far = False
+        session.move_on()
+        session.supersede, context.abandon, context.hurry = self._superseded, self._end, self._finish
+
+    # Beginning.
+
+    def begin(self, acknowledged: Outcomes) -> None:
+        self._acknowledged = acknowledged
+        if self._quota is not None and self._quota.throttle_ms(0):
+            self._may_acquire = False
+        keys = list(self._session.partitions) if self._may_acquire else []
+        first = max(self._request.share_session_epoch, 0) % len(keys) if keys else 0
+        steps = self._open_all(keys[first:] + keys[:first])
+        if len(keys) > PARTITIONS_AT_ONCE:
+            self._broker.slices.add(steps)
+        else:
+            next(steps, None)
+
+    def _open_all(self, keys: list[SharePartitionKey]) -> Iterator[None]:
+        for number, key in enumerate(keys):
+            if number and not number % PARTITIONS_AT_ONCE:
+                yield
+            if self._may_acquire:
+                self._open(key)
+        self._look_again()
+
+    def _open(self, key: SharePartitionKey) -> None:
+        cached = self._session.partitions[key]
+        try:
+            self._leaders[key] = self._broker.share_partitions.open(key, self._asked.topic_of(key), is_new=cached.is_new)
+            cached.is_new = False
+        except KafkaError as error:
+            self._fail(key, error)
+
+    def _fail(self, key: SharePartitionKey, error: KafkaError) -> None:
+        self._errors[key] = error
+        self._is_due |= error.code is ErrorCode.NOT_LEADER_OR_FOLLOWER
+        if leader := self._leaders.pop(key, None):
+            leader.leave(self._look)
+
+    # Waiting.
+
+    def _look(self) -> None:
+        """Answer when enough is available, or else wait."""
+        if self._is_over or self._is_busy:
+            return
+        for key, leader in list(self._leaders.items()) if self._may_acquire else ():
+            if leader.error is not None:
+                self._fail(key, leader.error)
+            elif leader.is_closed or not leader.is_current:
+                leader.leave(self._look)
+                self._open(key)
+        self._is_busy = True
+        self._reads.run(self._read, self._take)
+
+    def _look_again(self) -> None:
+        self._is_busy = False
+        self._look()
+
+    def _finish(self) -> None:
+        self._is_due = True
+        self._look()
+
+    def _superseded(self) -> None:
+        """Its session has ended, or has another fetch on another connection."""
+        self._may_acquire = False
+        self._broker.clock.call_soon(self._finish)
+
+    def _take(self, reads: Reads) -> None:
+        if self._is_over:
+            return
+        for leader, read in reads:
+            if isinstance(read, KafkaError):
+                self._fail(leader.key, read)
+        found = [(leader, read) for leader, read in reads if isinstance(read, Read)]
+        is_enough = sum(read.available_bytes for _, read in found) >= min(self._request.min_bytes, self._max_bytes)
+        is_due = self._is_due or not self._leaders or not self._may_acquire
+        is_due |= self._request.min_bytes <= 0 and any(leader.is_ready for leader in self._leaders.values())
+        acquired = self._acquire(found) if is_enough or is_due else {}
+        if acquired or is_due:
+            self._answer(acquired)
+        elif found and is_enough:
+            self._reads_far = True
+            self._wait()
+            self._broker.clock.call_soon(self._look_again)
+        elif any(leader.is_closed for leader in self._leaders.values()):
+            self._broker.clock.call_soon(self._look_again)
+        else:
+            self._is_busy = False
+            self._wait()
+
+    def _wait(self) -> None:
+        if self._timer is None:
+            self._timer = self._broker.clock.call_at(self._deadline_ms, self._finish)
+        for leader in self._leaders.values():
+            leader.wait(self._look)
+
+    def _end(self) -> None:
+        self._is_over, self._may_acquire = True, False
+        self._context.abandon = self._context.hurry = None
+        if self._session.supersede == self._superseded:
+            self._session.supersede = None
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+            for leader in self._leaders.values():
+                leader.leave(self._look)
+
+    # Reading and acquiring.
+
+    def _read(self) -> Reads:
+        """What the partitions could give, until that is enough. It may run again, so it acquires nothing."""
+        reads: Reads = []
+        records, size, batches = self._request.max_records, 0, BATCHES_PER_TURN
+        for key, leader in self._leaders.items() if self._may_acquire else ():
+            if (offset := leader.next_offset()) is None or leader.state is None or not leader.is_current:
+                continue
+            last, count = leader.state.reach(max(records, 1))
+            offsets = range(offset, leader.partition.high_watermark if self._reads_far else last + 1)
+            try:
+                self._asked.topic_of(key)
+                read = read_log(
+                    leader.partition,
+                    offsets,
+                    self._max_bytes - size,
+                    batches,
+                    at_least_one=not size,
+                    read_committed=leader.read_committed,
+                )
+            except KafkaError as error:
+                reads.append((leader, error))
+                continue
+            if read is not None:
+                reads.append((leader, read))
+                records -= count + max(0, read.found.last + 1 - leader.state.spans.end)
+                size, batches = size + read.positions[-1], batches - len(read.base_offsets)
+            if (records <= 0 and size >= self._request.min_bytes) or batches <= 0 or len(reads) == FILLED_PER_TURN:
+                break
+        return reads
+
+    def _acquire(self, found: list[tuple[ShareLeader, Read]]) -> dict[SharePartitionKey, PartitionData]:
+        request, acquired = self._request, {}
+        left, is_exact = request.max_records, request.share_acquire_mode == ShareAcquireMode.RECORD_LIMIT
+        for leader, read in found:
+            if left > 0 and (
+                ranges := leader.acquire(Demand(self._asked.member_id, left, request.batch_size, is_exact), read.found)
+            ):
+                left -= sum(one.last_offset - one.first_offset + 1 for one in ranges)
+                data = PartitionData(partition_index=leader.key.partition, records=read.records(ranges), acquired_records=ranges)
+                acquired[leader.key] = data
+        return acquired
+
+    # Answering.
+
+    def _answer(self, partitions: dict[SharePartitionKey, PartitionData]) -> None:
+        """Those with records, errors or acknowledgements; the others only the first time, and after an error."""
+        self._end()
+        self._charge(sum(len(part) for data in partitions.values() for part in data.records))
+        reported = [*partitions, *self._errors, *self._acknowledged]
+        for key in (*self._leaders, *self._errors):
+            if cached := self._session.partitions.get(key):
+                reported += [key] if cached.must_report else []
+                cached.must_report = key in self._errors
+        topics: dict[UUID, list[PartitionData]] = {}
+        hints = []
+        for key in dict.fromkeys(reported):
+            data = partitions.get(key) or PartitionData(partition_index=key.partition)
+            topics.setdefault(key.topic_id, []).append(data)
+            error, refusal = self._errors.get(key), self._acknowledged.get(key)
+            if error is not None:
+                data.error_code, data.error_message = error.code, error.message
+            if refusal is not None:
+                data.acknowledge_error_code, data.acknowledge_error_message = refusal.code, refusal.message
+            if (error or refusal) and (hint := self._asked.leader_hint(key, error, refusal)):
+                data.current_leader = hint
+                hints.append(hint)
+        self._context.respond(
+            ShareFetchResponse(
+                throttle_time_ms=self._context.throttle_ms,
+                acquisition_lock_timeout_ms=self._asked.lock_ms,
+                responses=[
+                    ShareFetchableTopicResponse(topic_id=topic_id, partitions=found) for topic_id, found in topics.items()
+                ],
+                node_endpoints=self._asked.endpoints(hints) if hints else [],
+            )
+        )
+
+    def _charge(self, size: int) -> None:
+        """Acquired records are always sent, since each delivery counts; the client waits afterwards."""
+        self._broker.replicas.figures.served(size, to_follower=False)
+        if self._quota is not None:
+            self._quota.record(size)
+            self._broker.throttle(self._context, CONSUMER_BYTE_RATE, self._quota.throttle_ms(0))

@@ -1,0 +1,139 @@
+"""What ShareFetch and ShareAcknowledge have in common: who may ask, acknowledgements, and the hints at other leaders.
+
+The acknowledgements of a partition succeed or fail together, and are answered when they are stored. Source: ``KafkaApis``.
+"""
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.share_acknowledge import (
+    FINAL_EPOCH,
+    AcknowledgementBatch,
+    AcknowledgeType,
+    LeaderIdAndEpoch,
+    NodeEndpoint,
+    ShareAcknowledgeRequest,
+)
+from tinykraft_wire.protocol.messages.share_fetch import ShareFetchRequest
+
+from tinykraft.authorizer.port import READ_GROUP, READ_TOPIC
+from tinykraft.metadata.features import why_no_share_groups
+from tinykraft.server.services import BrokerServices, RequestContext
+from tinykraft.share.ports import SharePartitionKey
+from tinykraft.share.sessions import PARTITIONS_MAX, ShareSession
+
+MEMBER_ID_MAX = 36
+# Of one request. A member holds at most 10,000 records of a partition, and neighbours share a batch.
+ACKNOWLEDGEMENT_BATCHES_MAX = 20_000
+Named = Mapping[SharePartitionKey, Sequence[AcknowledgementBatch]]
+Outcomes = dict[SharePartitionKey, KafkaError | None]
+
+
+class ShareRequest:
+    """One request of either kind. KafkaError when it is refused as a whole."""
+
+    def __init__(
+        self, request: ShareFetchRequest | ShareAcknowledgeRequest, context: RequestContext, broker: BrokerServices
+    ) -> None:
+        if why := why_no_share_groups(broker.metadata.image):
+            raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, why)
+        if request.group_id is None:
+            raise KafkaError(ErrorCode.INVALID_REQUEST, "Invalid group id in the request.")
+        broker.authorizer.check(context, READ_GROUP, request.group_id)
+        if not request.member_id or len(request.member_id) > MEMBER_ID_MAX:
+            raise KafkaError(ErrorCode.INVALID_REQUEST, "Invalid member id in the request.")
+        if sum(len(topic.partitions) for topic in request.topics) > PARTITIONS_MAX:
+            raise KafkaError(ErrorCode.INVALID_REQUEST, f"a request names at most {PARTITIONS_MAX} partitions")
+        self.group_id, self.member_id = request.group_id, request.member_id
+        self._request, self._context, self._broker = request, context, broker
+        self.named: Named = {
+            SharePartitionKey(self.group_id, topic.topic_id, one.partition_index): one.acknowledgement_batches
+            for topic in request.topics
+            for one in topic.partitions
+        }
+        if sum(map(len, self.named.values())) > ACKNOWLEDGEMENT_BATCHES_MAX:
+            why = f"a request has at most {ACKNOWLEDGEMENT_BATCHES_MAX} batches of acknowledgements"
+            raise KafkaError(ErrorCode.INVALID_REQUEST, why)
+        # By topic, whether the client may read it.
+        self._may_read: dict[str, bool] = {}
+
+    @property
+    def lock_ms(self) -> int:
+        lock_ms: int = self._broker.share_partitions.config_of(self.group_id).value("share.record.lock.duration.ms")
+        return lock_ms
+
+    def topic_of(self, key: SharePartitionKey) -> str:
+        """KafkaError unless the partition exists, and the client may read it now."""
+        image = self._broker.metadata.image
+        topic = image.names_by_id.get(key.topic_id)
+        if topic is None:
+            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
+        if self._broker.authorizer.is_enabled:
+            # A denial stands, so that it counts once.
+            self._may_read[topic] = self._may_read.get(topic, True) and self._broker.authorizer.allows(
+                self._context, READ_TOPIC, topic
+            )
+            if not self._may_read[topic]:
+                raise READ_TOPIC.denial()
+        if key.partition not in image.topics[topic].partitions:
+            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+        return topic
+
+    def acknowledge(self, session: ShareSession, named: Named, done: Callable[[Outcomes], None]) -> None:
+        """`done` gets the outcome of each partition, maybe at once. With the final epoch the session ends before that."""
+        manager = self._broker.share_partitions
+        outcomes: Outcomes = dict.fromkeys(named)
+        # This call counts as one of them.
+        unsettled = len(named) + 1
+
+        def settle(key: SharePartitionKey | None, error: KafkaError | None) -> None:
+            nonlocal unsettled
+            if key is not None:
+                outcomes[key] = error
+            unsettled -= 1
+            if not unsettled:
+                done(outcomes)
+
+        for key, batches in named.items():
+            try:
+                topic = self.topic_of(key)
+                _validate(batches, may_renew=self._request.is_renew_ack)
+                if batches:
+                    manager.acknowledge(key, topic, self.member_id, batches, partial(settle, key))
+                else:
+                    settle(key, None)
+            except KafkaError as error:
+                settle(key, error)
+        if self._request.share_session_epoch == FINAL_EPOCH:
+            manager.end_session(session)
+        settle(None, None)
+
+    def leader_hint(self, key: SharePartitionKey, *errors: KafkaError | None) -> LeaderIdAndEpoch | None:
+        """Whom the client should have asked (KIP-951), if that is its error."""
+        if not any(error is not None and error.code is ErrorCode.NOT_LEADER_OR_FOLLOWER for error in errors):
+            return None
+        leader_id, leader_epoch = self._broker.leader_of(self._broker.replicas.name_of(key.topic_id) or "", key.partition)
+        return LeaderIdAndEpoch(leader_id=leader_id, leader_epoch=leader_epoch)
+
+    def endpoints(self, hints: Iterable[LeaderIdAndEpoch]) -> list[NodeEndpoint]:
+        nodes = sorted({hint.leader_id for hint in hints})
+        reachable = [self._broker.reachable(node, self._context.listener_name) for node in nodes]
+        return [
+            NodeEndpoint(node_id=broker.broker_id, host=endpoint.host, port=endpoint.port, rack=broker.rack)
+            for broker, endpoint in filter(None, reachable)
+        ]
+
+
+def _validate(batches: Sequence[AcknowledgementBatch], *, may_renew: bool) -> None:
+    highest = AcknowledgeType.RENEW if may_renew else AcknowledgeType.REJECT
+    before = -1
+    for batch in batches:
+        first, last, types = batch.first_offset, batch.last_offset, batch.acknowledge_types
+        if not before <= first <= last:
+            raise KafkaError(ErrorCode.INVALID_REQUEST, f"the acknowledged offsets {first} to {last} are out of order")
+        if len(types) not in (1, last - first + 1):
+            raise KafkaError(ErrorCode.INVALID_REQUEST, f"offsets {first} to {last} need one type, or one each, not {len(types)}")
+        if min(types) < 0 or max(types) > highest:
+            raise KafkaError(ErrorCode.INVALID_REQUEST, "an acknowledge type is 0 to 3, or 4 in a request with IsRenewAck")
+        before = last

@@ -1,0 +1,333 @@
+"""A share partition at its leader: loads and stores its state, ends its locks, and wakes the fetches that wait for it.
+
+It lives for one leader epoch and one state epoch; then it closes, and the next fetch loads another. Nothing is given out before
+the start offset is stored. Fetches are woken in the order in which they began to wait, and only while there is something to
+give out. There is a timer only while records are held. Leaves out: the rules (`partition`), reading the log (`reading`).
+"""
+
+import logging
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgementBatch
+from tinykraft_wire.protocol.messages.share_fetch import AcquiredRecords
+
+from tinykraft.clock.port import Clock, Timer
+from tinykraft.clock.slices import WorkPool
+from tinykraft.config.groups import OFFSET_RESET, GroupConfig
+from tinykraft.log.cached_reads import CachedReads
+from tinykraft.log.reader import Search
+from tinykraft.replication.partition import Partition
+from tinykraft.share.partition import Demand, Found, Rules, SharePartition
+from tinykraft.share.ports import UNSET, Persister, SharePartitionKey, ShareState
+
+log = logging.getLogger("tinykraft.share")
+OnAcknowledged = Callable[[KafkaError | None], None]
+# Before the state is asked for again, when its coordinator was not available.
+RETRY_MS = 500
+
+
+@dataclass
+class Figures:
+    """Since the start of the node, in records."""
+
+    acknowledged: Counter[int] = field(default_factory=Counter)
+    lock_timeouts: int = 0
+
+
+@dataclass(frozen=True)
+class Node:
+    """What all share partitions of a node use."""
+
+    clock: Clock
+    persister: Persister
+    decoders: WorkPool
+    cached_reads: Callable[[], CachedReads]
+    on_closed: Callable[["ShareLeader"], None]
+    figures: Figures
+
+
+class ShareLeader:
+    """See the module."""
+
+    def __init__(self, key: SharePartitionKey, partition: Partition, config: GroupConfig, node: Node) -> None:
+        self.key, self.partition, self._node = key, partition, node
+        self._leader_epoch = partition.leader_epoch
+        # None until it is loaded.
+        self.state: SharePartition | None = None
+        self.is_closed = False
+        # Why it is closed, if a fetch has to report that rather than load another.
+        self.error: KafkaError | None = None
+        self.waiters: dict[Callable[[], None], None] = {}
+        self._is_reading = self._is_writing = self._is_retiring = self._will_wake = False
+        # Who hears of the next write, and of the one under way.
+        self._acknowledged: list[OnAcknowledged] = []
+        self._being_stored: list[OnAcknowledged] = []
+        self._timer: Timer | None = None
+        self._timer_ms = 0
+        self.configure(config)
+
+    def configure(self, config: GroupConfig) -> None:
+        self.config = config
+        self.read_committed: bool = config.value("share.isolation.level") == "read_committed"
+        self._rules = Rules(
+            config.value("share.record.lock.duration.ms"),
+            config.value("share.delivery.count.limit"),
+            config.value("share.partition.max.record.locks"),
+            config.value("share.renew.acknowledge.enable"),
+        )
+        if self.state is not None:
+            self.state.rules = self._rules
+            self._wake_soon()
+
+    @property
+    def is_current(self) -> bool:
+        """Whether this node still leads in the epoch in which the state was loaded. In any other, it may have changed."""
+        return self.partition.is_leader and self.partition.leader_epoch == self._leader_epoch
+
+    # Loading.
+
+    def load(self) -> None:
+        """Read the stored state. If it is loaded already, only see whether an administrator has moved or deleted it since."""
+        self._is_retiring = False
+        if not self._is_reading:
+            self._is_reading = True
+            self._read()
+
+    def _read(self) -> None:
+        if not self.is_closed:
+            self._node.persister.read(self.key, self._leader_epoch, self._loaded)
+
+    def _loaded(self, code: ErrorCode, stored: ShareState) -> None:
+        if self.is_closed:
+            return
+        if code is ErrorCode.COORDINATOR_NOT_AVAILABLE and self.state is None:
+            # Java's consumer throws at this error, so its fetch only finds nothing.
+            self._node.clock.call_at(self._node.clock.monotonic_ms() + RETRY_MS, self._read)
+        elif code is ErrorCode.COORDINATOR_NOT_AVAILABLE:
+            self._serve()
+        elif code:
+            self.close(self._error_for(code))
+        elif self.state is not None and (stored.state_epoch != self.state.state_epoch or stored.start_offset == UNSET):
+            self.close()
+        elif self.state is not None:
+            self._serve()
+        elif stored.start_offset == UNSET:
+            self._reset(stored._replace(leader_epoch=self._leader_epoch, delivery_complete_count=0))
+        else:
+            self.state = SharePartition(stored._replace(leader_epoch=self._leader_epoch), self._rules)
+            self._serve()
+
+    def _serve(self) -> None:
+        self._is_reading = False
+        self._wake()
+
+    def _reset(self, stored: ShareState) -> None:
+        """Choose the first start offset by `share.auto.offset.reset`."""
+        partition, duration_ms = self.partition, self.config.reset_duration_ms
+        if partition.leader is None or not self.is_current:
+            self.close()
+            return
+        # A new leader's high watermark may lag behind what consumers have seen.
+        end_offset = max(partition.high_watermark, partition.leader.epoch_start_offset)
+        if duration_ms is None:
+            is_earliest = self.config.value(OFFSET_RESET) == "earliest"
+            self._begin_at(stored, partition.log.log_start_offset if is_earliest else end_offset)
+            return
+        since_ms = max(0, self._node.clock.wall_ms() - duration_ms)
+
+        def look() -> Search | KafkaError:
+            try:
+                return partition.log.offset_for_timestamp(since_ms, end_offset) if self.is_current else _lost()
+            except KafkaError as error:
+                return error
+
+        def decode(search: Search | KafkaError) -> Iterator[None]:
+            try:
+                if isinstance(search, KafkaError):
+                    raise search
+                record = yield from search
+            except KafkaError as error:
+                self.close(error)
+            else:
+                self._begin_at(stored, end_offset if record is None else record.offset)
+
+        self._node.cached_reads().run(look, lambda search: self._node.decoders.add(decode(search)))
+
+    def _begin_at(self, stored: ShareState, start_offset: int) -> None:
+        """Store it first: the next leader would choose a later one, and skip the records between."""
+        first = stored._replace(start_offset=start_offset, batches=())
+        if not self.is_closed:
+            self._node.persister.write(self.key, first, lambda code: self._loaded(code, first))
+
+    # Fetching.
+
+    @property
+    def is_ready(self) -> bool:
+        return not self._is_reading and not self.is_closed
+
+    def next_offset(self) -> int | None:
+        """Where a fetch would find records now, if anywhere."""
+        state, partition = self.state, self.partition
+        if state is None or not self.is_ready:
+            return None
+        if partition.log.log_start_offset > state.spans.start:
+            state.skip_to(partition.log.log_start_offset)
+            self._store()
+        offset = state.next_offset
+        if offset is None or offset >= (partition.last_stable_offset if self.read_committed else partition.high_watermark):
+            return None
+        return offset
+
+    def acquire(self, demand: Demand, found: Found) -> list[AcquiredRecords]:
+        assert self.state is not None
+        now_ms = self._node.clock.monotonic_ms()
+        acquired = self.state.acquire(demand, found, now_ms)
+        if acquired:
+            self._expire_at(now_ms + self._rules.lock_ms)
+        self._store()
+        return acquired
+
+    def wait(self, waiter: Callable[[], None]) -> None:
+        """Call `waiter` whenever there is something to give out, and when this closes; until `leave`."""
+        self.waiters[waiter] = None
+        self.partition.consumers[self._log_changed] = None
+
+    def leave(self, waiter: Callable[[], None]) -> None:
+        self.waiters.pop(waiter, None)
+        if not self.waiters:
+            self.partition.consumers.pop(self._log_changed, None)
+
+    def _log_changed(self) -> None:
+        if not self.is_current:
+            self.close()
+        elif self.waiters:
+            self.partition.consumers[self._log_changed] = None
+            self._wake()
+
+    def _wake_soon(self) -> None:
+        if self.waiters and not self._will_wake:
+            self._will_wake = True
+            self._node.clock.call_soon(self._wake)
+
+    def _wake(self) -> None:
+        self._will_wake = False
+        for waiter in list(self.waiters):
+            if not self.is_closed and self.next_offset() is None:
+                return
+            if waiter in self.waiters:
+                waiter()
+
+    # Acknowledging, and the end of locks.
+
+    def acknowledge(self, member_id: str, batches: Sequence[AcknowledgementBatch], done: OnAcknowledged) -> None:
+        """`done` is called when they are stored or refused, which may be at once."""
+        now_ms = self._node.clock.monotonic_ms()
+        if self.state is None:
+            done(KafkaError(ErrorCode.INVALID_RECORD_STATE, "this leader has not given out any record yet"))
+            return
+        try:
+            must_be_stored = self.state.acknowledge(member_id, batches, now_ms)
+        except KafkaError as error:
+            done(error)
+            return
+        # A renewed lock may be shorter than the one before.
+        self._expire_at(now_ms + self._rules.lock_ms)
+        if must_be_stored:
+            self._acknowledged.append(done)
+            self._store()
+        else:
+            done(None)
+
+    def release(self, member_id: str) -> None:
+        if self.state is not None:
+            self.state.release(member_id)
+            self._store()
+            self._wake_soon()
+
+    def _expire_at(self, deadline_ms: int) -> None:
+        if self._timer is not None:
+            if self._timer_ms <= deadline_ms:
+                return
+            self._timer.cancel()
+        self._timer, self._timer_ms = self._node.clock.call_at(deadline_ms, self._expire), deadline_ms
+
+    def _expire(self) -> None:
+        assert self.state is not None
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+        self._node.figures.lock_timeouts += self.state.expire(self._node.clock.monotonic_ms())
+        if (deadline_ms := self.state.next_expiry_ms) is not None:
+            self._expire_at(deadline_ms)
+        self._store()
+        self._wake_soon()
+
+    # Storing.
+
+    def _store(self) -> None:
+        if self.state is not None and self.state.has_changes and not self._is_writing and not self.is_closed:
+            self._is_writing = True
+            self._being_stored, self._acknowledged = self._acknowledged, []
+            self._node.persister.write(self.key, self.state.begin_write(), self._stored)
+
+    def _stored(self, code: ErrorCode) -> None:
+        assert self.state is not None
+        error = self._error_for(code) if code else None
+        waiting, self._being_stored = self._being_stored, []
+        self._is_writing = False
+        if code and (code is not ErrorCode.COORDINATOR_NOT_AVAILABLE or self._is_retiring):
+            self.close()
+        elif not self.is_closed:
+            self.state.end_write(is_stored=not code)
+            if code:
+                # The locks that have ended meanwhile.
+                self._expire()
+            self._store()
+            if self._is_retiring:
+                self.retire()
+            # Those who wait come before the member whose acknowledgement has made room.
+            self._wake()
+        for done in waiting:
+            done(error)
+
+    def _error_for(self, code: ErrorCode) -> KafkaError:
+        """What a client is told of the share coordinator's error."""
+        if code in (ErrorCode.FENCED_LEADER_EPOCH, ErrorCode.FENCED_STATE_EPOCH):
+            return _lost()
+        if code in (ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION):
+            return KafkaError(code, f"the share coordinator of {self.key} answered {code.name}")
+        if code is ErrorCode.INVALID_REQUEST:
+            return KafkaError(
+                ErrorCode.UNKNOWN_SERVER_ERROR, f"the share group was never assigned {self.partition}: join it first"
+            )
+        log.warning("the share coordinator of %s answered %s", self.key, code.name)
+        return KafkaError(ErrorCode.UNKNOWN_SERVER_ERROR, f"the share coordinator answered {code.name}")
+
+    # The end.
+
+    def retire(self) -> None:
+        """The group has no session here: close when all is stored, unless `load` comes first."""
+        self._is_retiring = True
+        if not self._is_writing:
+            self.close()
+
+    def close(self, error: KafkaError | None = None) -> None:
+        """A write that is under way still gets its answer."""
+        if self.is_closed:
+            return
+        self.is_closed, self.error = True, error
+        if self._timer is not None:
+            self._timer.cancel()
+        self._node.on_closed(self)
+        unwritten, self._acknowledged = self._acknowledged, []
+        for done in unwritten:
+            self._node.clock.call_soon(partial(done, _lost()))
+        self._wake_soon()
+
+
+def _lost() -> KafkaError:
+    return KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "the share partition has another leader, or the group was moved")

@@ -1,0 +1,128 @@
+"""The share sessions of this broker, and the share partitions that it leads for them.
+
+A share partition is loaded by the first fetch that needs it. It closes with its leader epoch, or when its group has no session
+left here. When a session ends, everything that its member holds is released. Source: ``SharePartitionManager``.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgementBatch
+
+from tinykraft.clock.port import Clock
+from tinykraft.clock.slices import WorkPool
+from tinykraft.config import BrokerConfig
+from tinykraft.config.groups import GroupConfig
+from tinykraft.log.cached_reads import CachedReads
+from tinykraft.metadata.features import why_no_share_groups
+from tinykraft.metadata.group_configs import GroupConfigs
+from tinykraft.metadata.image import MetadataImage
+from tinykraft.metadata.publisher import MetadataPublisher
+from tinykraft.replication.manager import ReplicaManager
+from tinykraft.share.leader import Figures, Node, OnAcknowledged, ShareLeader
+from tinykraft.share.ports import Persister, SharePartitionKey
+from tinykraft.share.sessions import ShareSession, ShareSessions
+
+
+class SharePartitionManager:
+    """See the module."""
+
+    def __init__(
+        self,
+        config: BrokerConfig,
+        metadata: MetadataPublisher,
+        replicas: ReplicaManager,
+        persister: Persister,
+        *,
+        decoders: WorkPool,
+        cached_reads: Callable[[], CachedReads],
+    ) -> None:
+        self._metadata, self._replicas = metadata, replicas
+        self._clock: Clock = decoders.slices.clock
+        self._configs = GroupConfigs(config)
+        self.figures = Figures()
+        self._node = Node(self._clock, persister, decoders, cached_reads, self._forget, self.figures)
+        self.sessions = ShareSessions(config.value("group.share.max.share.sessions"), self.end_session)
+        # By group.
+        self._leaders: dict[str, dict[SharePartitionKey, ShareLeader]] = {}
+        metadata.subscribe(self._follow)
+
+    def leaders(self) -> Iterator[ShareLeader]:
+        return (leader for of_group in self._leaders.values() for leader in of_group.values())
+
+    def config_of(self, group_id: str) -> GroupConfig:
+        return self._configs.of(self._metadata.image, group_id)
+
+    def open(self, key: SharePartitionKey, topic: str, *, is_new: bool) -> ShareLeader:
+        """For a fetch; it may still be loading. KafkaError when this node does not lead the partition.
+
+        `is_new`: the session has not fetched it before. An administrator can move only a group without members, so whoever
+        fetches after that is new.
+        """
+        leader = self._current(key)
+        if leader is None:
+            partition = self._replicas.find(topic, key.partition)
+            partition.leading()
+            leader = ShareLeader(key, partition, self.config_of(key.group_id), self._node)
+            self._leaders.setdefault(key.group_id, {})[key] = leader
+            leader.load()
+        elif is_new:
+            leader.load()
+        return leader
+
+    def acknowledge(
+        self, key: SharePartitionKey, topic: str, member_id: str, batches: Sequence[AcknowledgementBatch], done: OnAcknowledged
+    ) -> None:
+        """As `ShareLeader.acknowledge`. KafkaError when the partition is not loaded here."""
+        leader = self._current(key)
+        if leader is None:
+            self._replicas.find(topic, key.partition).leading()
+            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "this leader has given the group no record of the partition")
+
+        def count(error: KafkaError | None) -> None:
+            for batch in batches if error is None else ():
+                types = batch.acknowledge_types
+                self.figures.acknowledged.update(
+                    types if len(types) > 1 else {types[0]: batch.last_offset - batch.first_offset + 1}
+                )
+            done(error)
+
+        leader.acknowledge(member_id, batches, count)
+
+    def end_session(self, session: ShareSession) -> None:
+        """Also what the member holds of partitions that its session has forgotten is released."""
+        self.sessions.remove(session)
+        for leader in list(self._leaders.get(session.group_id, {}).values()):
+            leader.release(session.member_id)
+            if session.group_id not in self.sessions.groups:
+                leader.retire()
+
+    def close(self) -> None:
+        """The node stops, or the cluster has no share groups any more."""
+        for leader in list(self.leaders()):
+            leader.close()
+        for session in [session for members in self.sessions.groups.values() for session in members.values()]:
+            self.sessions.remove(session)
+
+    def _current(self, key: SharePartitionKey) -> ShareLeader | None:
+        leader = self._leaders.get(key.group_id, {}).get(key)
+        if leader is not None and not leader.is_current:
+            leader.close()
+            return None
+        return leader
+
+    def _forget(self, leader: ShareLeader) -> None:
+        of_group = self._leaders[leader.key.group_id]
+        del of_group[leader.key]
+        if not of_group:
+            del self._leaders[leader.key.group_id]
+
+    def _follow(self, before: MetadataImage, after: MetadataImage) -> None:
+        if why_no_share_groups(after):
+            self.close()
+        if after.topics is not before.topics:
+            for leader in [leader for leader in self.leaders() if not leader.is_current]:
+                leader.close()
+        if after.configs is not before.configs:
+            for leader in self.leaders():
+                leader.configure(self.config_of(leader.key.group_id))

@@ -1,0 +1,110 @@
+"""Share sessions: for each member the partitions that it fetches from this broker, and the epoch of its next request.
+
+A session belongs to the connection that opened it, and none is ever evicted for another. Locks belong to the member, so they
+outlive a session that is replaced. Leaves out: releasing them (`manager`). Source: ``ShareSessionCache``, ``ShareSession``.
+"""
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.share_acknowledge import FINAL_EPOCH, INITIAL_EPOCH, next_epoch
+
+from tinykraft.share.ports import SharePartitionKey
+
+# Of one session, and of all together. Clients may name partitions that do not exist.
+PARTITIONS_MAX, ALL_PARTITIONS_MAX = 10_000, 500_000
+# What a connection calls when it ends.
+OnClose = dict[Callable[[], None], None]
+
+
+@dataclass(slots=True)
+class SessionPartition:
+    """Whether the next response names it even without records, and whether the session has yet to fetch it."""
+
+    must_report: bool = True
+    is_new: bool = True
+
+
+@dataclass(eq=False)
+class ShareSession:
+    """See the module."""
+
+    group_id: str
+    member_id: str
+    on_close: OnClose
+    end: Callable[["ShareSession"], None]
+    epoch: int = next_epoch(INITIAL_EPOCH)
+    partitions: dict[SharePartitionKey, SessionPartition] = field(default_factory=dict)
+    # Ends the wait of its fetch, which must not acquire anything once another fetch has come or the session is over.
+    supersede: Callable[[], None] | None = None
+
+    def connection_closed(self) -> None:
+        self.end(self)
+
+    def move_on(self) -> None:
+        supersede, self.supersede = self.supersede, None
+        if supersede is not None:
+            supersede()
+
+
+class ShareSessions:
+    """At most `limit` sessions. `on_disconnect` hears of each whose connection has ended."""
+
+    def __init__(self, limit: int, on_disconnect: Callable[[ShareSession], None]) -> None:
+        self._limit, self._on_disconnect = limit, on_disconnect
+        # By group and member.
+        self.groups: dict[str, dict[str, ShareSession]] = {}
+        self.count = self.partition_count = 0
+
+    def open(self, group_id: str, member_id: str, on_close: OnClose) -> ShareSession:
+        """In place of the member's last one. KafkaError when there are too many."""
+        if before := self.groups.get(group_id, {}).get(member_id):
+            self.remove(before)
+        if self.count >= self._limit:
+            why = f"this broker has group.share.max.share.sessions={self._limit} already"
+            raise KafkaError(ErrorCode.SHARE_SESSION_LIMIT_REACHED, why)
+        session = ShareSession(group_id, member_id, on_close, self._on_disconnect)
+        self.groups.setdefault(group_id, {})[member_id] = session
+        self.count += 1
+        on_close[session.connection_closed] = None
+        return session
+
+    def resume(self, group_id: str, member_id: str, epoch: int) -> ShareSession:
+        """Count a request of a session. KafkaError when there is none, or it expects another epoch."""
+        session = self.groups.get(group_id, {}).get(member_id)
+        if epoch == INITIAL_EPOCH:
+            raise KafkaError(ErrorCode.INVALID_SHARE_SESSION_EPOCH, "only a ShareFetch opens a share session")
+        if session is None:
+            raise KafkaError(ErrorCode.SHARE_SESSION_NOT_FOUND, "the member has no share session here: open one with epoch 0")
+        if epoch not in (FINAL_EPOCH, session.epoch):
+            raise KafkaError(ErrorCode.INVALID_SHARE_SESSION_EPOCH, f"the share session expects epoch {session.epoch}")
+        session.epoch = next_epoch(session.epoch)
+        return session
+
+    def update(
+        self, session: ShareSession, named: Mapping[SharePartitionKey, object], forgotten: Iterable[SharePartitionKey]
+    ) -> None:
+        """KafkaError, with nothing changed, when that would be too many partitions."""
+        partitions, before = session.partitions, len(session.partitions)
+        added = [key for key in named if key not in partitions]
+        if before + len(added) > PARTITIONS_MAX:
+            raise KafkaError(ErrorCode.INVALID_REQUEST, f"a share session has at most {PARTITIONS_MAX} partitions")
+        if self.partition_count + len(added) > ALL_PARTITIONS_MAX:
+            why = f"the share sessions of this broker have {ALL_PARTITIONS_MAX} partitions already"
+            raise KafkaError(ErrorCode.SHARE_SESSION_LIMIT_REACHED, why)
+        for key in added:
+            partitions[key] = SessionPartition()
+        for key in forgotten:
+            partitions.pop(key, None)
+        self.partition_count += len(partitions) - before
+
+    def remove(self, session: ShareSession) -> None:
+        members = self.groups[session.group_id]
+        del members[session.member_id]
+        if not members:
+            del self.groups[session.group_id]
+        self.count -= 1
+        self.partition_count -= len(session.partitions)
+        session.on_close.pop(session.connection_closed, None)
+        session.move_on()

@@ -1,0 +1,112 @@
+"""The offsets that a share partition has in flight, as ranges that are split when their records go different ways.
+
+Invariant: the spans are sorted and cover every offset from `start` up to `end` exactly once.
+Leaves out: what may happen to a span (`partition`). Source: ``InFlightBatch``, ``InFlightState``.
+"""
+
+from bisect import bisect_right
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from enum import IntEnum
+from operator import attrgetter
+
+
+class RecordState(IntEnum):
+    """With the numbers under which they are stored. ACQUIRED is never stored."""
+
+    AVAILABLE = 0
+    ACQUIRED = 1
+    ACKNOWLEDGED = 2
+    ARCHIVED = 4
+
+
+AVAILABLE, ACQUIRED, ACKNOWLEDGED, ARCHIVED = RecordState
+FINISHED = (ACKNOWLEDGED, ARCHIVED)
+_FIRST = attrgetter("first")
+
+
+@dataclass(slots=True)
+class Span:
+    """Offsets from `first` to `last`, both included, that are alike in everything."""
+
+    first: int
+    last: int
+    state: RecordState
+    delivery_count: int = 0
+    # The offsets that came into flight together with these.
+    batch: range = range(0)
+    # While ACQUIRED: who holds it, and when the lock ends.
+    member_id: str = ""
+    expires_ms: int = 0
+    # What its member has acknowledged it as. That becomes its state when it is stored.
+    outcome: RecordState | None = None
+    # The number of the write that carries its last change.
+    write: int = 0
+
+    @property
+    def size(self) -> int:
+        return self.last - self.first + 1
+
+
+class Spans:
+    """See the module."""
+
+    def __init__(self, start: int) -> None:
+        # The first offset that is not finished, and the first that has never been in flight.
+        self.start = self.end = start
+        self._spans: list[Span] = []
+
+    def __iter__(self) -> Iterator[Span]:
+        return iter(self._spans)
+
+    def append(self, last: int, state: RecordState, delivery_count: int = 0) -> Span:
+        """Take the offsets from `end` to `last` into flight."""
+        span = Span(self.end, last, state, delivery_count, range(self.end, last + 1))
+        self._spans.append(span)
+        self.end = last + 1
+        return span
+
+    def overlapping(self, first: int, last: int) -> list[Span]:
+        """The spans that have any of these offsets."""
+        if first > last or first >= self.end:
+            return []
+        return self._spans[max(self._index(first), 0) : self._index(last) + 1]
+
+    def cut(self, first: int, last: int) -> list[Span]:
+        """As `overlapping`, but split so that they have no other offsets."""
+        self._split(first)
+        self._split(last + 1)
+        return self.overlapping(first, last)
+
+    def drop_before(self, offset: int) -> None:
+        """Begin at `offset`, whatever the state of the offsets before it."""
+        self._split(offset)
+        del self._spans[: self._index(offset - 1) + 1]
+        self.start, self.end = offset, max(offset, self.end)
+
+    def tidy(self) -> None:
+        """Move the start over what is finished, and join finished neighbours that are alike."""
+        kept: list[Span] = []
+        for span in self._spans:
+            if span.state not in FINISHED:
+                kept.append(span)
+            elif not kept:
+                self.start = span.last + 1
+            elif (before := kept[-1]).state is span.state and before.delivery_count == span.delivery_count:
+                before.last, before.write = span.last, max(before.write, span.write)
+            else:
+                kept.append(span)
+        self._spans = kept
+
+    def _index(self, offset: int) -> int:
+        """Of the last span that begins at `offset` or before it; -1 when none does."""
+        return bisect_right(self._spans, offset, key=_FIRST) - 1
+
+    def _split(self, offset: int) -> None:
+        """Let a span begin at `offset`, if that is in flight."""
+        if self.start < offset < self.end:
+            index = self._index(offset)
+            span = self._spans[index]
+            if span.first != offset:
+                self._spans.insert(index + 1, replace(span, first=offset))
+                span.last = offset - 1
