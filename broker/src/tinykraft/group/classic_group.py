@@ -11,9 +11,13 @@ from enum import StrEnum
 from typing import Any
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
-from tinykraft_wire.protocol.messages.group_records import GroupMetadataValue, MemberMetadata
+from tinykraft_wire.protocol.messages.group_records import GroupMetadataValue, MemberMetadata, OffsetCommitValue
+from tinykraft_wire.protocol.messages.offset_commit import OffsetCommitRequest
 
 from tinykraft.clock.port import Timer
+from tinykraft.coordinator.ports import KeyValue
+from tinykraft.group.group import GroupType
+from tinykraft.group.records import group_record
 
 CONSUMER_PROTOCOL = "consumer"
 Reply = Callable[[Any], None]
@@ -94,6 +98,14 @@ class ClassicGroup:
     sync_timer: Timer | None = None
 
     # Rules.
+
+    @property
+    def type(self) -> GroupType:
+        return GroupType.CLASSIC
+
+    @property
+    def is_empty(self) -> bool:
+        return self.state is GroupState.EMPTY
 
     def move_to(self, state: GroupState, now_ms: int) -> None:
         assert self.state in VALID_PREVIOUS[state], f"group {self.group_id} cannot go from {self.state} to {state}"
@@ -227,7 +239,48 @@ class ClassicGroup:
             return self.protocol_type == CONSUMER_PROTOCOL
         return topic in self.subscribed_topics
 
+    # Offsets.
+
+    def check_commit(self, request: OffsetCommitRequest, version: int, *, transactional: bool) -> None:
+        generation = request.generation_id_or_member_epoch
+        if generation < 0 and self.is_empty:
+            return
+        if generation < 0 and not request.member_id and request.group_instance_id is None:
+            # A commit that names no member is taken from groups without members alone. Producers name none before KIP-447.
+            if transactional:
+                return
+            raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID)
+        self.validate_member(request.member_id, request.group_instance_id)
+        if generation != self.generation:
+            raise KafkaError(ErrorCode.ILLEGAL_GENERATION)
+        # The member's producer needs no assignment.
+        if self.state is GroupState.COMPLETING_REBALANCE and not transactional:
+            raise KafkaError(ErrorCode.REBALANCE_IN_PROGRESS)
+
+    def check_fetch(self, member_id: str | None, member_epoch: int) -> None:
+        """Anybody may."""
+
+    def check_offset_delete(self) -> None:
+        if self.state not in (GroupState.EMPTY, GroupState.DEAD) and self.protocol_type != CONSUMER_PROTOCOL:
+            raise KafkaError(ErrorCode.NON_EMPTY_GROUP)
+
+    @property
+    def may_expire(self) -> bool:
+        return self.is_empty and not self.pending_members
+
+    def retention_start_ms(self, topic: str, value: OffsetCommitValue) -> int | None:
+        if self.protocol_type is None:
+            return value.commit_timestamp
+        if self.is_empty:
+            return self.state_since_ms if self.state_since_ms >= 0 else value.commit_timestamp
+        if self.state is GroupState.STABLE and self.subscribed_topics is not None and not self.is_subscribed_to(topic):
+            return value.commit_timestamp
+        return None
+
     # On disk.
+
+    def tombstones(self) -> list[KeyValue]:
+        return [group_record(self.group_id, None)]
 
     def to_value(self, assignments: Mapping[str, bytes] | None = None) -> GroupMetadataValue:
         """The generation as it is written, with the assignments that hold, or are to hold, by member."""

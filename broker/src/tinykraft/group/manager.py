@@ -5,6 +5,8 @@ Leaves out: loading, writing and leadership (`coordinator`). Source: ``GroupCoor
 """
 
 from collections.abc import Callable, Iterator
+from functools import cached_property, partial
+from typing import TYPE_CHECKING, Any
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.delete_groups import DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse
@@ -32,28 +34,62 @@ from tinykraft.coordinator.journal import NO_PRODUCER, Journal, Producer
 from tinykraft.coordinator.ports import CoordinatorLog, Done
 from tinykraft.coordinator.runtime import LOAD_RETRY_MS, RECORDS_PER_STEP, CoordinatorRuntime, partition_of
 from tinykraft.group.classic_group import ClassicGroup, GroupState, Member, Reply
+from tinykraft.group.group import SHOWN_CHARACTERS, Group, GroupType, Surroundings, not_found  # noqa: F401 - a released place
 from tinykraft.group.membership import Client, Membership
 from tinykraft.group.offsets import Offsets, commit_error
 from tinykraft.group.rebalance import join_error
 from tinykraft.group.shard import Shard, log
+from tinykraft.metadata.image import MetadataImage
+
+if TYPE_CHECKING:
+    from tinykraft.group.consumer.heartbeat import Heartbeats
+    from tinykraft.group.consumer.membership import ConsumerMembership
+    from tinykraft.group.modern.membership import ModernMembership
 
 __all__ = ["LOAD_RETRY_MS", "Coordinator", "GroupManager", "log", "partition_of"]
 
-CLASSIC = "classic"
+CLASSIC = GroupType.CLASSIC.value
 GROUP_ID_NOT_FOUND_IN_DESCRIBE_SINCE = 6
-# How much of an id a message repeats: an id may be as long as any text, and a message no longer.
-SHOWN_CHARACTERS = 1000
 # The sender of a marker knows no errors of coordinators. It asks again after NOT_LEADER_OR_FOLLOWER.
 NOT_READY = (ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
 
 
 class Coordinator:
-    """The state machine of one partition: its shard, with the parts that change it."""
+    """The state machine of one partition: its shard, with the parts that change it.
 
-    def __init__(self, journal: Journal, clock: Clock, randomness: Randomness, config: BrokerConfig) -> None:
+    The parts for the other types of groups are made, and imported, when they are first needed. `image()` is the newest metadata.
+    """
+
+    def __init__(
+        self,
+        journal: Journal,
+        clock: Clock,
+        randomness: Randomness,
+        config: BrokerConfig,
+        *,
+        slices: Slices | None = None,
+        image: Callable[[], MetadataImage] = MetadataImage,
+    ) -> None:
         self.shard = Shard(journal)
         self.membership = Membership(self.shard, clock, randomness, config)
         self.offsets = Offsets(self.shard, self.membership, clock, config)
+        self.node = Surroundings(clock, slices or Slices(clock), randomness, config, image)
+
+    @cached_property
+    def consumers(self) -> "ConsumerMembership":
+        from tinykraft.group.consumer.membership import ConsumerMembership  # noqa: PLC0415 - see the class
+
+        return ConsumerMembership(self.shard, self.node)
+
+    @cached_property
+    def heartbeats(self) -> "Heartbeats":
+        from tinykraft.group.consumer.heartbeat import Heartbeats  # noqa: PLC0415 - see the class
+
+        return Heartbeats(self.consumers, self.membership)
+
+    def membership_of(self, group: Group) -> "ModernMembership[Any, Any]":
+        """The part for a group that is not classic."""
+        return self.consumers
 
     def replay(self, record: Record, producer_id: int) -> None:
         self.shard.replay(record, producer_id)
@@ -65,16 +101,19 @@ class Coordinator:
         """The sessions of all members begin."""
         yield from self.shard.finish_loading()
         for number, group in enumerate(list(self.shard.groups.values()), start=1):
-            for member in group.members.values():
-                self.membership.heard(group, member)
-            self.membership.shrink(group)
+            if isinstance(group, ClassicGroup):
+                for member in group.members.values():
+                    self.membership.heard(group, member)
+                self.membership.shrink(group)
+            else:
+                self.membership_of(group).on_loaded(group)
             if number % RECORDS_PER_STEP == 0:
                 yield
 
     def on_unloaded(self) -> None:
         """Members that wait for a phase to end look for the next coordinator."""
         rebalance = self.membership.rebalance
-        for group in self.shard.groups.values():
+        for group in [one for one in self.shard.groups.values() if isinstance(one, ClassicGroup)]:
             for member in list(group.members.values()):
                 rebalance.answer_join(group, member, join_error(ErrorCode.NOT_COORDINATOR, member.member_id))
                 rebalance.answer_sync(group, member, ErrorCode.NOT_COORDINATOR)
@@ -84,11 +123,20 @@ class GroupManager:
     """See the module."""
 
     def __init__(
-        self, clock: Clock, slices: Slices, randomness: Randomness, config: BrokerConfig, offsets_log: CoordinatorLog
+        self,
+        clock: Clock,
+        slices: Slices,
+        randomness: Randomness,
+        config: BrokerConfig,
+        offsets_log: CoordinatorLog,
+        *,
+        image: Callable[[], MetadataImage] = MetadataImage,
     ) -> None:
         self._clock = clock
         self._config = config
-        self.runtime = CoordinatorRuntime(offsets_log, slices, lambda journal: Coordinator(journal, clock, randomness, config))
+        self.runtime = CoordinatorRuntime(
+            offsets_log, slices, lambda journal: Coordinator(journal, clock, randomness, config, slices=slices, image=image)
+        )
         self._timer: Timer | None = None
 
     # Which partitions are ours.
@@ -180,11 +228,9 @@ class GroupManager:
 
     def offset_fetch_stable(self, request: OffsetFetchRequestGroup, reply: Reply) -> None:
         try:
-            coordinator = self._find(request.group_id, empty_allowed=True)
+            self._find(request.group_id, empty_allowed=True).offsets.fetch_stable(request, reply)
         except KafkaError as error:
             reply(OffsetFetchResponseGroup(group_id=request.group_id, error_code=error.code))
-            return
-        coordinator.offsets.fetch_stable(request, reply)
 
     def complete_transaction(
         self, partition: int, producer_id: int, *, committed: bool, append: Callable[[], object], done: Done
@@ -220,11 +266,11 @@ class GroupManager:
                 group_id=group.group_id,
                 protocol_type=group.protocol_type or "",
                 group_state=group.state.value,
-                group_type=CLASSIC,
+                group_type=group.type.value,
             )
             for _, coordinator in sorted(self.runtime.machines.items())
             for group in coordinator.shard.groups.values()
-            if (not states or group.state.value.lower() in states) and (not types or CLASSIC in types)
+            if (not states or group.state.value.lower() in states) and (not types or group.type in types)
         ]
         return ListGroupsResponse(groups=found)
 
@@ -233,14 +279,14 @@ class GroupManager:
 
     def _describe(self, group_id: str, version: int) -> DescribedGroup:
         try:
-            group = self._find(group_id, empty_allowed=True).shard.group(group_id)
+            group = self._find(group_id, empty_allowed=True).shard.groups.get(group_id)
         except KafkaError as error:
             return DescribedGroup(group_id=group_id, error_code=error.code)
-        if group is None:
+        if not isinstance(group, ClassicGroup):
             described = DescribedGroup(group_id=group_id, group_state=GroupState.DEAD.value)
             if version >= GROUP_ID_NOT_FOUND_IN_DESCRIBE_SINCE:
                 described.error_code = ErrorCode.GROUP_ID_NOT_FOUND
-                described.error_message = f"Group {group_id[:SHOWN_CHARACTERS]} not found."
+                described.error_message = not_found(group_id, None if group is None else GroupType.CLASSIC).message
             return described
         stable = group.state is GroupState.STABLE
         return DescribedGroup(
@@ -268,16 +314,20 @@ class GroupManager:
     def _delete(self, group_id: str, decided: Callable[[str, ErrorCode], None]) -> None:
         try:
             coordinator = self._find(group_id, empty_allowed=True)
-            group = coordinator.shard.group(group_id)
+            group = coordinator.shard.groups.get(group_id)
             if group is None:
                 raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND)
-            if group.state is not GroupState.EMPTY:
+            if not group.is_empty:
                 raise KafkaError(ErrorCode.NON_EMPTY_GROUP)
         except KafkaError as error:
             decided(group_id, error.code)
             return
-        coordinator.membership.rebalance.timers.stop_all(group)
-        coordinator.shard.journal.write(coordinator.offsets.tombstones(group_id), lambda code: decided(group_id, code))
+        tombstones, done = coordinator.offsets.tombstones(group_id), partial(decided, group_id)
+        if isinstance(group, ClassicGroup):
+            coordinator.membership.rebalance.timers.stop_all(group)
+            coordinator.shard.journal.write(tombstones, done)
+        else:
+            coordinator.membership_of(group).delete(group, tombstones, done)
 
 
 def _described(group: ClassicGroup, member: Member, *, with_metadata: bool) -> DescribedGroupMember:

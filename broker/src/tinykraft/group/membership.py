@@ -15,6 +15,7 @@ from tinykraft.clock.port import Clock
 from tinykraft.clock.randomness import Randomness
 from tinykraft.config import BrokerConfig
 from tinykraft.group.classic_group import ClassicGroup, GroupState, Member, Protocols, Reply
+from tinykraft.group.group import GroupType
 from tinykraft.group.rebalance import Rebalance, current_generation, join_error
 from tinykraft.group.records import group_record
 from tinykraft.group.shard import Shard
@@ -50,6 +51,9 @@ class Membership:
         if not low <= request.session_timeout_ms <= high:
             reply(join_error(ErrorCode.INVALID_SESSION_TIMEOUT, request.member_id))
             return
+        if (code := self._make_way(request)) is not ErrorCode.NONE:
+            reply(join_error(code))
+            return
         group = self._shard.group(request.group_id, create=request.member_id == "")
         if group is None:
             reply(join_error(ErrorCode.UNKNOWN_MEMBER_ID, request.member_id))
@@ -67,6 +71,15 @@ class Membership:
                 self._join_known(group, request, client, reply)
         except KafkaError as error:
             reply(join_error(error.code, request.member_id))
+
+    def _make_way(self, request: JoinGroupRequest) -> ErrorCode:
+        """An empty consumer group leaves its id and its offsets to a classic one."""
+        group = self._shard.groups.get(request.group_id)
+        if group is None or group.type is GroupType.CLASSIC:
+            return ErrorCode.NONE
+        if group.type is not GroupType.CONSUMER or not group.is_empty:
+            return ErrorCode.INCONSISTENT_GROUP_PROTOCOL
+        return self._shard.journal.write(group.tombstones()) if request.member_id == "" else ErrorCode.NONE
 
     def _has_room(self, group: ClassicGroup, member_id: str) -> bool:
         if group.state in (GroupState.EMPTY, GroupState.DEAD):

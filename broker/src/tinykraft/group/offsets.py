@@ -32,10 +32,11 @@ from tinykraft.clock.port import Clock
 from tinykraft.config import BrokerConfig
 from tinykraft.coordinator.journal import NO_PRODUCER, Producer
 from tinykraft.coordinator.ports import KeyValue
-from tinykraft.group.classic_group import CONSUMER_PROTOCOL, ClassicGroup, GroupState, Reply
+from tinykraft.group.classic_group import ClassicGroup, Reply
+from tinykraft.group.group import Group
 from tinykraft.group.membership import Membership
 from tinykraft.group.pending import TopicPartition
-from tinykraft.group.records import NO_TIMESTAMP, OffsetRecord, group_record, offset_record
+from tinykraft.group.records import NO_TIMESTAMP, OffsetRecord, offset_record
 from tinykraft.group.shard import Shard
 
 # Before this version a client does not know GROUP_ID_NOT_FOUND as an answer to OffsetCommit.
@@ -94,35 +95,25 @@ class Offsets:
 
     def _check_commit(self, request: OffsetCommitRequest, version: int, *, transactional: bool) -> None:
         generation = request.generation_id_or_member_epoch
-        group = self._shard.group(request.group_id, create=generation < 0)
+        group = self._shard.groups.get(request.group_id) or self._shard.group(request.group_id, create=generation < 0)
         if group is None:
             late = version >= GROUP_ID_NOT_FOUND_SINCE and not transactional
             raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND if late else ErrorCode.ILLEGAL_GENERATION)
-        if generation < 0 and group.state is GroupState.EMPTY:
-            return
-        if generation < 0 and not request.member_id and request.group_instance_id is None:
-            # A commit that names no member is taken from groups without members alone. Producers name none before KIP-447.
-            if transactional:
-                return
-            raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID)
-        member = group.validate_member(request.member_id, request.group_instance_id)
-        if generation != group.generation:
-            raise KafkaError(ErrorCode.ILLEGAL_GENERATION)
-        if transactional:
-            # It comes from the member's producer: that is no sign of the consumer's life, and needs no assignment.
-            return
-        if group.state is GroupState.COMPLETING_REBALANCE:
-            raise KafkaError(ErrorCode.REBALANCE_IN_PROGRESS)
-        self._membership.heard(group, member)
+        group.check_commit(request, version, transactional=transactional)
+        # What comes from a member's producer is no sign of the consumer's life.
+        if isinstance(group, ClassicGroup) and not transactional and request.member_id in group.members:
+            self._membership.heard(group, group.members[request.member_id])
 
     # Fetching.
 
     def fetch(self, request: OffsetFetchRequestGroup) -> OffsetFetchResponseGroup:
         """The offsets of one group; -1 for those there are none of. Null topics ask for all."""
+        self._check_fetch(request)
         return _fetched_group(request, self._shard.committed_offsets(request.group_id), ())
 
     def fetch_stable(self, request: OffsetFetchRequestGroup, reply: Reply) -> None:
         """As `fetch`, with all that was written so far, and UNSTABLE_OFFSET_COMMIT for what a transaction may still change."""
+        self._check_fetch(request)
         group_id = request.group_id
         response = _fetched_group(request, self._shard.offsets.get(group_id, {}), self._shard.pending.of(group_id))
 
@@ -133,16 +124,21 @@ class Offsets:
 
         self._shard.journal.when_committed(committed)
 
+    def _check_fetch(self, request: OffsetFetchRequestGroup) -> None:
+        if (group := self._shard.groups.get(request.group_id)) is not None:
+            group.check_fetch(request.member_id, request.member_epoch)
+
     # Deleting.
 
     def delete(self, request: OffsetDeleteRequest, reply: Reply) -> None:
         """Forget offsets of topics that the group is not subscribed to."""
-        group = self._shard.group(request.group_id)
-        if group is None:
-            reply(OffsetDeleteResponse(error_code=ErrorCode.GROUP_ID_NOT_FOUND))
-            return
-        if group.state not in (GroupState.EMPTY, GroupState.DEAD) and group.protocol_type != CONSUMER_PROTOCOL:
-            reply(OffsetDeleteResponse(error_code=ErrorCode.NON_EMPTY_GROUP))
+        group = self._shard.groups.get(request.group_id)
+        try:
+            if group is None:
+                raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND)
+            group.check_offset_delete()
+        except KafkaError as error:
+            reply(OffsetDeleteResponse(error_code=error.code))
             return
         known = self._partitions(request.group_id)
         response = OffsetDeleteResponse()
@@ -169,7 +165,8 @@ class Offsets:
     def tombstones(self, group_id: str) -> list[KeyValue]:
         """What makes a group and all its offsets forgotten."""
         known = sorted(self._partitions(group_id))
-        return [*(offset_record(group_id, topic, index, None) for topic, index in known), group_record(group_id, None)]
+        offsets = [offset_record(group_id, topic, index, None) for topic, index in known]
+        return offsets + self._shard.groups[group_id].tombstones()
 
     def forget_topic(self, topic: str, *others: str) -> None:
         """These topics were deleted: so are the offsets in them."""
@@ -196,29 +193,17 @@ class Offsets:
             pending = self._shard.pending.of(group_id)
             expired = [key for key in sorted(known) if key not in pending and self._is_expired(group, key[0], known[key], now)]
             records += [offset_record(group_id, topic, index, None) for topic, index in expired]
-            idle = group.state is GroupState.EMPTY and not group.pending_members and not pending
-            if idle and len(expired) == len(known):
-                records.append(group_record(group_id, None))
+            if group.may_expire and not pending and len(expired) == len(known):
+                records += group.tombstones()
         self._shard.write_in_parts(records)
 
-    def _is_expired(self, group: ClassicGroup, topic: str, value: OffsetCommitValue, now_ms: int) -> bool:
-        since = self._counts_from(group, topic, value)
+    def _is_expired(self, group: Group, topic: str, value: OffsetCommitValue, now_ms: int) -> bool:
+        since = group.retention_start_ms(topic, value)
         if since is None:
             return False
         if value.expire_timestamp != NO_TIMESTAMP:
             return now_ms >= value.expire_timestamp
         return now_ms - since >= self._retention_ms
-
-    @staticmethod
-    def _counts_from(group: ClassicGroup, topic: str, value: OffsetCommitValue) -> int | None:
-        """From when the retention of an offset counts; None while it does not expire."""
-        if group.protocol_type is None:
-            return value.commit_timestamp
-        if group.state is GroupState.EMPTY:
-            return group.state_since_ms if group.state_since_ms >= 0 else value.commit_timestamp
-        if group.state is GroupState.STABLE and group.subscribed_topics is not None and not group.is_subscribed_to(topic):
-            return value.commit_timestamp
-        return None
 
 
 def _java_length(text: str) -> int:

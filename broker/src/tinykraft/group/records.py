@@ -4,7 +4,7 @@ Source: ``GroupCoordinatorRecordHelpers``.
 """
 
 from collections.abc import Iterable, Iterator
-from typing import NamedTuple, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from tinykraft_wire.protocol import codec
 from tinykraft_wire.protocol.codec import MalformedMessage
@@ -59,7 +59,7 @@ def group_record(group: str, value: GroupMetadataValue | None) -> KeyValue:
 
 
 def decode(key: bytes, value: bytes | None) -> OffsetRecord | GroupRecord | None:
-    """None for a kind that is not known (a later release's); MalformedMessage when the bytes are broken."""
+    """An offset or a classic group, and None for any other type; MalformedMessage when the bytes are broken."""
     kind = _version(key)
     if kind in (LEGACY_OFFSET_KEY, OFFSET_KEY):
         offset_key = codec.decode(OffsetCommitKey, 0, key, VERSION_BYTES)
@@ -68,6 +68,20 @@ def decode(key: bytes, value: bytes | None) -> OffsetRecord | GroupRecord | None
         group_key = codec.decode(GroupMetadataKey, 0, key, VERSION_BYTES)
         return GroupRecord(group_key.group, _value(GroupMetadataValue, value))
     return None
+
+
+def encode_record(key: Record, value: Record | None) -> KeyValue:
+    """A record of a consumer group or a share group, all of which have only version 0. A None value is a tombstone."""
+    return _encode(key, key.API_KEY, 0), None if value is None else _encode(value, 0, 0)
+
+
+def decode_record(key_class: type[Record], value_class: type[Record], key: bytes, value: bytes | None) -> tuple[Any, Any]:
+    """The reverse of `encode_record`; MalformedMessage when the bytes are broken."""
+    return codec.decode(key_class, 0, key, VERSION_BYTES), _value(value_class, value)
+
+
+def record_type(key: bytes) -> int:
+    return _version(key)
 
 
 def has_legacy_key(key: bytes) -> bool:

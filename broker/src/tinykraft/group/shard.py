@@ -2,12 +2,15 @@
 
 Invariants: offsets change only by replay, each in log order; `committed_offsets` leaves out what a failover could take back.
 A classic group is ahead of its records, which are therefore replayed only by a load; its tombstone deletes it at once.
+Groups of the other types change by replay. A load takes the last record of each key, in log order, as compaction leaves them.
 Leaves out: loading and writing (`coordinator`). Source: ``GroupCoordinatorShard``.
 """
 
+import importlib
 import logging
 from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
 
 from tinykraft_wire.protocol.codec import MalformedMessage
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -19,12 +22,27 @@ from tinykraft.coordinator.journal import APPEND_ERRORS, Journal, Producer  # no
 from tinykraft.coordinator.ports import Done, KeyValue
 from tinykraft.coordinator.runtime import RECORDS_PER_STEP
 from tinykraft.group.classic_group import ClassicGroup, GroupState
+from tinykraft.group.group import Group, GroupType
 from tinykraft.group.pending import PendingOffsets, TopicPartition
-from tinykraft.group.records import NO_TIMESTAMP, GroupRecord, OffsetRecord, decode, has_legacy_key, in_parts, offset_record
+from tinykraft.group.records import (
+    NO_TIMESTAMP,
+    GroupRecord,
+    OffsetRecord,
+    decode,
+    decode_record,
+    has_legacy_key,
+    in_parts,
+    offset_record,
+    record_type,
+)
 
 log = logging.getLogger("tinykraft.group")
 # What is cleared up goes into batches of about this size, half of what max.message.bytes allows by default.
 PART_BYTES = 512 * 1024
+# The `ModernGroup` of each type of record, by module and name: a broker that has no such group does not import it.
+GROUP_CLASSES = {
+    **dict.fromkeys((3, 4, 5, 6, 7, 8, 16), ("tinykraft.group.consumer.group", "ConsumerGroup")),
+}
 
 
 class Shard:
@@ -32,7 +50,7 @@ class Shard:
 
     def __init__(self, journal: Journal) -> None:
         self.journal = journal
-        self.groups: dict[str, ClassicGroup] = {}
+        self.groups: dict[str, Group] = {}
         # As of the end of the log.
         self.offsets: dict[str, dict[TopicPartition, OffsetCommitValue]] = {}
         self.pending = PendingOffsets()
@@ -58,6 +76,7 @@ class Shard:
                 if key in self._undecoded:
                     self._apply_late(self._undecoded.pop(key))
             elif key not in self._keys_of_transactions and not has_legacy_key(key):
+                self._undecoded.pop(key, None)
                 self._undecoded[key] = record
                 return
         self._apply(record, producer_id)
@@ -75,9 +94,26 @@ class Shard:
             self._replay_offset(decoded, producer_id)
         elif isinstance(decoded, GroupRecord):
             if decoded.value is None:
-                self._forget(decoded.group)
+                self._forget(decoded.group, GroupType.CLASSIC)
             elif not self._is_loaded:
                 self.groups[decoded.group] = ClassicGroup.from_value(decoded.group, decoded.value)
+        elif (number := record_type(record.key)) in GROUP_CLASSES:
+            self._replay_modern(number, record.key, record.value)
+
+    def _replay_modern(self, number: int, key_bytes: bytes, value_bytes: bytes | None) -> None:
+        """Any record makes its group, since compaction may have taken those before it; no tombstone does."""
+        module, name = GROUP_CLASSES[number]
+        cls = getattr(importlib.import_module(module), name)
+        schema = cls.SCHEMAS.by_number(number)
+        key, value = decode_record(schema.key, schema.value, key_bytes, value_bytes)
+        group: Any = self.groups.get(key.group_id)
+        if value is None and schema is cls.SCHEMAS.group:
+            self._forget(key.group_id, cls.type)
+        elif isinstance(group, cls):
+            group.replay(key, value)
+        elif value is not None:
+            group = self.groups[key.group_id] = cls(key.group_id)
+            group.replay(key, value)
 
     def _replay_offset(self, record: OffsetRecord, producer_id: int) -> None:
         key = (record.topic, record.partition)
@@ -112,9 +148,12 @@ class Shard:
             self._changes.popleft()
         return uncommitted
 
-    def _forget(self, group_id: str) -> None:
-        group = self.groups.pop(group_id, None)
-        if group is not None:
+    def _forget(self, group_id: str, group_type: GroupType) -> None:
+        group = self.groups.get(group_id)
+        if group is None or group.type is not group_type:
+            return
+        del self.groups[group_id]
+        if isinstance(group, ClassicGroup):
             group.state = GroupState.DEAD
 
     def finish_loading(self) -> Iterator[None]:
@@ -132,11 +171,11 @@ class Shard:
     # Reading and writing.
 
     def group(self, group_id: str, *, create: bool = False) -> ClassicGroup | None:
-        """The group; with `create` a new empty one when there is none."""
+        """The classic group with this id; with `create` a new empty one when no group of any type has it."""
         group = self.groups.get(group_id)
         if group is None and create:
             group = self.groups[group_id] = ClassicGroup(group_id)
-        return group
+        return group if isinstance(group, ClassicGroup) else None
 
     def committed_offsets(self, group_id: str) -> Mapping[TopicPartition, OffsetCommitValue]:
         """The offsets of a group as of the high watermark: a read of them need not wait."""

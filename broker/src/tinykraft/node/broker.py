@@ -216,7 +216,7 @@ class Broker:
             make_fetcher=self._make_fetcher,
         )
         offsets_log = NodeCoordinatorLog(offsets_topic(config), config.node_id, self.metadata, replicas, self.channel)
-        groups = GroupManager(world.clock, self._slices, world.randomness, config, offsets_log)
+        groups = GroupManager(world.clock, self._slices, world.randomness, config, offsets_log, image=lambda: self.metadata.image)
         followers = (replicas.apply, self._follow_coordinators, self._follow_brokers, self._follow_leaders, self._follow_settings)
         for follow in (*followers, self.controller_registration.follow):
             self.metadata.subscribe(follow)

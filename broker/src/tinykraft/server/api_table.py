@@ -184,8 +184,9 @@ TABLE = (
     Api(ApiKey.DELETE_ACLS, 1, 3, 2, BOTH, permission=ALTER_CLUSTER),
     Api(ApiKey.DESCRIBE_CLIENT_QUOTAS, 0, 1, 1, permission=DESCRIBE_CLUSTER_CONFIGS),
     Api(ApiKey.ALTER_CLIENT_QUOTAS, 0, 1, 1, BOTH, permission=ALTER_CLUSTER_CONFIGS),
-    # Served only to be refused: some clients wait in silence for an API that is not advertised (docs/adr/0056).
     Api(ApiKey.CONSUMER_GROUP_HEARTBEAT, 0, 1, 0, permission=READ_GROUP),
+    Api(ApiKey.CONSUMER_GROUP_DESCRIBE, 0, 1, 0, permission=each(DESCRIBE_GROUP, DESCRIBE_TOPIC)),
+    # Served only to be refused: some clients wait in silence for an API that is not advertised (docs/adr/0056).
     Api(ApiKey.SHARE_GROUP_HEARTBEAT, 1, 1, 0, permission=READ_GROUP),
     Api(ApiKey.STREAMS_GROUP_HEARTBEAT, 0, 0, 0, permission=READ_GROUP),
 )

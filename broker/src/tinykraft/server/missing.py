@@ -15,7 +15,8 @@ REMEMBERED_MAX = 1000
 FORGET_AFTER_MS = 3_600_000
 # A client id may have 32 kB.
 CLIENT_ID_SHOWN = 100
-CONSUMER_GROUPS = "this broker does not support the consumer protocol of KIP-848; set group.protocol=classic"
+# A released name. What a refusal says depends on its cause: `metadata.features.why_no_consumer_groups`.
+CONSUMER_GROUPS = "consumer groups of KIP-848 are switched off; raise group.version, or set group.protocol=classic"
 STREAMS_GROUPS = "this broker does not support streams groups (KIP-1071); set group.protocol=classic"
 SHARE_GROUPS = "this broker does not support share groups (KIP-932); use a consumer group"
 SASL = "the client logs in, and this listener has no SASL; use a listener with SASL, or a security.protocol without"

@@ -1,17 +1,40 @@
-"""ConsumerGroupHeartbeat (API key 68), versions 0-1: refused, as by Kafka at group.version 0."""
+"""ConsumerGroupHeartbeat (API key 68), versions 0-1: join a consumer group, stay in it, and leave it (KIP-848)."""
 
-from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,
     ConsumerGroupHeartbeatResponse,
 )
 
-from tinykraft.server.missing import CONSUMER_GROUPS
-from tinykraft.server.services import BrokerServices, RequestContext
+from tinykraft.authorizer.port import DESCRIBE_TOPIC
+from tinykraft.group.consumer.heartbeat import check_heartbeat, heartbeat_error
+from tinykraft.group.membership import Client
+from tinykraft.metadata.features import why_no_consumer_groups
+from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+
+# Each name is authorized, sorted and written in one turn of the loop.
+SUBSCRIBED_TOPICS_MAX = 50_000
 
 
 def handle(
     request: ConsumerGroupHeartbeatRequest, context: RequestContext, broker: BrokerServices
-) -> ConsumerGroupHeartbeatResponse:
-    broker.missing.note(context, CONSUMER_GROUPS)
-    return ConsumerGroupHeartbeatResponse(error_code=ErrorCode.UNSUPPORTED_VERSION, error_message=CONSUMER_GROUPS)
+) -> ConsumerGroupHeartbeatResponse | Deferred:
+    if (why := why_no_consumer_groups(broker.metadata.image, broker.config)) is not None:
+        broker.missing.note(context, why)
+        return heartbeat_error(KafkaError(ErrorCode.UNSUPPORTED_VERSION, why))
+    try:
+        _check_topics(request.subscribed_topic_names or [], context, broker)
+        check_heartbeat(request, context.api_version, broker.config.value("group.consumer.assignors"))
+        heartbeats = broker.groups.runtime.find(request.group_id).heartbeats
+    except KafkaError as error:
+        return heartbeat_error(error)
+    heartbeats.handle(request, Client(context.client_id or "", f"/{context.client_host}"), context.respond)
+    return DEFERRED
+
+
+def _check_topics(names: list[str], context: RequestContext, broker: BrokerServices) -> None:
+    if len(names) > SUBSCRIBED_TOPICS_MAX:
+        why = f"SubscribedTopicNames has {len(names)} topics; at most {SUBSCRIBED_TOPICS_MAX} are allowed."
+        raise KafkaError(ErrorCode.INVALID_REQUEST, why)
+    if not all(broker.authorizer.allows(context, DESCRIBE_TOPIC, name) for name in names):
+        raise KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)

@@ -1,0 +1,101 @@
+"""The steps by which members join a consumer group, move towards their targets, and leave. Source: ``GroupMetadataManager``.
+
+Leaves out: the requests that call for these steps (`heartbeat`).
+"""
+
+from dataclasses import replace
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+
+from tinykraft.group.assignors import ASSIGNORS
+from tinykraft.group.consumer.group import ConsumerGroup
+from tinykraft.group.consumer.member import AWAY_EPOCH, ConsumerMember
+from tinykraft.group.consumer.reconciliation import Owned, reconciled
+from tinykraft.group.group import Surroundings
+from tinykraft.group.modern.group import JOIN_EPOCH, NO_ASSIGNMENT, MemberState
+from tinykraft.group.modern.membership import ModernMembership
+from tinykraft.group.shard import Shard, log
+
+
+class ConsumerMembership(ModernMembership[ConsumerGroup, ConsumerMember]):
+    """The consumer groups of one shard."""
+
+    def __init__(self, shard: Shard, node: Surroundings) -> None:
+        super().__init__(shard, node, ConsumerGroup)
+        self.max_size: int = node.config.value("group.consumer.max.size")
+        self.assignors: tuple[str, ...] = node.config.value("group.consumer.assignors")
+        self._revocations = self.deadlines("it did not give up partitions within its rebalance timeout")
+
+    def on_loaded(self, group: ConsumerGroup) -> None:
+        super().on_loaded(group)
+        for member in group.members.values():
+            self._watch_revocation(group, member)
+
+    # Who is a member.
+
+    def check_room(self, group: ConsumerGroup, member_id: str, instance_id: str | None) -> None:
+        if len(group.members) >= self.max_size and member_id not in group.members and instance_id not in group.static_members:
+            why = f"The consumer group has reached its maximum capacity of {self.max_size} members."
+            raise KafkaError(ErrorCode.GROUP_MAX_SIZE_REACHED, why)
+
+    @staticmethod
+    def known_member(group: ConsumerGroup, member_id: str, instance_id: str | None) -> ConsumerMember:
+        """KafkaError when it is not known, or when another process has taken its instance id."""
+        if instance_id is None:
+            return group.member(member_id)
+        member = group.static_member(instance_id)
+        if member is None:
+            raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID, f"Instance id {instance_id} is unknown.")
+        if member.member_id != member_id:
+            why = f"Static member {member_id} with instance id {instance_id} was fenced by member {member.member_id}."
+            raise KafkaError(ErrorCode.FENCED_INSTANCE_ID, why)
+        return member
+
+    def replace_static(self, group: ConsumerGroup, old: ConsumerMember, member_id: str) -> ConsumerMember:
+        """A new process takes the place and the partitions of a static member. The others notice nothing."""
+        if member_id != old.member_id and member_id in group.members:
+            raise KafkaError(ErrorCode.INVALID_REQUEST, f"MemberId {member_id} belongs to another member of the group.")
+        new = replace(old, member_id=member_id, epoch=JOIN_EPOCH, previous_epoch=JOIN_EPOCH)
+        target = group.target_record(member_id, group.targets.get(old.member_id, NO_ASSIGNMENT))
+        self.write([*group.member_tombstones(old.member_id), group.member_record(new), target, group.current_record(new)])
+        self.cancel_timers(group.group_id, old.member_id)
+        self.heard(group, new)
+        return new
+
+    def step_out(self, group: ConsumerGroup, member: ConsumerMember) -> None:
+        """A static member stops. Its partitions wait for it until its session is over."""
+        assigned = {topic_id: dict.fromkeys(epochs, 0) for topic_id, epochs in member.assigned.items()}
+        self.write([group.current_record(replace(member, epoch=AWAY_EPOCH, assigned=assigned, revoking={}))])
+        self._revocations.cancel(group.group_id, member.member_id)
+
+    # What a member gets.
+
+    def advance(self, group: ConsumerGroup, old: ConsumerMember, new: ConsumerMember, owned: Owned) -> ConsumerMember:
+        """All that follows from a request in which the member `old`, known or not, has described itself as `new`."""
+        if new is not old:
+            self.subscribe(group, old, new)
+        self.refresh(group)
+        self.update_target(group, lambda: ASSIGNORS[group.preferred_assignor(self.assignors)])
+        return self.reconcile(group, new, owned, resubscribed=new is not old and new.subscription != old.subscription)
+
+    def subscribe(self, group: ConsumerGroup, old: ConsumerMember, new: ConsumerMember) -> None:
+        """A pattern that has not been matched yet raises the group epoch when it is."""
+        regex = new.subscribed_topic_regex
+        has_other_matches = regex != old.subscribed_topic_regex and (not regex or regex in group.resolved_regexes)
+        is_new = new.member_id not in group.members
+        self.update_member(group, new, new_epoch=has_other_matches or new.subscribed_topic_names != old.subscribed_topic_names)
+        if is_new:
+            log.info("member %r joined group %r in epoch %d", new.member_id, group.group_id, group.epoch)
+
+    def reconcile(self, group: ConsumerGroup, member: ConsumerMember, owned: Owned, *, resubscribed: bool) -> ConsumerMember:
+        after = reconciled(group, member, owned, self.node.image(), resubscribed=resubscribed)
+        if after is not member and after != member:
+            self.write([group.current_record(after)])
+            self._watch_revocation(group, after)
+        return after
+
+    def _watch_revocation(self, group: ConsumerGroup, member: ConsumerMember) -> None:
+        if member.state is MemberState.UNREVOKED_PARTITIONS and member.revoking and not member.is_classic:
+            self._revocations.set(group.group_id, member.member_id, member.rebalance_timeout_ms)
+        else:
+            self._revocations.cancel(group.group_id, member.member_id)

@@ -1,0 +1,81 @@
+"""What a shard and its offsets ask of a group, whatever its type, and what groups ask of their node. Source: ``Group``."""
+
+from collections.abc import Callable
+from enum import StrEnum
+from typing import NamedTuple, Protocol
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.group_records import OffsetCommitValue
+from tinykraft_wire.protocol.messages.offset_commit import OffsetCommitRequest
+
+from tinykraft.clock.port import Clock
+from tinykraft.clock.randomness import Randomness
+from tinykraft.clock.slices import Slices
+from tinykraft.config import BrokerConfig
+from tinykraft.coordinator.ports import KeyValue
+from tinykraft.metadata.image import MetadataImage
+
+# How much of an id a message repeats: an id may be as long as any text, and a message no longer.
+SHOWN_CHARACTERS = 1000
+
+
+class GroupType(StrEnum):
+    """Under the names of ListGroups. All types share one space of ids."""
+
+    CLASSIC = "classic"
+    CONSUMER = "consumer"
+    SHARE = "share"
+
+
+class Surroundings(NamedTuple):
+    """The node of a coordinator. `image()` is the newest metadata."""
+
+    clock: Clock
+    slices: Slices
+    randomness: Randomness
+    config: BrokerConfig
+    image: Callable[[], MetadataImage]
+
+
+class Group(Protocol):
+    """See the module. Each `check_` raises the KafkaError of the response."""
+
+    @property
+    def group_id(self) -> str: ...
+
+    @property
+    def type(self) -> GroupType: ...
+
+    @property
+    def protocol_type(self) -> str | None: ...
+
+    @property
+    def state(self) -> StrEnum: ...
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether it may be deleted."""
+
+    @property
+    def may_expire(self) -> bool:
+        """Whether it is forgotten once it has no offsets."""
+
+    def is_subscribed_to(self, topic: str) -> bool: ...
+
+    def check_commit(self, request: OffsetCommitRequest, version: int, *, transactional: bool) -> None: ...
+
+    def check_fetch(self, member_id: str | None, member_epoch: int) -> None: ...
+
+    def check_offset_delete(self) -> None: ...
+
+    def retention_start_ms(self, topic: str, value: OffsetCommitValue) -> int | None:
+        """From when the retention of an offset counts; None while it does not expire."""
+
+    def tombstones(self) -> list[KeyValue]:
+        """What deletes the group, though not its offsets."""
+
+
+def not_found(group_id: str, wanted: GroupType | None = None) -> KafkaError:
+    """The error for a group that does not exist, or with `wanted` for one of another type."""
+    why = "not found" if wanted is None else f"is not a {wanted} group"
+    return KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {group_id[:SHOWN_CHARACTERS]} {why}.")

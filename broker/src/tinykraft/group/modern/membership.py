@@ -1,0 +1,161 @@
+"""The steps that heartbeats of consumer groups and share groups share. Source: ``GroupMetadataManager``.
+
+Each step writes one batch, which is replayed at once, and leaves a state from which any later heartbeat can go on. A step that
+is refused raises KafkaError. Leaves out: how a member reaches its target, which is what the two types differ in.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, Generic, TypeVar
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+
+from tinykraft.coordinator.ports import Done, KeyValue
+from tinykraft.group.assignors import Assignor
+from tinykraft.group.group import Surroundings, not_found
+from tinykraft.group.modern.group import FIRST_EPOCH, ModernGroup, ModernMember
+from tinykraft.group.modern.metadata_hash import MetadataHashes
+from tinykraft.group.modern.target import assign
+from tinykraft.group.modern.timers import MemberTimers
+from tinykraft.group.shard import Shard, log
+from tinykraft.metadata.group_configs import GroupConfigs
+
+# A heartbeat waits for this many steps of an assignment. One that takes more goes on in the background.
+STEPS_AT_ONCE = 8
+# When the removal of a member could not be written, it is tried again after this time.
+REMOVAL_RETRY_MS = 500
+M = TypeVar("M", bound=ModernMember)
+G = TypeVar("G", bound=ModernGroup[Any])
+
+
+class ModernMembership(Generic[G, M]):
+    """The groups of one class in one shard."""
+
+    def __init__(self, shard: Shard, node: Surroundings, group_class: type[G]) -> None:
+        self.shard = shard
+        self.node = node
+        self._class = group_class
+        self._configs = GroupConfigs(node.config)
+        self._hashes = MetadataHashes()
+        self._timers: list[MemberTimers] = []
+        self.sessions = self.deadlines("its session expired")
+
+    def setting(self, group: G, name: str) -> Any:
+        """One of the group's settings, named without its type: `session.timeout.ms`."""
+        return self._configs.of(self.node.image(), group.group_id).value(f"{group.type}.{name}")
+
+    def write(self, records: Sequence[KeyValue]) -> None:
+        _check_written(self.shard.journal.write(records))
+
+    # Groups.
+
+    def find(self, group_id: str) -> G:
+        group = self.shard.groups.get(group_id)
+        if not isinstance(group, self._class):
+            raise not_found(group_id, None if group is None else self._class.type)
+        return group
+
+    def create(self, group_id: str, before: Sequence[KeyValue] = ()) -> G:
+        """An empty group. `before` are the tombstones of one that has had its id."""
+        self.write([*before, self._class(group_id).epoch_record(FIRST_EPOCH, 0)])
+        return self.find(group_id)
+
+    def delete(self, group: G, tombstones: Sequence[KeyValue], done: Done) -> None:
+        """Delete an empty group. The `tombstones` are its own and those of its offsets."""
+        self.shard.journal.write(tombstones, done)
+
+    def on_loaded(self, group: G) -> None:
+        for member in group.members.values():
+            self.heard(group, member)
+
+    # The group epoch.
+
+    def metadata_hash(self, topics: frozenset[str]) -> int:
+        return self._hashes.of(topics, self.node.image())
+
+    def update_member(self, group: G, member: M, *, new_epoch: bool) -> None:
+        """Write what a member, new or known, has said about itself. With `new_epoch` that calls for another assignment."""
+        known = group.members.get(member.member_id)
+        self._change(group, [group.member_record(member)], [] if known is None else [known], [member], new_epoch=new_epoch)
+        self.heard(group, member)
+
+    def remove_members(self, group: G, members: Sequence[M], why: str) -> None:
+        """Their partitions are free at once."""
+        records = [record for member in members for record in group.member_tombstones(member.member_id)]
+        self._change(group, records, members, [], new_epoch=True)
+        for member in members:
+            self.cancel_timers(group.group_id, member.member_id)
+            log.info("removed member %r of group %r: %s", member.member_id, group.group_id, why)
+
+    def refresh(self, group: G, *, new_epoch: bool = False) -> None:
+        """Begin a new epoch if a subscribed topic was made, deleted or has grown; with `new_epoch` in any case."""
+        if new_epoch or group.refreshed_at != self.node.image().offset:
+            self._change(group, [], [], [], new_epoch=new_epoch)
+
+    def _change(self, group: G, records: list[KeyValue], leaving: Sequence[M], joining: Sequence[M], *, new_epoch: bool) -> None:
+        """The new epoch is in the batch of its cause: no failover parts them."""
+        subscriptions = group.subscriptions_after(leaving, joining)
+        records += group.needless_records(subscriptions)
+        metadata_hash = self.metadata_hash(group.topics_of_all(subscriptions))
+        if new_epoch or metadata_hash != group.metadata_hash:
+            records.append(group.epoch_record(group.epoch + 1, metadata_hash))
+        self.write(records)
+        group.refreshed_at = self.node.image().offset
+
+    # The target assignment.
+
+    def update_target(self, group: G, assignor: Callable[[], Assignor]) -> None:
+        """Compute it if the group epoch is ahead, but no more often than `assignment.interval.ms` (KIP-1263)."""
+        if group.assignment_epoch >= group.epoch or group.is_assigning:
+            return
+        # A time in the future is that of another coordinator's clock.
+        if 0 <= self.node.clock.wall_ms() - group.assigned_at_ms < self.setting(group, "assignment.interval.ms"):
+            return
+        outcome: list[ErrorCode] = []
+
+        def work() -> Iterator[None]:
+            group.is_assigning = True
+            try:
+                outcome.append((yield from assign(self.shard, group, assignor(), self.node.image(), self.node.clock)))
+            finally:
+                group.is_assigning = False
+            if outcome[0] is ErrorCode.UNKNOWN_SERVER_ERROR:
+                log.warning("the assignment of group %r exceeds max.message.bytes of %s", group.group_id, self.shard.journal)
+
+        steps = work()
+        for _ in range(STEPS_AT_ONCE):
+            if next(steps, steps) is not None:
+                _check_written(outcome[0])
+                return
+        self.node.slices.add(steps)
+
+    # Deadlines.
+
+    def heard(self, group: G, member: M) -> None:
+        """Its session begins again."""
+        self.sessions.set(group.group_id, member.member_id, self.setting(group, "session.timeout.ms"))
+
+    def deadlines(self, why: str) -> MemberTimers:
+        """A new kind of deadline. A member that misses it is removed."""
+
+        def missed(group_id: str, member_id: str) -> None:
+            group = self.shard.groups.get(group_id)
+            if isinstance(group, self._class) and member_id in group.members:
+                try:
+                    self.remove_members(group, [group.members[member_id]], why)
+                except KafkaError:
+                    timers.set(group_id, member_id, REMOVAL_RETRY_MS)
+
+        timers = MemberTimers(self.shard.journal, self.node.clock, missed)
+        self._timers.append(timers)
+        return timers
+
+    def cancel_timers(self, group_id: str, member_id: str) -> None:
+        for timers in self._timers:
+            timers.cancel(group_id, member_id)
+
+
+def _check_written(code: ErrorCode) -> None:
+    if code is ErrorCode.UNKNOWN_SERVER_ERROR:
+        raise KafkaError(code, "The records of the group exceed max.message.bytes of __consumer_offsets.")
+    if code is not ErrorCode.NONE:
+        raise KafkaError(code)

@@ -1,0 +1,64 @@
+"""One number for the ids, sizes and racks of a group's topics: when it changes, the group needs a new assignment (KIP-1101).
+
+It is Kafka's to the bit, so a group that moves between the two brokers keeps its epoch. Source: ``Utils.computeGroupHash``.
+"""
+
+import struct
+from collections.abc import Iterable, Mapping
+
+from tinykraft.group.modern.xxh3 import xxh3_64
+from tinykraft.metadata.image import MetadataImage, TopicImage
+
+
+class MetadataHashes:
+    """Keeps the hash of each topic that it was asked about, until the topic or a rack changes."""
+
+    def __init__(self) -> None:
+        self._image = MetadataImage()
+        self._racks: dict[int, str] = {}
+        self._by_name: dict[str, int] = {}
+
+    def of(self, topics: Iterable[str], image: MetadataImage) -> int:
+        """A signed number of 64 bits; 0 when none of the topics exists."""
+        self._follow(image)
+        names = sorted(name for name in topics if name in image.topics)
+        for name in names:
+            if name not in self._by_name:
+                self._by_name[name] = _topic_hash(image.topics[name], self._racks)
+        value = xxh3_64(struct.pack(f"<{len(names)}Q", *(self._by_name[name] for name in names))) if names else 0
+        return value - 2**64 if value >= 2**63 else value
+
+    def _follow(self, image: MetadataImage) -> None:
+        before, self._image = self._image, image
+        if image.brokers is not before.brokers:
+            racks = {number: broker.rack for number, broker in image.brokers.items() if broker.rack is not None}
+            if racks != self._racks:
+                self._racks, self._by_name = racks, {}
+        if image.topics is not before.topics:
+            for name in [name for name in self._by_name if not self._is_same(before.topics[name], image.topics.get(name))]:
+                del self._by_name[name]
+
+    def _is_same(self, was: TopicImage, now: TopicImage | None) -> bool:
+        """Most changes of a topic are those of a leader or an ISR, which do not count."""
+        if now is None or now.topic_id != was.topic_id or len(now.partitions) != len(was.partitions):
+            return False
+        if now is was or not self._racks:
+            return True
+        return all(partition.replicas == was.partitions[index].replicas for index, partition in now.partitions.items())
+
+
+def _topic_hash(topic: TopicImage, racks: Mapping[int, str]) -> int:
+    parts = [struct.pack("<BQQ", 0, *divmod(topic.topic_id.int, 2**64)), *_text(topic.name)]
+    parts.append(struct.pack("<i", len(topic.partitions)))
+    for index, partition in sorted(topic.partitions.items()):
+        parts.append(struct.pack("<i", index))
+        for rack in sorted(racks[replica] for replica in partition.replicas if replica in racks) if racks else ():
+            characters, length = _text(rack)
+            parts += (length, characters, length)
+    return xxh3_64(b"".join(parts))
+
+
+def _text(text: str) -> tuple[bytes, bytes]:
+    """As Kafka's hash library takes a string: its units of UTF-16, then their number."""
+    characters = text.encode("utf-16-le")
+    return characters, struct.pack("<i", len(characters) // 2)

@@ -1,0 +1,70 @@
+"""Computes the target assignment of a group in steps, and writes it as one batch. Source: ``TargetAssignmentBuilder``.
+
+Members may come and go between the steps. That raises the group epoch, so another assignment follows this one.
+"""
+
+from collections.abc import Mapping
+from typing import Any
+from uuid import UUID
+
+from tinykraft_wire.protocol.errors import ErrorCode
+
+from tinykraft.clock.port import Clock
+from tinykraft.clock.slices import Steps
+from tinykraft.coordinator.runtime import RECORDS_PER_STEP
+from tinykraft.group.assignors import Assignment, Assignor, Subscriber
+from tinykraft.group.modern.group import NO_ASSIGNMENT, ModernGroup, Subscription
+from tinykraft.group.shard import Shard
+from tinykraft.metadata.image import MetadataImage
+
+
+def assign(shard: Shard, group: ModernGroup[Any], assignor: Assignor, image: MetadataImage, clock: Clock) -> Steps[ErrorCode]:
+    """Returns NONE, or why the records were refused."""
+    epoch = group.epoch
+    subscribers, partition_counts = _subscribers(group, image)
+    targets = yield from assignor(subscribers, partition_counts)
+    records = {}
+    for member_id, target in targets.items():
+        if target != group.targets.get(member_id):
+            records[member_id] = group.target_record(member_id, target)
+            if len(records) % RECORDS_PER_STEP == 0:
+                yield
+    if shard.groups.get(group.group_id) is not group:
+        return ErrorCode.NONE
+    changed = _of_present_members(group, subscribers, targets)
+    now = clock.wall_ms()
+
+    def apply() -> None:
+        group.targets.update(changed)
+        group.assignment_epoch, group.assigned_at_ms = epoch, now
+
+    batch = [records.get(member_id) or group.target_record(member_id, target) for member_id, target in changed.items()]
+    return shard.journal.write([*batch, group.target_epoch_record(epoch, now)], apply=apply)
+
+
+def _subscribers(group: ModernGroup[Any], image: MetadataImage) -> tuple[dict[str, Subscriber], dict[UUID, int]]:
+    """The members as an assignor sees them, and the sizes of their topics."""
+    partition_counts: dict[UUID, int] = {}
+    ids: dict[Subscription, frozenset[UUID]] = {}
+    for subscription in group.subscriptions:
+        topics = [image.topics[name] for name in sorted(group.topics_of(subscription)) if name in image.topics]
+        partition_counts.update((topic.topic_id, len(topic.partitions)) for topic in topics)
+        ids[subscription] = frozenset(topic.topic_id for topic in topics)
+    subscribers = {
+        member_id: Subscriber(ids[member.subscription], group.targets.get(member_id, NO_ASSIGNMENT), member.instance_id)
+        for member_id, member in group.members.items()
+    }
+    return subscribers, partition_counts
+
+
+def _of_present_members(
+    group: ModernGroup[Any], subscribers: Mapping[str, Subscriber], targets: Mapping[str, Assignment]
+) -> dict[str, Assignment]:
+    """The targets that change. A static member may have come back under another id, which raises no epoch."""
+    former_ids = {one.instance_id: member_id for member_id, one in subscribers.items() if one.instance_id is not None}
+    changed = {}
+    for member_id, member in group.members.items():
+        target = targets.get(member_id if member_id in targets else former_ids.get(member.instance_id, ""))
+        if target is not None and target != group.targets.get(member_id):
+            changed[member_id] = target
+    return changed

@@ -1,0 +1,50 @@
+"""The deadlines of members, such as the ends of their sessions. A heartbeat moves one at the cost of an assignment."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from tinykraft.clock.port import Clock, Timer
+from tinykraft.coordinator.journal import Journal
+
+
+@dataclass(slots=True)
+class _Deadline:
+    due_ms: int
+    timer: Timer
+    # The timer is not moved along: when it fires too early, it is set again.
+    fires_ms: int
+
+
+class MemberTimers:
+    """One deadline for each member, at which `on_due(group_id, member_id)` is called. They end with the journal."""
+
+    def __init__(self, journal: Journal, clock: Clock, on_due: Callable[[str, str], None]) -> None:
+        self._journal = journal
+        self._clock = clock
+        self._on_due = on_due
+        self._deadlines: dict[tuple[str, str], _Deadline] = {}
+
+    def set(self, group_id: str, member_id: str, delay_ms: int) -> None:
+        """Replaces the deadline that the member had."""
+        key, due_ms = (group_id, member_id), self._clock.monotonic_ms() + delay_ms
+        known = self._deadlines.get(key)
+        if known is not None and known.fires_ms <= due_ms:
+            known.due_ms = due_ms
+            return
+        self.cancel(*key)
+        self._deadlines[key] = _Deadline(due_ms, self._journal.after(max(delay_ms, 0), lambda: self._fire(key)), due_ms)
+
+    def is_set(self, group_id: str, member_id: str) -> bool:
+        return (group_id, member_id) in self._deadlines
+
+    def cancel(self, group_id: str, member_id: str) -> None:
+        known = self._deadlines.pop((group_id, member_id), None)
+        if known is not None:
+            known.timer.cancel()
+
+    def _fire(self, key: tuple[str, str]) -> None:
+        left_ms = self._deadlines.pop(key).due_ms - self._clock.monotonic_ms()
+        if left_ms > 0:
+            self.set(*key, left_ms)
+        else:
+            self._on_due(*key)

@@ -1,0 +1,58 @@
+"""ConsumerGroupDescribe (69): epochs, members and assignments of consumer groups (KIP-848).
+
+1 adds the protocol of each member.
+"""
+
+from tinykraft_wire.protocol.message import Request, Response, Struct
+from tinykraft_wire.protocol.types import UUID, array, boolean, int8, int16, int32, string, struct, uuid_
+
+
+class ConsumerGroupDescribeRequest(Request, key=69, versions="0-1", flexible="0+", listeners=("broker",)):
+    """Which groups."""
+
+    group_ids: list[str] = array(string)
+    include_authorized_operations: bool = boolean()
+
+
+class TopicPartitions(Struct):
+    topic_id: UUID = uuid_()
+    topic_name: str = string()
+    partitions: list[int] = array(int32)
+
+
+class Assignment(Struct):
+    topic_partitions: list[TopicPartitions] = array(TopicPartitions)
+
+
+class Member(Struct):
+    member_id: str = string()
+    instance_id: str | None = string(nullable="0+", default=None)
+    rack_id: str | None = string(nullable="0+", default=None)
+    member_epoch: int = int32()
+    client_id: str = string()
+    client_host: str = string()
+    subscribed_topic_names: list[str] = array(string)
+    subscribed_topic_regex: str | None = string(nullable="0+", default=None)
+    assignment: Assignment = struct(Assignment)
+    target_assignment: Assignment = struct(Assignment)
+    # -1: not known, 0: classic, 1: consumer.
+    member_type: int = int8("1+", default=-1, ignorable=True)
+
+
+class DescribedGroup(Struct):
+    error_code: int = int16()
+    error_message: str | None = string(nullable="0+", default=None)
+    group_id: str = string()
+    group_state: str = string()
+    group_epoch: int = int32()
+    assignment_epoch: int = int32()
+    assignor_name: str = string()
+    members: list[Member] = array(Member)
+    authorized_operations: int = int32(default=-(2**31))
+
+
+class ConsumerGroupDescribeResponse(Response, key=69, versions="0-1", flexible="0+"):
+    """Each group, or its error."""
+
+    throttle_time_ms: int = int32()
+    groups: list[DescribedGroup] = array(DescribedGroup)

@@ -1,0 +1,141 @@
+"""Keys and values of `__consumer_offsets` for consumer groups (KIP-848), framed as in `group_records`."""
+
+from tinykraft_wire.protocol.message import Record, Struct
+from tinykraft_wire.protocol.types import UUID, array, blob, int8, int32, int64, string, struct, uuid_
+
+
+class ConsumerGroupMetadataKey(Record, key=3, versions="0"):
+    """Which group."""
+
+    group_id: str = string("0")
+
+
+class ConsumerGroupMetadataValue(Record, key=3, versions="0", flexible="0+"):
+    """The group epoch, and a hash of the subscribed topics as they were in it."""
+
+    epoch: int = int32()
+    metadata_hash: int = int64(tag=0)
+
+
+class ConsumerGroupPartitionMetadataKey(Record, key=4, versions="0"):
+    """Which group."""
+
+    group_id: str = string("0")
+
+
+class PartitionMetadata(Struct):
+    partition: int = int32()
+    racks: list[str] = array(string)
+
+
+class TopicMetadata(Struct):
+    topic_id: UUID = uuid_()
+    topic_name: str = string()
+    num_partitions: int = int32()
+    partition_metadata: list[PartitionMetadata] = array(PartitionMetadata)
+
+
+class ConsumerGroupPartitionMetadataValue(Record, key=4, versions="0", flexible="0+"):
+    """The subscribed topics, as Kafka 4.0 wrote them. The hash has taken their place (KIP-1101)."""
+
+    topics: list[TopicMetadata] = array(TopicMetadata)
+
+
+class ConsumerGroupMemberMetadataKey(Record, key=5, versions="0"):
+    """Which member."""
+
+    group_id: str = string("0")
+    member_id: str = string("0")
+
+
+class ClassicProtocol(Struct):
+    name: str = string()
+    metadata: bytes = blob()
+
+
+class ClassicMemberMetadata(Struct):
+    session_timeout_ms: int = int32()
+    supported_protocols: list[ClassicProtocol] = array(ClassicProtocol)
+
+
+class ConsumerGroupMemberMetadataValue(Record, key=5, versions="0", flexible="0+"):
+    """What a member has said about itself."""
+
+    instance_id: str | None = string(nullable="0+")
+    rack_id: str | None = string(nullable="0+")
+    client_id: str = string()
+    client_host: str = string()
+    subscribed_topic_names: list[str] = array(string)
+    subscribed_topic_regex: str | None = string(nullable="0+")
+    rebalance_timeout_ms: int = int32(default=-1)
+    server_assignor: str | None = string(nullable="0+")
+    classic_member_metadata: ClassicMemberMetadata | None = struct(ClassicMemberMetadata, nullable="0+", default=None, tag=0)
+
+
+class ConsumerGroupTargetAssignmentMetadataKey(Record, key=6, versions="0"):
+    """Which group."""
+
+    group_id: str = string("0")
+
+
+class ConsumerGroupTargetAssignmentMetadataValue(Record, key=6, versions="0", flexible="0+"):
+    """For which group epoch the target assignment was computed, and when."""
+
+    assignment_epoch: int = int32()
+    assignment_timestamp: int = int64(ignorable=True, tag=0)
+
+
+class ConsumerGroupTargetAssignmentMemberKey(Record, key=7, versions="0"):
+    """Which member."""
+
+    group_id: str = string("0")
+    member_id: str = string("0")
+
+
+class TopicPartition(Struct):
+    topic_id: UUID = uuid_()
+    partitions: list[int] = array(int32)
+
+
+class ConsumerGroupTargetAssignmentMemberValue(Record, key=7, versions="0", flexible="0+"):
+    """The partitions that a member is to own."""
+
+    topic_partitions: list[TopicPartition] = array(TopicPartition)
+
+
+class ConsumerGroupCurrentMemberAssignmentKey(Record, key=8, versions="0"):
+    """Which member."""
+
+    group_id: str = string("0")
+    member_id: str = string("0")
+
+
+class TopicPartitions(Struct):
+    topic_id: UUID = uuid_()
+    partitions: list[int] = array(int32)
+    assignment_epochs: list[int] | None = array(int32, nullable="0+", default=None, tag=0)
+
+
+class ConsumerGroupCurrentMemberAssignmentValue(Record, key=8, versions="0", flexible="0+"):
+    """How far a member has come on the way to its target."""
+
+    member_epoch: int = int32()
+    previous_member_epoch: int = int32()
+    state: int = int8()
+    assigned_partitions: list[TopicPartitions] = array(TopicPartitions)
+    partitions_pending_revocation: list[TopicPartitions] = array(TopicPartitions)
+
+
+class ConsumerGroupRegularExpressionKey(Record, key=16, versions="0"):
+    """Which pattern of which group."""
+
+    group_id: str = string("0")
+    regular_expression: str = string("0")
+
+
+class ConsumerGroupRegularExpressionValue(Record, key=16, versions="0", flexible="0+"):
+    """The topics that a pattern matched, at an offset of the metadata log and a time."""
+
+    topics: list[str] = array(string)
+    version: int = int64()
+    timestamp: int = int64()
