@@ -406,10 +406,10 @@ class Connection(asyncio.BufferedProtocol):
 
     def _hurry(self) -> None:
         """While reading is paused, the end of the stream goes unseen. A client that sends the same again wants both to wait."""
-        if self._waiting and self._slots and (context := self._slots[0].context) is not None and context.hurry is not None:
-            if peek_api(self._waiting[0][0])[0] != self._slots[0].api_key:
-                self._acceptor.clock.call_soon(context.hurry)
-                context.hurry = None
+        context = self._slots[0].context if self._waiting and self._slots else None
+        if context is not None and context.hurry is not None and peek_api(self._waiting[0][0])[0] != self._slots[0].api_key:
+            self._acceptor.clock.call_soon(context.hurry)
+            context.hurry = None
 
     # Endings.
 

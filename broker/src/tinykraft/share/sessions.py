@@ -42,6 +42,10 @@ class ShareSession:
     def connection_closed(self) -> None:
         self.end(self)
 
+    def serve_last(self, key: SharePartitionKey) -> None:
+        """It has just had its turn."""
+        self.partitions[key] = self.partitions.pop(key)
+
     def move_on(self) -> None:
         supersede, self.supersede = self.supersede, None
         if supersede is not None:

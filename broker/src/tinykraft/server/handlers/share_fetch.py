@@ -124,8 +124,7 @@ class PendingShareFetch:
         if self._quota is not None and self._quota.throttle_ms(0):
             self._may_acquire = False
         keys = list(self._session.partitions) if self._may_acquire else []
-        first = max(self._request.share_session_epoch, 0) % len(keys) if keys else 0
-        steps = self._open_all(keys[first:] + keys[:first])
+        steps = self._open_all(keys)
         if len(keys) > PARTITIONS_AT_ONCE:
             self._broker.slices.add(steps)
         else:
@@ -263,6 +262,7 @@ class PendingShareFetch:
                 left -= sum(one.last_offset - one.first_offset + 1 for one in ranges)
                 data = PartitionData(partition_index=leader.key.partition, records=read.records(ranges), acquired_records=ranges)
                 acquired[leader.key] = data
+                self._session.serve_last(leader.key)
         return acquired
 
     # Answering.

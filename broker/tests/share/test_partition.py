@@ -1,0 +1,312 @@
+"""The rules of a share partition: examples, and any sequence of events against a model that knows each offset by itself."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+import pytest
+from hypothesis import settings
+from hypothesis import strategies as st
+from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
+from tinykraft.share.partition import Demand, Found, Rules, SharePartition
+from tinykraft.share.ports import ShareState, StoredBatch
+from tinykraft.share.spans import ACKNOWLEDGED, ACQUIRED, ARCHIVED, AVAILABLE, FINISHED, RecordState
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgementBatch, AcknowledgeType
+
+GAP, ACCEPT, RELEASE, REJECT, RENEW = AcknowledgeType
+Log = list[tuple[int, int]]
+
+
+def fresh(start: int = 0, stored: Iterable[tuple[int, int, int, int]] = (), **rules: int) -> SharePartition:
+    return SharePartition(ShareState(1, 0, start, 0, [StoredBatch(*one) for one in stored]), Rules()._replace(**rules))
+
+
+def batches(count: int, size: int) -> Log:
+    return [(first, first + size - 1) for first in range(0, count * size, size)]
+
+
+def fetch(
+    partition: SharePartition, log: Log, max_records: int = 500, *, member: str = "a", batch_size: int = 500, exact: bool = False
+) -> list[tuple[int, int, int]]:
+    offset = partition.next_offset
+    if offset is None or not (read := [one for one in log if one[1] >= offset]):
+        return []
+    found = Found(offset, read[-1][1], [first for first, _ in read], [last for _, last in read])
+    acquired = partition.acquire(Demand(member, max_records, batch_size, exact), found, 0)
+    return [(one.first_offset, one.last_offset, one.delivery_count) for one in acquired]
+
+
+def ack(first: int, last: int, *types: int) -> AcknowledgementBatch:
+    return AcknowledgementBatch(first_offset=first, last_offset=last, acknowledge_types=list(types))
+
+
+def settle(partition: SharePartition, *acks: AcknowledgementBatch, member: str = "a") -> ShareState:
+    partition.acknowledge(member, acks, 0)
+    change = partition.begin_write()
+    partition.end_write(is_stored=True)
+    return change
+
+
+def test_whole_batches_are_given_out_in_ranges_of_the_batch_size() -> None:
+    assert fetch(fresh(), batches(10, 4), 18, batch_size=7) == [(0, 7, 1), (8, 15, 1), (16, 19, 1)]
+
+
+def test_an_exact_limit_leaves_the_rest_of_the_batch_to_others() -> None:
+    partition, log = fresh(), batches(2, 10)
+    assert fetch(partition, log, 3, exact=True) == [(0, 2, 1)]
+    assert fetch(partition, log, 9, exact=True, member="b") == [(3, 9, 1), (10, 11, 1)]
+
+
+def test_released_records_come_before_new_ones() -> None:
+    partition, log = fresh(), batches(2, 5)
+    fetch(partition, log, 5)
+    change = settle(partition, ack(0, 4, ACCEPT, RELEASE, REJECT, RELEASE, GAP))
+    assert (change.start_offset, change.delivery_complete_count) == (1, 2)
+    assert change.batches == [(0, 0, 2, 1), (1, 1, 0, 1), (2, 2, 4, 1), (3, 3, 0, 1), (4, 4, 4, 1)]
+    assert fetch(partition, log) == [(1, 1, 2), (3, 3, 2), (5, 9, 1)]
+
+
+def test_one_held_record_stops_the_window() -> None:
+    partition, log = fresh(max_record_locks=100), batches(300, 1)
+    assert fetch(partition, log) == [(0, 99, 1)]
+    settle(partition, ack(1, 99, ACCEPT))
+    assert partition.next_offset is None
+    settle(partition, ack(0, 0, RELEASE))
+    assert fetch(partition, log) == [(0, 0, 2)]
+    settle(partition, ack(0, 0, ACCEPT))
+    assert fetch(partition, log) == [(100, 199, 1)]
+
+
+def test_records_that_fail_again_and_again_are_isolated_and_then_archived() -> None:
+    partition, log, given = fresh(delivery_count_limit=6), batches(1, 8), []
+    while acquired := fetch(partition, log):
+        given += acquired
+        partition.release("a")
+    assert given[:8] == [(0, 7, 1), (0, 7, 2), (0, 7, 3), (0, 3, 4), (0, 1, 5), (0, 0, 6), (1, 1, 6), (2, 3, 5)]
+    assert [first for first, _, count in given if count == 6] == list(range(8))
+    assert partition.spans.start == 8
+
+
+def test_what_the_last_leader_had_given_out_is_given_out_again() -> None:
+    partition = fresh(2, [(4, 5, ACKNOWLEDGED, 1), (7, 7, AVAILABLE, 2)])
+    assert fetch(partition, batches(1, 10)) == [(2, 3, 1), (6, 6, 1), (7, 7, 3), (8, 9, 1)]
+
+
+def test_gaps_of_compaction_are_archived_without_being_given_out() -> None:
+    partition, far = fresh(), 10**12
+    assert fetch(partition, [(5, 6), (9, 9), (far, far)]) == [(5, 6, 1), (9, 9, 1)]
+    assert settle(partition, ack(5, 6, ACCEPT)).delivery_complete_count == 2**31 - 1
+    settle(partition, ack(9, 9, ACCEPT))
+    assert fetch(partition, [(far, far)]) == [(far, far, 1)]
+
+
+@pytest.mark.parametrize(
+    ("member", "acks", "code"),
+    [
+        ("b", [ack(0, 1, ACCEPT)], ErrorCode.INVALID_RECORD_STATE),
+        ("a", [ack(0, 1, ACCEPT), ack(4, 5, ACCEPT)], ErrorCode.INVALID_REQUEST),
+        ("a", [ack(0, 1, ACCEPT), ack(1, 2, ACCEPT)], ErrorCode.INVALID_RECORD_STATE),
+        ("a", [ack(0, 1, ACCEPT, RENEW)], ErrorCode.INVALID_RECORD_STATE),
+    ],
+)
+def test_a_refused_acknowledgement_changes_nothing(member: str, acks: list[AcknowledgementBatch], code: ErrorCode) -> None:
+    partition = fresh(may_renew=False)
+    fetch(partition, batches(1, 5))
+    with pytest.raises(KafkaError) as refusal:
+        partition.acknowledge(member, acks, 0)
+    assert (refusal.value.code, partition.has_changes) == (code, False)
+    assert settle(partition, ack(0, 4, ACCEPT)).start_offset == 5
+
+
+@dataclass
+class Offset:
+    state: RecordState = AVAILABLE
+    count: int = 0
+    member: str = ""
+    expires_ms: int = 0
+    outcome: RecordState | None = None
+
+
+class Model(RuleBasedStateMachine):
+    """Members, a log that grows and is compacted, a coordinator whose writes fail, and changes of the leader."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.partition = fresh(lock_ms=10, delivery_count_limit=4, max_record_locks=12)
+        self.log: Log = batches(3, 3)
+        self.end, self.now_ms = 9, 0
+        self.offsets = {offset: Offset() for offset in range(self.end)}
+        self.log_start = self.stored_start = 0
+        # At the coordinator, by offset: delivery count and state.
+        self.stored: dict[int, tuple[int, int]] = {}
+        self.writing: tuple[ShareState, list[int]] | None = None
+        self.confirmed: set[int] = set()
+
+    def has_record(self, offset: int) -> bool:
+        return offset >= self.log_start and any(first <= offset <= last for first, last in self.log)
+
+    def returned(self, one: Offset) -> RecordState:
+        return AVAILABLE if one.count < self.partition.rules.delivery_count_limit else ARCHIVED
+
+    def held(self, member: str) -> list[int]:
+        return [at for at, one in self.offsets.items() if (one.state, one.member, one.outcome) == (ACQUIRED, member, None)]
+
+    @rule(size=st.integers(1, 6))
+    def produce(self, size: int) -> None:
+        self.log.append((self.end, self.end + size - 1))
+        self.offsets |= {offset: Offset() for offset in range(self.end, self.end + size)}
+        self.end += size
+
+    @precondition(lambda self: len(self.log) > 3)
+    @rule(data=st.data())
+    def compact(self, data: st.DataObject) -> None:
+        del self.log[data.draw(st.integers(0, len(self.log) - 2))]
+
+    @rule(count=st.integers(1, 3))
+    def delete_records(self, count: int) -> None:
+        self.log_start = min(self.log_start + count, self.end)
+        self.partition.skip_to(self.log_start)
+        self.offsets = {offset: one for offset, one in self.offsets.items() if offset >= self.log_start}
+
+    @rule(limit=st.integers(2, 6), locks=st.integers(4, 20))
+    def configure(self, limit: int, locks: int) -> None:
+        self.partition.rules = Rules(10, limit, locks)
+
+    @rule(member=st.sampled_from("ab"), max_records=st.integers(1, 9), batch_size=st.integers(1, 9), exact=st.booleans())
+    def acquire(self, member: str, max_records: int, batch_size: int, exact: bool) -> None:
+        offset, spans, rules = self.partition.next_offset, self.partition.spans, self.partition.rules
+        reach, _ = self.partition.reach(max_records)
+        if offset is None or not (rest := [one for one in self.log if one[1] >= offset]):
+            return
+        read = [one for one in rest if one[0] <= reach] or rest[:1]
+        found, end = Found(offset, read[-1][1], *zip(*read, strict=True)), spans.end
+        acquired = self.partition.acquire(Demand(member, max_records, batch_size, exact), found, self.now_ms)
+        given = [(at, one.delivery_count) for one in acquired for at in range(one.first_offset, one.last_offset + 1)]
+        offsets = [at for at, _ in given]
+        available = [at for at, one in self.offsets.items() if one.state is AVAILABLE and self.has_record(at)]
+        assert offsets == available[: len(offsets)], "the oldest available ones, in order"
+        assert offsets or self.partition.next_offset != offset, "a fetch gets something, or skips a gap"
+        assert len(offsets) <= max_records or not exact
+        assert not self.confirmed.intersection(offsets)
+        if offsets and offsets[-1] >= end:
+            assert next(first for first, last in read if last >= offsets[-1]) < max(end + 1, spans.start + rules.max_record_locks)
+        for at, count in given:
+            assert count == self.offsets[at].count + 1
+            assert len(given) == 1 or not 2 < rules.delivery_count_limit <= count, "the last attempt is made alone"
+            self.offsets[at] = Offset(ACQUIRED, count, member, self.now_ms + rules.lock_ms)
+
+    @rule(member=st.sampled_from("ab"), types=st.lists(st.sampled_from(AcknowledgeType), min_size=1, max_size=4), data=st.data())
+    def acknowledge(self, member: str, types: list[int], data: st.DataObject) -> None:
+        held = self.held(member)
+        first = data.draw(st.sampled_from(held or [0]))
+        named = {at: kind for at, kind in enumerate(types, first) if at >= self.partition.spans.start}
+        try:
+            self.partition.acknowledge(member, [ack(first, first + len(types) - 1, *types)], self.now_ms)
+        except KafkaError:
+            assert not set(named) <= set(held)
+            return
+        assert set(named) <= set(held)
+        for at, kind in named.items():
+            one = self.offsets[at]
+            if kind == RENEW:
+                one.expires_ms = self.now_ms + self.partition.rules.lock_ms
+            else:
+                one.outcome = {ACCEPT: ACKNOWLEDGED, RELEASE: self.returned(one)}.get(kind, ARCHIVED)
+
+    @rule(passed_ms=st.integers(0, 8))
+    def pass_time(self, passed_ms: int) -> None:
+        self.now_ms += passed_ms
+        self.partition.expire(self.now_ms)
+        for one in self.offsets.values():
+            if one.state is ACQUIRED and one.outcome is None and one.expires_ms <= self.now_ms:
+                one.state = self.returned(one)
+
+    @rule(member=st.sampled_from("ab"))
+    def disconnect(self, member: str) -> None:
+        self.partition.release(member)
+        for one in self.offsets.values():
+            if one.member == member:
+                one.expires_ms = -1
+        self.pass_time(0)
+
+    @precondition(lambda self: self.writing is None and self.partition.has_changes)
+    @rule()
+    def begin_write(self) -> None:
+        self.writing = self.partition.begin_write(), [at for at, one in self.offsets.items() if one.outcome is not None]
+
+    @precondition(lambda self: self.writing is not None)
+    @rule(is_stored=st.booleans())
+    def end_write(self, is_stored: bool) -> None:
+        assert self.writing is not None
+        (change, acknowledged), self.writing = self.writing, None
+        self.partition.end_write(is_stored=is_stored)
+        if is_stored:
+            assert change.start_offset >= self.stored_start
+            self.stored_start = change.start_offset
+            for first, last, state, count in change.batches:
+                assert state != ACQUIRED
+                self.stored |= {at: max(self.stored.get(at, (0, 0)), (count, state)) for at in range(first, last + 1)}
+            finished = [at for at, (_, state) in self.stored.items() if at >= change.start_offset and state in FINISHED]
+            assert change.delivery_complete_count == len(finished)
+        for at in set(acknowledged) & set(self.offsets):
+            one = self.offsets[at]
+            if is_stored and one.outcome is not None:
+                one.state = one.outcome
+                self.confirmed |= {at} if one.state in FINISHED else set()
+            one.outcome = None
+        self.pass_time(0)
+
+    @rule()
+    def change_leader(self) -> None:
+        kept = {at: one for at, one in sorted(self.stored.items()) if at >= self.stored_start}
+        stored = [StoredBatch(at, at, state, count) for at, (count, state) in kept.items()]
+        self.partition = SharePartition(ShareState(1, 0, self.stored_start, 0, stored), self.partition.rules)
+        self.partition.skip_to(self.log_start)
+        self.writing = None
+        for at, one in self.offsets.items():
+            if at < self.stored_start:
+                assert (one.outcome or one.state) in FINISHED or not self.has_record(at), "the start passed an open record"
+            count, state = (0, ARCHIVED) if at < self.stored_start else kept.get(at, (0, AVAILABLE))
+            self.offsets[at] = Offset(RecordState(state), count)
+
+    @invariant()
+    def agrees(self) -> None:
+        spans = self.partition.spans
+        by_offset = {at: span for span in spans for at in range(span.first, span.last + 1)}
+        assert [at for span in spans for at in range(span.first, span.last + 1)] == list(range(spans.start, spans.end))
+        assert spans.start == spans.end or by_offset[spans.start].state not in FINISHED
+        for at, one in self.offsets.items():
+            if not self.has_record(at) and one.state is AVAILABLE:
+                continue
+            if span := by_offset.get(at):
+                assert (span.state, span.delivery_count, span.outcome) == (one.state, one.count, one.outcome)
+            else:
+                assert one.state in FINISHED if at < spans.start else one == Offset()
+        deadlines = [self.offsets[at].expires_ms for member in "ab" for at in self.held(member)]
+        assert self.partition.next_expiry_ms == min(deadlines, default=None)
+
+    def teardown(self) -> None:
+        """Whatever has happened, a member that accepts everything finishes every record."""
+        if self.writing is not None:
+            self.end_write(is_stored=True)
+        self.disconnect("a")
+        self.disconnect("b")
+        for _ in range(2 * self.end + 1):
+            self.begin_write()
+            self.end_write(is_stored=True)
+            if self.stored_start == self.end:
+                break
+            self.acquire("a", 9, 9, exact=False)
+            for at in self.held("a"):
+                self.partition.acknowledge("a", [ack(at, at, ACCEPT)], self.now_ms)
+                self.offsets[at].outcome = ACKNOWLEDGED
+        assert self.stored_start == self.end
+
+
+TestModel = Model.TestCase
+TestModel.settings = settings(max_examples=60, stateful_step_count=50, deadline=None)
+
+
+@pytest.mark.soak
+class TestModelAtLength(Model.TestCase):
+    settings = settings(max_examples=1000, stateful_step_count=100, deadline=None)
