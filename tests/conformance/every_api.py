@@ -80,6 +80,7 @@ def _of_groups(topic_id: uuid.UUID) -> dict[ApiKey, list[Values]]:
     group = {"group_id": GROUP}
     offsets = group | {"topics": _topics(partition_indexes=[0])}
     all_offsets = group | {"topics": None}
+    shared = group | {"member_id": "m", "topics": [{"topic_id": one, "partitions": [{}]} for one in (topic_id, NO_TOPIC_ID)]}
     return {
         ApiKey.OFFSET_COMMIT: [group | {"topics": _with_ids(topic_id, partitions=[{"partition_index": 0}])}],
         ApiKey.OFFSET_FETCH: [
@@ -101,6 +102,8 @@ def _of_groups(topic_id: uuid.UUID) -> dict[ApiKey, list[Values]]:
         ApiKey.DELETE_GROUPS: [{"groups_names": [GROUP, "other"]}],
         ApiKey.CONSUMER_GROUP_HEARTBEAT: [group],
         ApiKey.SHARE_GROUP_HEARTBEAT: [group],
+        ApiKey.SHARE_FETCH: [shared | {"max_records": 1}],
+        ApiKey.SHARE_ACKNOWLEDGE: [shared | {"share_session_epoch": -1}],
         ApiKey.STREAMS_GROUP_HEARTBEAT: [group],
     }
 

@@ -50,6 +50,8 @@ RANGES = {
     "DESCRIBE_PRODUCERS": (0, 0),
     "UNREGISTER_BROKER": (0, 0),
     "UPDATE_FEATURES": (0, 2),
+    "SHARE_FETCH": (1, 2),
+    "SHARE_ACKNOWLEDGE": (1, 2),
     # Refused.
     "CONSUMER_GROUP_HEARTBEAT": (0, 1),
     "SHARE_GROUP_HEARTBEAT": (1, 1),

@@ -434,6 +434,8 @@ class Broker:
         self.controller_registration.stop()
         self.services.groups.close()
         self.services.transactions.close()
+        if share_partitions := self.services.share_partitions_in_use:
+            share_partitions.close()
         self.services.replicas.stop()
         self.acceptor.stop_listening()
         self.controller.stop()

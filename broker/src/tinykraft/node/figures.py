@@ -8,6 +8,8 @@ in Kafka. What they mean to those who run a broker is in docs/metrics.md.
 from collections import Counter
 from collections.abc import Iterable
 
+from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgeType
+
 from tinykraft.metrics import Page, Summary
 from tinykraft.node import process
 from tinykraft.node.broker import Broker
@@ -38,6 +40,7 @@ def page_of(broker: Broker, loop_delay: Summary, started_ms: int) -> Page:
     _partitions(page, broker.services.replicas, sorted(others), broker.world.clock.monotonic_ms())
     _stable_offsets(page, broker)
     _transactions(page, broker.services.transactions)
+    _share_partitions(page, broker)
     _cluster(page, broker)
     _access(page, broker)
     _disk(page, broker.world.storage)
@@ -151,6 +154,21 @@ def _transactions(page: Page, coordinator: TransactionCoordinator) -> None:
     page.gauge(f"{name}_logappendretryqueuesize", "Transactions that lack only their last record.", unwritten)
     name = "kafka_server_transaction_coordinator_metrics_partition_load_time_max"
     page.gauge(name, "The longest time from an election until its ids were served.", figures.load_ms_max)
+
+
+def _share_partitions(page: Page, broker: Broker) -> None:
+    """Of the partitions led here, for all share groups together."""
+    manager = broker.services.share_partitions_in_use
+    name = "kafka_server_sharesessioncache"
+    page.gauge(f"{name}_sharesessionscount", "Share sessions.", manager.sessions.count if manager else 0)
+    page.gauge(f"{name}_sharepartitionscount", "Their partitions.", manager.sessions.partition_count if manager else 0)
+    windows = [leader.state.spans for leader in manager.leaders() if leader.state is not None] if manager else []
+    in_flight = sum(window.end - window.start for window in windows)
+    page.gauge("tinykraft_share_records_in_flight", "From the first unfinished record to the last one given out.", in_flight)
+    counts = {kind.name.capitalize(): manager.figures.acknowledged[kind] if manager else 0 for kind in AcknowledgeType}
+    page.counter("kafka_server_sharegroupmetrics_recordacknowledgements_total", "Acknowledged records.", counts, "ackType")
+    timeouts = manager.figures.lock_timeouts if manager else 0
+    page.counter("tinykraft_share_lock_timeouts_total", "Records whose lock ended before they were acknowledged.", timeouts)
 
 
 def _cluster(page: Page, broker: Broker) -> None:
