@@ -20,6 +20,10 @@ OVERRIDES = {
     "offsets.topic.num.partitions": "5",
     "transaction.state.log.num.partitions": "5",
     "transaction.abort.timed.out.transaction.cleanup.interval.ms": "200",
+    "share.coordinator.state.topic.num.partitions": "5",
+    # What the settings of a group may go down to.
+    "group.share.min.heartbeat.interval.ms": "100",
+    "group.share.min.record.lock.duration.ms": "1000",
 }
 SESSION_TIMEOUT_MS = 6000
 
