@@ -17,6 +17,7 @@ import network
 import perf_tools
 import readers
 import secure
+import share_consumers
 import transactions
 from brokers import Breakable, Broker, OurBroker, OurCluster, Secured, TheirBroker, TheirCluster
 from memory import settle_disk
@@ -135,6 +136,10 @@ def many_partitions(side: Side, number: int) -> Figures:
 
 def kafka_tools(side: Side, number: int) -> Figures:
     return perf_tools.perf_tools(side.warm(), f"tools-{number}", side.options.megabytes * MEGABYTE)
+
+
+def share_groups(side: Side, number: int) -> Figures:
+    return share_consumers.throughput(side.warm(), f"shared-{number}", side.options.megabytes * MEGABYTE)
 
 
 def memory(side: Side, number: int) -> Figures:
@@ -261,6 +266,7 @@ MEASUREMENTS = {
     "producers": Measurement(producers),
     "flush": Measurement(flush),
     "kafka-tools": Measurement(kafka_tools),
+    "share-consumers": Measurement(share_groups),
     "memory": Measurement(memory, once),
     "stalled-readers": Measurement(stalled_readers, once),
     "transactions": Measurement(commits, brokers=(3,)),
