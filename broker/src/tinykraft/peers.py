@@ -1,4 +1,4 @@
-"""Requests to other brokers, addressed by node id: transaction markers, and questions to a transaction's coordinator.
+"""Requests to other brokers, addressed by node id: transaction markers, questions to coordinators, and the state of share groups.
 
 A broker runs the requests of a connection one after another, so each kind of request has its own connection, with one request
 in flight. Those that gather meanwhile leave as one, and each sender gets its own part of the response. A request to this node
@@ -28,7 +28,10 @@ RunLocally = Callable[[Request, OnDone], None]
 
 
 class Purpose(NamedTuple):
-    """A kind of request: its list of `items`, the response's list of `results`, and the field that pairs them."""
+    """A kind of request: its list of `items`, the response's list of `results`, and the field that pairs them.
+
+    Requests of a kind without `items` are not merged.
+    """
 
     name: str
     items: str
@@ -40,6 +43,12 @@ class Purpose(NamedTuple):
 PURPOSES: dict[int, Purpose] = {
     ApiKey.WRITE_TXN_MARKERS: Purpose("txn-markers", "markers", "markers", "producer_id", 30_000),
     ApiKey.ADD_PARTITIONS_TO_TXN: Purpose("txn-verifier", "transactions", "results_by_transaction", "transactional_id", 10_000),
+    ApiKey.INITIALIZE_SHARE_GROUP_STATE: Purpose("share-initialize", "", "", "", 10_000),
+    ApiKey.READ_SHARE_GROUP_STATE: Purpose("share-read", "", "", "", 10_000),
+    ApiKey.WRITE_SHARE_GROUP_STATE: Purpose("share-write", "", "", "", 10_000),
+    ApiKey.DELETE_SHARE_GROUP_STATE: Purpose("share-delete", "", "", "", 10_000),
+    ApiKey.READ_SHARE_GROUP_STATE_SUMMARY: Purpose("share-summary", "", "", "", 10_000),
+    ApiKey.LIST_OFFSETS: Purpose("share-lag", "", "", "", 10_000),
 }
 
 
@@ -138,7 +147,8 @@ class _Line:
         if len(self._waiting) >= WAITING_MAX:
             self._clock.call_soon(partial(on_done, RequestFailed(f"{WAITING_MAX} requests are already waiting for this broker")))
             return
-        keys = {getattr(item, self._purpose.key) for item in getattr(request, self._purpose.items)}
+        items = getattr(request, self._purpose.items) if self._purpose.items else ()
+        keys = {getattr(item, self._purpose.key) for item in items}
         self._waiting.append(_Asked(request, keys, on_done))
         if not self._busy:
             self._busy = True
@@ -152,13 +162,15 @@ class _Line:
         """Merge those in front, up to one that repeats a key: the response could not tell the two apart."""
         merged: list[_Asked] = []
         keys: set[Any] = set()
-        while self._waiting and len(merged) < MERGED_MAX and keys.isdisjoint(self._waiting[0].keys):
+        most = MERGED_MAX if self._purpose.items else 1
+        while self._waiting and len(merged) < most and keys.isdisjoint(self._waiting[0].keys):
             keys |= self._waiting[0].keys
             merged.append(self._waiting.popleft())
         self._busy = bool(merged)
         if merged:
-            name = self._purpose.items
-            request = type(merged[0].request)(**{name: [item for asked in merged for item in getattr(asked.request, name)]})
+            name, request = self._purpose.items, merged[0].request
+            if name:
+                request = type(request)(**{name: [item for asked in merged for item in getattr(asked.request, name)]})
             self._connection.submit(request, self._purpose.timeout_ms, partial(self._answered, merged))
 
     def _answered(self, merged: list[_Asked], outcome: Outcome) -> None:

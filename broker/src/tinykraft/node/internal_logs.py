@@ -12,7 +12,7 @@ from tinykraft.config import BrokerConfig
 from tinykraft.log.cleaner import LogCleaner
 from tinykraft.log.log_manager import Key, LogManager
 from tinykraft.log.partition_log import PartitionLog
-from tinykraft.metadata.topic_names import CONSUMER_OFFSETS, INTERNAL, TRANSACTION_STATE
+from tinykraft.metadata.topic_names import CONSUMER_OFFSETS, INTERNAL, SHARE_GROUP_STATE, TRANSACTION_STATE
 from tinykraft.replication.manager import ReplicaManager
 
 # A log is the active segment, one that is being cleaned, and what is live. The rest is room for a cleaner that lags.
@@ -37,6 +37,8 @@ class InternalLogs:
         self._load_bytes: dict[str, int] = {
             CONSUMER_OFFSETS: config.value("offsets.load.buffer.size"),
             TRANSACTION_STATE: config.value("transaction.state.log.load.buffer.size"),
+            # It is not compacted but trimmed, and only whole segments leave the disk.
+            SHARE_GROUP_STATE: config.value("offsets.load.buffer.size"),
         }
         self._cleaner = LogCleaner(
             logs,

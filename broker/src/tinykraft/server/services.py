@@ -98,6 +98,12 @@ class BrokerServices:
     intercept: Intercept | None = None
     verifier: Verifier = field(init=False)
     transactions: TransactionCoordinator = field(init=False)
+    make_persister: Callable[[], "StatePersister"] = field(init=False)
+
+    @cached_property
+    def persister(self) -> "StatePersister":
+        """With this node's share coordinator. Most clusters have no share groups, and never load either."""
+        return self.make_persister()
 
     @cached_property
     def missing(self) -> MissingFeatures:

@@ -1,15 +1,14 @@
-"""FindCoordinator (API key 10), versions 0-6: which broker coordinates a group or a transactional id.
+"""FindCoordinator (API key 10), versions 0-6: which broker coordinates a group, a transactional id or a share partition.
 
-The first request creates `__consumer_offsets` or `__transaction_state`; until it exists the error is COORDINATOR_NOT_AVAILABLE,
-and clients retry. Not done: share coordinators, which are refused with INVALID_REQUEST.
+The first request creates the coordinator's internal topic; until it exists the error is COORDINATOR_NOT_AVAILABLE, and clients
+retry.
 """
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.find_coordinator import Coordinator, FindCoordinatorRequest, FindCoordinatorResponse
 
 from tinykraft.authorizer.port import CLUSTER_ACTION, DESCRIBE_GROUP, DESCRIBE_TRANSACTION
-from tinykraft.metadata.features import why_no_transactions
-from tinykraft.server.missing import SHARE_GROUPS
+from tinykraft.metadata.features import why_no_share_groups, why_no_transactions
 from tinykraft.server.services import BrokerServices, RequestContext
 
 GROUP_KEY, TRANSACTION_KEY, SHARE_KEY = 0, 1, 2
@@ -46,9 +45,12 @@ def _leader_of(key: str, key_type: int, context: RequestContext, broker: BrokerS
         return broker.groups.leader_of(key)
     if key_type == SHARE_KEY and context.api_version >= SHARE_KEY_SINCE:
         broker.authorizer.check(context, CLUSTER_ACTION)
+        if reason := why_no_share_groups(broker.metadata.image):
+            raise KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE, reason)
+        return broker.persister.coordinator.leader_of_text(key)
     if key_type != TRANSACTION_KEY:
-        why = f"key type {key_type} is not supported, only groups (0) and transactional ids (1) have coordinators"
-        broker.missing.note(context, SHARE_GROUPS if key_type == SHARE_KEY else why)
+        why = f"key type {key_type} is not supported, only groups (0), transactional ids (1) and, from version 6 on, shares (2)"
+        broker.missing.note(context, why)
         raise KafkaError(ErrorCode.INVALID_REQUEST, why)
     broker.authorizer.check(context, DESCRIBE_TRANSACTION, key)
     if reason := why_no_transactions(broker.metadata.image):

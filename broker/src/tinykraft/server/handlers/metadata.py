@@ -23,7 +23,7 @@ from tinykraft_wire.protocol.types import ZERO_UUID
 from tinykraft.authorizer.port import CREATE_IN_CLUSTER, CREATE_TOPIC, DESCRIBE_TOPIC
 from tinykraft.clock.slices import Steps
 from tinykraft.metadata import topic_names
-from tinykraft.metadata.features import why_no_transactions
+from tinykraft.metadata.features import why_no_share_groups, why_no_transactions
 from tinykraft.metadata.image import NO_LEADER, PartitionImage, TopicImage
 from tinykraft.server.authorized_operations import NOT_ASKED, cluster_operations
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
@@ -153,6 +153,9 @@ def _create(name: str, context: RequestContext, broker: BrokerServices) -> None:
         # Internal topics have settings of their own; the coordinators create them.
         if name == topic_names.CONSUMER_OFFSETS:
             broker.groups.ensure_topic()
+        elif name == topic_names.SHARE_GROUP_STATE:
+            if not why_no_share_groups(broker.metadata.image):
+                broker.persister.coordinator.runtime.topic.ensure_topic()
         elif not why_no_transactions(broker.metadata.image):
             broker.transactions.runtime.topic.ensure_topic()
         return

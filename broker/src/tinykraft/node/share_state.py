@@ -1,0 +1,58 @@
+"""Makes a node's share coordinator, on `__share_group_state`, and the persister that asks it and those of other nodes."""
+
+from contextlib import suppress
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+
+from tinykraft.config import BrokerConfig
+from tinykraft.coordinator.ports import Done
+from tinykraft.metadata.topic_names import SHARE_GROUP_STATE
+from tinykraft.node.coordinator_log import InternalTopic, NodeCoordinatorLog
+from tinykraft.peers import Peers
+from tinykraft.server.services import BrokerServices
+from tinykraft.share.coordinator import ShareCoordinator
+from tinykraft.share.persister import StatePersister
+
+
+def make_persister(services: BrokerServices, peers: Peers) -> StatePersister:
+    config, metadata = services.config, services.metadata
+    topic = NodeShareStateLog(share_state_topic(config), config.node_id, metadata, services.replicas, services.controller)
+    coordinator = ShareCoordinator(config, topic, services.slices, lambda: metadata.image)
+    return StatePersister(config.node_id, services.clock, coordinator, peers.send)
+
+
+def share_state_topic(config: BrokerConfig) -> InternalTopic:
+    """Neither compacted nor expired, whatever the broker's defaults are: only its coordinator knows what may go."""
+    settings = {
+        "cleanup.policy": "delete",
+        "compression.type": "producer",
+        "min.insync.replicas": str(config.value("share.coordinator.state.topic.min.isr")),
+        "retention.bytes": "-1",
+        "retention.ms": "-1",
+        "segment.bytes": str(config.value("share.coordinator.state.topic.segment.bytes")),
+    }
+    return InternalTopic(
+        SHARE_GROUP_STATE,
+        "share",
+        "share.coordinator.state.topic.replication.factor",
+        config.value("share.coordinator.state.topic.num.partitions"),
+        config.value("share.coordinator.state.topic.replication.factor"),
+        settings,
+        config.value("share.coordinator.write.timeout.ms"),
+    )
+
+
+class NodeShareStateLog(NodeCoordinatorLog):
+    """The port `ShareStateLog`, on this node's partitions."""
+
+    def when_durable(self, partition: int, done: Done) -> None:
+        found = self._replicas.partitions.get((self.name, partition))
+        if found is None:
+            done(ErrorCode.NOT_COORDINATOR)
+        else:
+            found.log.flush_soon(lambda error: done(ErrorCode.NONE if error is None else ErrorCode.NOT_COORDINATOR))
+
+    def delete_before(self, partition: int, offset: int) -> None:
+        # The log reports a disk that refuses, and the next trim tries again.
+        with suppress(KafkaError):
+            self._replicas.delete_before(self._replicas.find(self.name, partition), offset)

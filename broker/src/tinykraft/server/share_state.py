@@ -1,0 +1,55 @@
+"""The handler of all five APIs of the share coordinator: each partition goes to its shard, and the response waits for them all.
+
+Only brokers send them. Source: ``ShareCoordinatorService``.
+"""
+
+from functools import partial
+from typing import Any
+
+from tinykraft_wire.client.exchange import response_class
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.message import Response
+
+from tinykraft.clock.slices import Steps, finish
+from tinykraft.server.services import DEFERRED, PARTITIONS_AT_ONCE, PARTITIONS_PER_STEP, BrokerServices, Reply, RequestContext
+from tinykraft.share.ports import SharePartitionKey, ShareState
+from tinykraft.share.state_requests import make_response, read_request
+
+
+def handle(request: Any, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
+    if not request.group_id or not all(topic.partitions for topic in request.topics):
+        return response_class(type(request))()
+    steps = _run_all(request, context, broker)
+    return finish(steps) if sum(len(topic.partitions) for topic in request.topics) <= PARTITIONS_AT_ONCE else steps
+
+
+def refuse(request: Any, version: int, error: KafkaError) -> Response:
+    return make_response(response_class(type(request)), ((key, error) for key, _ in read_request(request)))
+
+
+def _run_all(request: Any, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
+    cls = response_class(type(request))
+    outcomes: dict[SharePartitionKey, ShareState | KafkaError] = {}
+    # The partitions that wait, and this loop.
+    left = 1
+
+    def settled(key: SharePartitionKey, code: ErrorCode, state: ShareState) -> None:
+        nonlocal left
+        left -= 1
+        outcomes[key] = state if code is ErrorCode.NONE else KafkaError(code)
+        if left == 0:
+            context.respond(make_response(cls, outcomes.items()))
+
+    for count, (key, given) in enumerate(read_request(request), start=1):
+        if count % PARTITIONS_PER_STEP == 0:
+            yield
+        left += 1
+        # Its place in the response is that in the request, whenever it is settled.
+        outcomes[key] = given
+        try:
+            broker.persister.coordinator.run(request.API_KEY, key, given, partial(settled, key))
+        except KafkaError as error:
+            left -= 1
+            outcomes[key] = error
+    left -= 1
+    return DEFERRED if left else make_response(cls, outcomes.items())

@@ -1,0 +1,38 @@
+"""Joins the batches of a share partition's snapshot and updates. Source: ``PersisterStateBatchCombiner``.
+
+Invariant: the order of the batches does not matter, so a write that is repeated or comes late takes nothing back.
+"""
+
+from collections.abc import Iterable
+from heapq import heappop, heappush
+
+from tinykraft.share.ports import StoredBatch
+
+
+def merge(batches: Iterable[StoredBatch], start_offset: int) -> list[StoredBatch]:
+    """Sorted batches from `start_offset` on, in which no two overlap and equal neighbours are one.
+
+    Each offset gets the highest delivery count that a batch has for it, and with that count the highest state.
+    """
+    ahead = sorted((one for one in batches if one.last_offset >= start_offset), reverse=True)
+    merged: list[StoredBatch] = []
+    # A heap of the batches that begin at `offset` or before it; the one that wins is first.
+    begun: list[tuple[int, int, StoredBatch]] = []
+    offset = start_offset
+    while ahead or begun:
+        if not begun:
+            offset = max(offset, ahead[-1].first_offset)
+        while ahead and ahead[-1].first_offset <= offset:
+            batch = ahead.pop()
+            heappush(begun, (-batch.delivery_count, -batch.delivery_state, batch))
+        _, last, state, count = begun[0][2]
+        if last < offset:
+            heappop(begun)
+            continue
+        if ahead:
+            last = min(last, ahead[-1].first_offset - 1)
+        if merged and merged[-1][1:] == (offset - 1, state, count):
+            offset = merged.pop().first_offset
+        merged.append(StoredBatch(offset, last, state, count))
+        offset = last + 1
+    return merged

@@ -1,0 +1,67 @@
+"""The five APIs of the share coordinator, between their messages and `ShareState`.
+
+All have one shape: a group, its topics, their partitions, and for each partition some of the fields of a state.
+"""
+
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.message import Message, Request, Response, Struct
+from tinykraft_wire.protocol.types import UUID
+
+from tinykraft.share.ports import UNSET, SharePartitionKey, ShareState
+from tinykraft.share.state_records import from_wire, to_wire
+
+NUMBERS = ("state_epoch", "leader_epoch", "start_offset", "delivery_complete_count")
+KNOWN_CODES = {code.value: code for code in ErrorCode}
+
+
+def make_request(cls: type[Request], group_id: str, given: Iterable[tuple[SharePartitionKey, ShareState]]) -> Request:
+    return cls(group_id=group_id, topics=_topics(cls, ((key, _values(state)) for key, state in given)))
+
+
+def read_request(request: Any) -> Iterator[tuple[SharePartitionKey, ShareState]]:
+    for topic in request.topics:
+        for partition in topic.partitions:
+            yield SharePartitionKey(request.group_id, topic.topic_id, partition.partition), _state(partition)
+
+
+def make_response(cls: type[Response], outcomes: Iterable[tuple[SharePartitionKey, ShareState | KafkaError]]) -> Response:
+    values = (
+        (key, {"error_code": one.code, "error_message": one.message} if isinstance(one, KafkaError) else _values(one))
+        for key, one in outcomes
+    )
+    return cls(results=_topics(cls, values))
+
+
+def read_response(group_id: str, response: Any) -> dict[SharePartitionKey, tuple[ErrorCode, ShareState]]:
+    return {
+        SharePartitionKey(group_id, topic.topic_id, one.partition): (
+            KNOWN_CODES.get(one.error_code, ErrorCode.UNKNOWN_SERVER_ERROR),
+            _state(one),
+        )
+        for topic in response.results
+        for one in topic.partitions
+    }
+
+
+def _topics(cls: type[Message], partitions: Iterable[tuple[SharePartitionKey, dict[str, Any]]]) -> list[Struct]:
+    """The last field of a message is its list of topics, and that of a topic its list of partitions."""
+    topic_class = cls.FIELDS[-1].element
+    partition_class = topic_class.FIELDS[-1].element
+    names = {field.name for field in partition_class.FIELDS}
+    topics: dict[UUID, list[Struct]] = {}
+    for key, values in partitions:
+        made = partition_class(partition=key.partition, **{name: value for name, value in values.items() if name in names})
+        topics.setdefault(key.topic_id, []).append(made)
+    return [topic_class(topic_id=topic_id, partitions=those) for topic_id, those in topics.items()]
+
+
+def _values(state: ShareState) -> dict[str, Any]:
+    return {name: getattr(state, name) for name in NUMBERS} | {"state_batches": to_wire(state.batches)}
+
+
+def _state(partition: Struct) -> ShareState:
+    numbers = {name: getattr(partition, name, UNSET) for name in NUMBERS}
+    return ShareState(**numbers, batches=from_wire(getattr(partition, "state_batches", ())))

@@ -1,0 +1,280 @@
+"""The share partitions of one partition of `__share_group_state`: a state machine on the coordinator runtime.
+
+A state is its last snapshot and the updates behind it. Invariants: within a state epoch the start offset never falls; the log
+is trimmed only before snapshots that are committed and on this node's disk. Every operation takes and gives a `ShareState`, of
+which it uses the fields that its API has. Source: ``ShareCoordinatorShard``.
+"""
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Protocol
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.share_state_records import ShareSnapshotValue, ShareUpdateValue
+from tinykraft_wire.record.records import Record
+
+from tinykraft.clock.slices import Slices
+from tinykraft.coordinator.journal import Journal
+from tinykraft.coordinator.ports import CoordinatorLog, Done
+from tinykraft.coordinator.runtime import RECORDS_PER_STEP
+from tinykraft.metadata.image import MetadataImage
+from tinykraft.share import state_records
+from tinykraft.share.ports import NO_STATE, UNSET, OnState, SharePartitionKey, ShareState, StoredBatch
+from tinykraft.share.state_batches import merge
+from tinykraft.share.state_records import SNAPSHOT, UPDATE, encode_key, encode_value, from_wire, to_wire
+
+# After so many records that are not needed the log is trimmed, whatever the intervals say: a new coordinator reads them all.
+SPARE_RECORDS_MAX = 5_000
+# Of one write, and of the updates between two snapshots. It is the most records that a share partition can have in flight.
+BATCHES_MAX = 10_000
+
+
+class ShareStateLog(CoordinatorLog, Protocol):
+    """`__share_group_state` as its coordinator sees it."""
+
+    def when_durable(self, partition: int, done: Done) -> None:
+        """Call `done` once: when all that the partition has now is fsynced on this node, or that has failed."""
+
+    def delete_before(self, partition: int, offset: int) -> None:
+        """Let the log begin at a committed offset."""
+
+
+@dataclass(frozen=True)
+class Node:
+    """What the shards of one node share."""
+
+    topic: ShareStateLog
+    slices: Slices
+    image: Callable[[], MetadataImage]
+    updates_per_snapshot: int
+
+    def has(self, key: SharePartitionKey) -> bool:
+        """Whether the partition exists, as far as this node knows."""
+        topic = self.image().topic_by_id(key.topic_id)
+        return topic is not None and key.partition in topic.partitions
+
+
+@dataclass(slots=True)
+class _Stored:
+    """One share partition. The batches of its `state` are those of the snapshot, with which `added` is not merged yet."""
+
+    state: ShareState
+    snapshot_epoch: int
+    snapshot_offset: int
+    created_ms: int
+    written_ms: int
+    # The highest leader epoch ever. That of `state` begins at 0 again with each state epoch.
+    fence: int
+    update_key: bytes
+    updates: int = 0
+    added: list[StoredBatch] = field(default_factory=list)
+
+    def update(self, change: ShareState) -> None:
+        epoch, leader_epoch, start_offset, _, batches = self.state
+        leader_epoch = leader_epoch if change.leader_epoch == UNSET else change.leader_epoch
+        start_offset = start_offset if change.start_offset == UNSET else change.start_offset
+        self.state = ShareState(epoch, leader_epoch, start_offset, change.delivery_complete_count, batches)
+        self.fence = max(self.fence, leader_epoch)
+        self.updates += 1
+        self.added += change.batches
+
+    def whole(self) -> ShareState:
+        return self.state._replace(batches=merge((*self.state.batches, *self.added), self.state.start_offset))
+
+
+class ShareStateShard:
+    """See the module. An operation raises KafkaError, or calls `done` once when its outcome is committed."""
+
+    def __init__(self, node: Node, journal: Journal) -> None:
+        self.states: dict[SharePartitionKey, _Stored] = {}
+        self._node = node
+        self._journal = journal
+        # How many records were added since all states last had a fresh snapshot, those snapshots included.
+        self._records = 0
+        self._trimmed_to = 0
+
+    # The log.
+
+    def replay(self, record: Record, producer_id: int) -> None:
+        assert record.key is not None
+        self._records += 1
+        key, value = state_records.decode(record.key, record.value)
+        known = self.states.get(key)
+        if value is None:
+            self.states.pop(key, None)
+            return
+        numbers = (value.leader_epoch, value.start_offset, value.delivery_complete_count)
+        if isinstance(value, ShareSnapshotValue):
+            state = ShareState(value.state_epoch, *numbers, from_wire(value.state_batches))
+            fence = max(value.leader_epoch, known.fence if known is not None else UNSET)
+            times = (value.create_timestamp, value.write_timestamp)
+            self.states[key] = _Stored(state, value.snapshot_epoch, record.offset, *times, fence, encode_key(UPDATE, key))
+        elif known is not None:
+            # Else its snapshot is trimmed away, and a later one follows.
+            known.update(ShareState(UNSET, *numbers, from_wire(value.state_batches)))
+
+    def replay_marker(self, producer_id: int, *, committed: bool) -> None:
+        """Nothing here is written in a transaction."""
+
+    def on_loaded(self) -> Iterator[None]:
+        return self.forget_deleted_topics()
+
+    def on_unloaded(self) -> None:
+        """All that waits, waits for the journal or the disk."""
+
+    # Operations.
+
+    def initialize(self, key: SharePartitionKey, wanted: ShareState, done: OnState) -> None:
+        """Begin anew at `wanted.start_offset`."""
+        known = self.states.get(key)
+        if known is not None and UNSET != wanted.state_epoch < known.state.state_epoch:
+            raise KafkaError(ErrorCode.FENCED_STATE_EPOCH)
+        self._check_exists(key)
+
+        def committed(code: ErrorCode) -> None:
+            # The group remembers that this was done and never asks again, so a loss of power must not take it back.
+            if code is ErrorCode.NONE:
+                self._node.topic.when_durable(self._journal.partition, partial(_answer, done, NO_STATE))
+            else:
+                done(code, NO_STATE)
+
+        if known is not None and (wanted.state_epoch, wanted.start_offset) == (known.state.state_epoch, UNSET):
+            # A copy of the request that made this state. It may come after records were acknowledged.
+            self._journal.when_committed(committed)
+        else:
+            count = UNSET if wanted.start_offset == UNSET else 0
+            self._snapshot(key, ShareState(wanted.state_epoch, 0, wanted.start_offset, count, ()), committed)
+
+    def read(self, key: SharePartitionKey, asked: ShareState, done: OnState) -> None:
+        """The whole state. A new leader's epoch is written, which fences the earlier ones."""
+        known = self._led_by(key, asked.leader_epoch)
+        self._check_exists(key)
+        answer = partial(_answer, done, known.whole())
+        if asked.leader_epoch in (UNSET, known.fence):
+            self._journal.when_committed(answer)
+        else:
+            self._change(key, known, known.state._replace(leader_epoch=asked.leader_epoch, batches=()), answer)
+
+    def write(self, key: SharePartitionKey, change: ShareState, done: OnState) -> None:
+        known = self._led_by(key, change.leader_epoch)
+        state = known.state
+        if UNSET != change.state_epoch < state.state_epoch:
+            raise KafkaError(ErrorCode.FENCED_STATE_EPOCH)
+        self._check_exists(key)
+        if len(change.batches) > BATCHES_MAX:
+            raise KafkaError(ErrorCode.INVALID_REQUEST, f"{len(change.batches)} state batches; at most {BATCHES_MAX} are allowed")
+        # A write that was given up may arrive behind later ones.
+        newer = state if UNSET != change.start_offset < state.start_offset else change
+        start_offset = max(change.start_offset, state.start_offset)
+        batches = merge(change.batches, 0)
+        change = ShareState(state.state_epoch, state.leader_epoch, start_offset, newer.delivery_complete_count, batches)
+        self._change(key, known, change, partial(_answer, done, NO_STATE))
+
+    def summarize(self, key: SharePartitionKey, asked: ShareState, done: OnState) -> None:
+        """The state without batches; `NO_STATE` for a share partition that has none."""
+        self._check_exists(key)
+        known = self.states.get(key)
+        self._journal.when_committed(partial(_answer, done, NO_STATE if known is None else known.state._replace(batches=())))
+
+    def delete(self, key: SharePartitionKey, asked: ShareState, done: OnState) -> None:
+        self._check_exists(key)
+        if key in self.states:
+            self._journal.write([(encode_key(SNAPSHOT, key), None)], partial(_answer, done, NO_STATE))
+        else:
+            self._journal.when_committed(partial(_answer, done, NO_STATE))
+
+    def _check_exists(self, key: SharePartitionKey) -> None:
+        if not self._node.has(key):
+            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+
+    def _led_by(self, key: SharePartitionKey, leader_epoch: int) -> _Stored:
+        known = self.states.get(key)
+        if known is None:
+            raise KafkaError(ErrorCode.INVALID_REQUEST, f"the share partition {key} is not initialized")
+        if UNSET != leader_epoch < known.fence:
+            raise KafkaError(ErrorCode.FENCED_LEADER_EPOCH)
+        return known
+
+    # Writing.
+
+    def _change(self, key: SharePartitionKey, known: _Stored, change: ShareState, done: Done) -> None:
+        """`change` has every number as it is to be, and the batches to add."""
+        if self._records > SPARE_RECORDS_MAX + 2 * len(self.states):
+            self._records = 0
+            self._node.slices.add(self._shorten())
+        if known.updates >= self._node.updates_per_snapshot or len(known.added) > BATCHES_MAX:
+            batches = merge((*known.state.batches, *known.added, *change.batches), change.start_offset)
+            self._snapshot(key, change._replace(batches=batches), done)
+            return
+        value = ShareUpdateValue(
+            snapshot_epoch=known.snapshot_epoch,
+            leader_epoch=change.leader_epoch,
+            start_offset=change.start_offset,
+            delivery_complete_count=change.delivery_complete_count,
+            state_batches=to_wire(change.batches),
+        )
+        self._records += 1
+        self._journal.write([(known.update_key, encode_value(value))], done, apply=partial(known.update, change))
+
+    def _snapshot(self, key: SharePartitionKey, state: ShareState, done: Done | None, created_ms: int | None = None) -> None:
+        known, now_ms = self.states.get(key), self._node.slices.clock.wall_ms()
+        value = ShareSnapshotValue(
+            snapshot_epoch=0 if known is None else (known.snapshot_epoch + 1) % 2**31,
+            state_epoch=state.state_epoch,
+            leader_epoch=state.leader_epoch,
+            start_offset=state.start_offset,
+            delivery_complete_count=state.delivery_complete_count,
+            create_timestamp=now_ms if created_ms is None else created_ms,
+            write_timestamp=now_ms,
+            state_batches=to_wire(state.batches),
+        )
+        self._journal.write([(encode_key(SNAPSHOT, key), encode_value(value))], done)
+
+    # Upkeep, in steps.
+
+    def forget_deleted_topics(self) -> Iterator[None]:
+        for number, key in enumerate(list(self.states), start=1):
+            if key in self.states and key.topic_id not in self._node.image().names_by_id:
+                self._journal.write([(encode_key(SNAPSHOT, key), None)])
+                yield
+            elif number % RECORDS_PER_STEP == 0:
+                yield
+
+    def snapshot_cold(self, before_ms: int) -> Iterator[None]:
+        """Write snapshots of that time or older again, so that the log can be trimmed. A log of only snapshots is left alone."""
+        if self._records > len(self.states):
+            if all(known.written_ms <= before_ms for known in self.states.values()):
+                self._records = 0
+            yield from self._snapshot_each(lambda known: known.written_ms <= before_ms)
+
+    def trim(self) -> Iterator[None]:
+        """Drop what lies before the oldest snapshot."""
+        journal, topic = self._journal, self._node.topic
+        yield
+        offset = min((known.snapshot_offset for known in self.states.values()), default=journal.uncommitted().stop)
+
+        def durable(code: ErrorCode) -> None:
+            if code is ErrorCode.NONE and journal.is_open:
+                topic.delete_before(journal.partition, offset)
+
+        if offset > self._trimmed_to:
+            self._trimmed_to = offset
+            journal.on_commit(lambda: topic.when_durable(journal.partition, durable))
+
+    def _shorten(self) -> Iterator[None]:
+        # Not within the operation that began this, which holds a state that a snapshot replaces.
+        yield
+        yield from self._snapshot_each(lambda known: True)
+        yield from self.trim()
+
+    def _snapshot_each(self, is_due: Callable[[_Stored], bool]) -> Iterator[None]:
+        for key in list(self.states):
+            known = self.states.get(key)
+            if known is not None and is_due(known):
+                self._snapshot(key, known.whole(), None, known.created_ms)
+            yield
+
+
+def _answer(done: OnState, state: ShareState, code: ErrorCode) -> None:
+    done(code, state if code is ErrorCode.NONE else NO_STATE)
