@@ -45,6 +45,8 @@ if TYPE_CHECKING:
     from tinykraft.group.consumer.heartbeat import Heartbeats
     from tinykraft.group.consumer.membership import ConsumerMembership
     from tinykraft.group.modern.membership import ModernMembership
+    from tinykraft.group.share.membership import ShareMembership
+    from tinykraft.group.share.states import SharePersister
 
 __all__ = ["LOAD_RETRY_MS", "Coordinator", "GroupManager", "log", "partition_of"]
 
@@ -69,7 +71,9 @@ class Coordinator:
         *,
         slices: Slices | None = None,
         image: Callable[[], MetadataImage] = MetadataImage,
+        persister: "Callable[[], SharePersister] | None" = None,
     ) -> None:
+        self._persister = persister
         self.shard = Shard(journal)
         self.membership = Membership(self.shard, clock, randomness, config)
         self.offsets = Offsets(self.shard, self.membership, clock, config)
@@ -87,9 +91,16 @@ class Coordinator:
 
         return Heartbeats(self.consumers, self.membership)
 
+    @cached_property
+    def shares(self) -> "ShareMembership":
+        from tinykraft.group.share.membership import ShareMembership  # noqa: PLC0415 - see the class
+
+        assert self._persister is not None, "share groups need a persister"
+        return ShareMembership(self.shard, self.node, self._persister)
+
     def membership_of(self, group: Group) -> "ModernMembership[Any, Any]":
         """The part for a group that is not classic."""
-        return self.consumers
+        return self.shares if group.type is GroupType.SHARE else self.consumers
 
     def replay(self, record: Record, producer_id: int) -> None:
         self.shard.replay(record, producer_id)
@@ -131,11 +142,14 @@ class GroupManager:
         offsets_log: CoordinatorLog,
         *,
         image: Callable[[], MetadataImage] = MetadataImage,
+        persister: "Callable[[], SharePersister] | None" = None,
     ) -> None:
         self._clock = clock
         self._config = config
         self.runtime = CoordinatorRuntime(
-            offsets_log, slices, lambda journal: Coordinator(journal, clock, randomness, config, slices=slices, image=image)
+            offsets_log,
+            slices,
+            lambda journal: Coordinator(journal, clock, randomness, config, slices=slices, image=image, persister=persister),
         )
         self._timer: Timer | None = None
 

@@ -42,6 +42,7 @@ PART_BYTES = 512 * 1024
 # The `ModernGroup` of each type of record, by module and name: a broker that has no such group does not import it.
 GROUP_CLASSES = {
     **dict.fromkeys((3, 4, 5, 6, 7, 8, 16), ("tinykraft.group.consumer.group", "ConsumerGroup")),
+    **dict.fromkeys(range(10, 16), ("tinykraft.group.share.group", "ShareGroup")),
 }
 
 

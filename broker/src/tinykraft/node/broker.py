@@ -8,6 +8,7 @@ registration, the partitions, the groups; then it serves. Stop: the reverse, end
 import logging
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
 from tinykraft_wire.protocol.messages.broker_registration import BrokerRegistrationRequest
 from tinykraft_wire.protocol.types import UUID
@@ -27,7 +28,7 @@ from tinykraft.log.properties import DirectoryError, MetaProperties
 from tinykraft.metadata.image import MetadataImage
 from tinykraft.metadata.publisher import MetadataPublisher
 from tinykraft.metadata.snapshot import image_batches
-from tinykraft.metadata.topic_names import CLUSTER_METADATA, CONSUMER_OFFSETS, INTERNAL
+from tinykraft.metadata.topic_names import CLUSTER_METADATA, CONSUMER_OFFSETS, INTERNAL, SHARE_GROUP_STATE
 from tinykraft.network.port import Network
 from tinykraft.node.bootstrap import read_bootstrap, read_first_users
 from tinykraft.node.controller_channel import ControllerChannel
@@ -58,6 +59,9 @@ from tinykraft.server.verifier import Verifier
 from tinykraft.storage.port import Storage
 from tinykraft.transaction.coordinator import TransactionCoordinator
 from tinykraft.transaction.ports import Node
+
+if TYPE_CHECKING:
+    from tinykraft.share.persister import StatePersister
 
 log = logging.getLogger("tinykraft.node")
 # What `Broker.start` raises when something hinders it.
@@ -216,7 +220,15 @@ class Broker:
             make_fetcher=self._make_fetcher,
         )
         offsets_log = NodeCoordinatorLog(offsets_topic(config), config.node_id, self.metadata, replicas, self.channel)
-        groups = GroupManager(world.clock, self._slices, world.randomness, config, offsets_log, image=lambda: self.metadata.image)
+        groups = GroupManager(
+            world.clock,
+            self._slices,
+            world.randomness,
+            config,
+            offsets_log,
+            image=lambda: self.metadata.image,
+            persister=lambda: self.services.persister,
+        )
         followers = (replicas.apply, self._follow_coordinators, self._follow_brokers, self._follow_leaders, self._follow_settings)
         for follow in (*followers, self.controller_registration.follow):
             self.metadata.subscribe(follow)
@@ -242,6 +254,7 @@ class Broker:
             intercept=world.intercept,
         )
         self.metadata.subscribe(self.services.lately_fenced.follow)
+        self.services.peers, self.services.make_persister = self.peers, self._make_persister
         self._make_transactions(replicas)
         self.acceptor = Acceptor(
             config, world.clock, world.network, self.services, tls=self.security.tls, sasl=self.security.sasl
@@ -255,6 +268,11 @@ class Broker:
         node = Node(clock, lambda: self.metadata.image, self.peers.send, services.producer_ids.next_id)
         services.transactions = TransactionCoordinator(config, topic, self._slices, node)
         services.verifier = Verifier(config, clock, self.metadata, replicas, self.peers)
+
+    def _make_persister(self) -> "StatePersister":
+        from tinykraft.node.share_state import make_persister  # noqa: PLC0415 - most clusters have no share groups
+
+        return make_persister(self.services)
 
     def _make_upkeep(self, replicas: ReplicaManager) -> None:
         cleaner = LogCleaner(self.logs, self._slices, {CLUSTER_METADATA, *INTERNAL}, replicas.is_under_replicated)
@@ -336,6 +354,8 @@ class Broker:
         groups = self.services.groups
         groups.runtime.follow(before, after, may_lead=not self._stopping)
         self.services.transactions.follow(before, after, may_lead=not self._stopping)
+        if SHARE_GROUP_STATE in after.topics or SHARE_GROUP_STATE in before.topics:
+            self.services.persister.coordinator.follow(before, after, may_lead=not self._stopping)
         if deleted := [name for name in before.topics if name not in after.topics]:
             groups.forget_topic(*deleted)
 
@@ -434,6 +454,8 @@ class Broker:
         self.controller_registration.stop()
         self.services.groups.close()
         self.services.transactions.close()
+        if persister := self.services.persister_in_use:
+            persister.close()
         if share_partitions := self.services.share_partitions_in_use:
             share_partitions.close()
         self.services.replicas.stop()
@@ -470,6 +492,8 @@ class Broker:
         if hasattr(self, "upkeep"):
             self.upkeep.stop()
             self.controller_registration.stop()
+            if persister := self.services.persister_in_use:
+                persister.close()
         if hasattr(self, "acceptor"):
             self.acceptor.stop_listening()
             for connection in list(self.acceptor.connections):

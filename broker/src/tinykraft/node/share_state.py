@@ -8,17 +8,16 @@ from tinykraft.config import BrokerConfig
 from tinykraft.coordinator.ports import Done
 from tinykraft.metadata.topic_names import SHARE_GROUP_STATE
 from tinykraft.node.coordinator_log import InternalTopic, NodeCoordinatorLog
-from tinykraft.peers import Peers
 from tinykraft.server.services import BrokerServices
 from tinykraft.share.coordinator import ShareCoordinator
 from tinykraft.share.persister import StatePersister
 
 
-def make_persister(services: BrokerServices, peers: Peers) -> StatePersister:
+def make_persister(services: BrokerServices) -> StatePersister:
     config, metadata = services.config, services.metadata
     topic = NodeShareStateLog(share_state_topic(config), config.node_id, metadata, services.replicas, services.controller)
     coordinator = ShareCoordinator(config, topic, services.slices, lambda: metadata.image)
-    return StatePersister(config.node_id, services.clock, coordinator, peers.send)
+    return StatePersister(config.node_id, services.clock, coordinator, services.peers.send)
 
 
 def share_state_topic(config: BrokerConfig) -> InternalTopic:

@@ -188,8 +188,17 @@ TABLE = (
     Api(ApiKey.ALTER_CLIENT_QUOTAS, 0, 1, 1, BOTH, permission=ALTER_CLUSTER_CONFIGS),
     Api(ApiKey.CONSUMER_GROUP_HEARTBEAT, 0, 1, 0, permission=READ_GROUP),
     Api(ApiKey.CONSUMER_GROUP_DESCRIBE, 0, 1, 0, permission=each(DESCRIBE_GROUP, DESCRIBE_TOPIC)),
-    # Served only to be refused: some clients wait in silence for an API that is not advertised (docs/adr/0056).
     Api(ApiKey.SHARE_GROUP_HEARTBEAT, 1, 1, 0, permission=READ_GROUP),
+    Api(ApiKey.SHARE_GROUP_DESCRIBE, 1, 1, 0, permission=each(DESCRIBE_GROUP, DESCRIBE_TOPIC)),
+    Api(ApiKey.INITIALIZE_SHARE_GROUP_STATE, 0, 0, 0, permission=CLUSTER_ACTION),
+    Api(ApiKey.READ_SHARE_GROUP_STATE, 0, 0, 0, permission=CLUSTER_ACTION),
+    Api(ApiKey.WRITE_SHARE_GROUP_STATE, 0, 1, 0, permission=CLUSTER_ACTION),
+    Api(ApiKey.DELETE_SHARE_GROUP_STATE, 0, 0, 0, permission=CLUSTER_ACTION),
+    Api(ApiKey.READ_SHARE_GROUP_STATE_SUMMARY, 0, 1, 0, permission=CLUSTER_ACTION),
+    Api(ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS, 0, 1, 0, permission=each(DESCRIBE_GROUP, DESCRIBE_TOPIC)),
+    Api(ApiKey.ALTER_SHARE_GROUP_OFFSETS, 0, 0, 0, permission=READ_GROUP),
+    Api(ApiKey.DELETE_SHARE_GROUP_OFFSETS, 0, 0, 0, permission=DELETE_GROUP),
+    # Served only to be refused: some clients wait in silence for an API that is not advertised (docs/adr/0056).
     Api(ApiKey.STREAMS_GROUP_HEARTBEAT, 0, 0, 0, permission=READ_GROUP),
 )
 assert all(api.permission is not UNSTATED for api in TABLE), "every row needs its permission"

@@ -15,10 +15,10 @@ REMEMBERED_MAX = 1000
 FORGET_AFTER_MS = 3_600_000
 # A client id may have 32 kB.
 CLIENT_ID_SHOWN = 100
-# A released name. What a refusal says depends on its cause: `metadata.features.why_no_consumer_groups`.
+# Two released names. What a refusal says depends on its cause, and is in `metadata.features`.
 CONSUMER_GROUPS = "consumer groups of KIP-848 are switched off; raise group.version, or set group.protocol=classic"
+SHARE_GROUPS = "share groups (KIP-932) are switched off; raise share.version, or use a consumer group"
 STREAMS_GROUPS = "this broker does not support streams groups (KIP-1071); set group.protocol=classic"
-SHARE_GROUPS = "this broker does not support share groups (KIP-932); use a consumer group"
 SASL = "the client logs in, and this listener has no SASL; use a listener with SASL, or a security.protocol without"
 TLS = "the client speaks TLS, and this listener does not; use a listener with SSL, or a security.protocol without"
 ACLS = "No Authorizer is configured on the broker; ACLs need authorizer.class.name"

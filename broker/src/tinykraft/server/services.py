@@ -20,6 +20,7 @@ from tinykraft.log.log_manager import LogManager
 from tinykraft.metadata.image import BrokerImage, EndpointImage, PartitionImage
 from tinykraft.metadata.publisher import MetadataPublisher
 from tinykraft.metadata.quotas import CONSUMER_BYTE_RATE, PRODUCER_BYTE_RATE
+from tinykraft.peers import Peers
 from tinykraft.principal import ANONYMOUS, Caller, Principal
 from tinykraft.raft.driver import RaftDriver
 from tinykraft.replication.manager import ReplicaManager
@@ -34,6 +35,7 @@ from tinykraft.transaction.coordinator import TransactionCoordinator
 if TYPE_CHECKING:
     from tinykraft.server.client_quotas import ClientQuotas
     from tinykraft.share.manager import SharePartitionManager
+    from tinykraft.share.persister import StatePersister
 
 log = logging.getLogger("tinykraft.connection")
 OnDone = Callable[[Any], None]
@@ -98,12 +100,17 @@ class BrokerServices:
     intercept: Intercept | None = None
     verifier: Verifier = field(init=False)
     transactions: TransactionCoordinator = field(init=False)
+    peers: Peers = field(init=False)
     make_persister: Callable[[], "StatePersister"] = field(init=False)
 
     @cached_property
     def persister(self) -> "StatePersister":
         """With this node's share coordinator. Most clusters have no share groups, and never load either."""
         return self.make_persister()
+
+    @property
+    def persister_in_use(self) -> "StatePersister | None":
+        return vars(self).get("persister")
 
     @cached_property
     def missing(self) -> MissingFeatures:

@@ -1,12 +1,24 @@
-"""ShareGroupHeartbeat (API key 76), version 1: refused, as by Kafka at share.version 0."""
+"""ShareGroupHeartbeat (API key 76), version 1: join a share group, stay in it, and leave it (KIP-932)."""
 
-from tinykraft_wire.protocol.errors import ErrorCode
-from tinykraft_wire.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 
-from tinykraft.server.missing import SHARE_GROUPS
-from tinykraft.server.services import BrokerServices, RequestContext
+from tinykraft.group.membership import Client
+from tinykraft.group.share.heartbeat import Heartbeat, check_heartbeat, heartbeat_error
+from tinykraft.metadata.features import why_no_share_groups
+from tinykraft.server.services import DEFERRED, BrokerServices, Reply, RequestContext
+from tinykraft.server.subscriptions import check_subscribed
 
 
-def handle(request: ShareGroupHeartbeatRequest, context: RequestContext, broker: BrokerServices) -> ShareGroupHeartbeatResponse:
-    broker.missing.note(context, SHARE_GROUPS)
-    return ShareGroupHeartbeatResponse(error_code=ErrorCode.UNSUPPORTED_VERSION, error_message=SHARE_GROUPS)
+def handle(request: ShareGroupHeartbeatRequest, context: RequestContext, broker: BrokerServices) -> Reply:
+    if (why := why_no_share_groups(broker.metadata.image)) is not None:
+        broker.missing.note(context, why)
+        return heartbeat_error(KafkaError(ErrorCode.UNSUPPORTED_VERSION, why))
+    try:
+        check_heartbeat(request)
+        check_subscribed(request.subscribed_topic_names or [], context, broker)
+        shares = broker.groups.runtime.find(request.group_id).shares
+    except KafkaError as error:
+        return heartbeat_error(error)
+    Heartbeat(shares, request, Client(context.client_id or "", f"/{context.client_host}"), context.respond).handle()
+    return DEFERRED

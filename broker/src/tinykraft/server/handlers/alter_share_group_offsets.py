@@ -1,0 +1,60 @@
+"""AlterShareGroupOffsets (API key 91), version 0: set the start offsets of a share group without members.
+
+Each partition begins anew, without delivery counts. As in Kafka, an offset is not compared with the ends of its log.
+"""
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.alter_share_group_offsets import (
+    AlterShareGroupOffsetsRequest,
+    AlterShareGroupOffsetsResponse,
+    AlterShareGroupOffsetsResponsePartition,
+    AlterShareGroupOffsetsResponseTopic,
+)
+
+from tinykraft.authorizer.port import READ_TOPIC
+from tinykraft.group.share.states import NO_START, Codes, Partition
+from tinykraft.server.services import DEFERRED, BrokerServices, Reply, RequestContext
+from tinykraft.server.share_admin import NO_SUCH_PARTITION, check_request, find_topic, shares_of
+
+
+def handle(request: AlterShareGroupOffsetsRequest, context: RequestContext, broker: BrokerServices) -> Reply:
+    def altered(code: ErrorCode, codes: Codes) -> None:
+        for topic in topics:
+            for one in topic.partitions:
+                one.error_code = one.error_code or codes.get((topic.topic_id, one.partition_index), ErrorCode.NONE)
+        context.respond(AlterShareGroupOffsetsResponse(error_code=code, responses=[] if code else topics))
+
+    try:
+        check_request(sum(1 + len(topic.partitions) for topic in request.topics), broker)
+        topics, start_offsets = _checked(request, context, broker)
+        shares_of(request.group_id, broker).alter_offsets(request.group_id, start_offsets, altered)
+    except KafkaError as error:
+        return AlterShareGroupOffsetsResponse(error_code=error.code, error_message=error.message)
+    return DEFERRED
+
+
+def _checked(
+    request: AlterShareGroupOffsetsRequest, context: RequestContext, broker: BrokerServices
+) -> tuple[list[AlterShareGroupOffsetsResponseTopic], dict[Partition, int]]:
+    """The response's topics, with the errors that are known already, and the offsets of the other partitions."""
+    topics, start_offsets = [], {}
+    for asked in request.topics:
+        answer = AlterShareGroupOffsetsResponseTopic(topic_name=asked.topic_name)
+        topics.append(answer)
+        topic, refusal = None, KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, NO_SUCH_PARTITION)
+        try:
+            topic = find_topic(asked.topic_name, READ_TOPIC, context, broker)
+            answer.topic_id = topic.topic_id
+        except KafkaError as error:
+            refusal = error
+        for one in asked.partitions:
+            result = AlterShareGroupOffsetsResponsePartition(partition_index=one.partition_index)
+            answer.partitions.append(result)
+            if topic is None or one.partition_index not in topic.partitions:
+                result.error_code, result.error_message = refusal.code, refusal.message
+            elif one.start_offset < NO_START:
+                result.error_code = ErrorCode.INVALID_REQUEST
+                result.error_message = f"start offset {one.start_offset} is negative; -1 stands for share.auto.offset.reset"
+            else:
+                start_offsets[topic.topic_id, one.partition_index] = one.start_offset
+    return topics, start_offsets

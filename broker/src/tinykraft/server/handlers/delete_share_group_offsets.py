@@ -1,0 +1,45 @@
+"""DeleteShareGroupOffsets (API key 92), version 0: a share group without members forgets all that it knows of some topics."""
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.delete_share_group_offsets import (
+    DeleteShareGroupOffsetsRequest,
+    DeleteShareGroupOffsetsResponse,
+    DeleteShareGroupOffsetsResponseTopic,
+)
+from tinykraft_wire.protocol.types import UUID
+
+from tinykraft.authorizer.port import READ_TOPIC
+from tinykraft.group.share.states import Codes
+from tinykraft.server.services import DEFERRED, BrokerServices, Reply, RequestContext
+from tinykraft.server.share_admin import check_request, find_topic, shares_of
+
+
+def handle(request: DeleteShareGroupOffsetsRequest, context: RequestContext, broker: BrokerServices) -> Reply:
+    def deleted(code: ErrorCode, codes: Codes) -> None:
+        failures = {topic_id: failure for (topic_id, _), failure in codes.items() if failure is not ErrorCode.NONE}
+        for topic in topics:
+            topic.error_code = failures.get(topic.topic_id, topic.error_code)
+        context.respond(DeleteShareGroupOffsetsResponse(error_code=code, responses=[] if code else topics))
+
+    try:
+        check_request(len(request.topics), broker)
+        shares = shares_of(request.group_id, broker)
+        group = shares.find(request.group_id)
+        known = group.partitions.topics
+        topics = [_checked(name, known, context, broker) for name in dict.fromkeys(one.topic_name for one in request.topics)]
+        shares.delete_offsets(group, frozenset(topic.topic_id for topic in topics if not topic.error_code), deleted)
+    except KafkaError as error:
+        return DeleteShareGroupOffsetsResponse(error_code=error.code, error_message=error.message)
+    return DEFERRED
+
+
+def _checked(
+    name: str, known: frozenset[UUID], context: RequestContext, broker: BrokerServices
+) -> DeleteShareGroupOffsetsResponseTopic:
+    try:
+        topic_id = find_topic(name, READ_TOPIC, context, broker).topic_id
+        if topic_id not in known:
+            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "There is no offset information to delete.")
+    except KafkaError as error:
+        return DeleteShareGroupOffsetsResponseTopic(topic_name=name, error_code=error.code, error_message=error.message)
+    return DeleteShareGroupOffsetsResponseTopic(topic_name=name, topic_id=topic_id)

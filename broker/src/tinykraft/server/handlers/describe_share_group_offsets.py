@@ -1,0 +1,156 @@
+"""DescribeShareGroupOffsets (API key 90), versions 0-1: the start offsets of share groups, and their lag.
+
+The share coordinators know where a group stands, and the leaders where their logs end. The lag is what lies between, less the
+records that are finished. What is not known is -1, and no error. Source: ``GroupCoordinatorService.describeShareGroupOffsets``.
+"""
+
+from collections.abc import Callable
+from functools import partial
+
+from tinykraft_wire.client.exchange import Outcome
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.describe_share_group_offsets import (
+    DescribeShareGroupOffsetsRequest,
+    DescribeShareGroupOffsetsRequestGroup,
+    DescribeShareGroupOffsetsResponse,
+    DescribeShareGroupOffsetsResponseGroup,
+    DescribeShareGroupOffsetsResponsePartition,
+    DescribeShareGroupOffsetsResponseTopic,
+)
+from tinykraft_wire.protocol.messages.list_offsets import (
+    ListOffsetsPartition,
+    ListOffsetsRequest,
+    ListOffsetsResponse,
+    ListOffsetsTopic,
+)
+
+from tinykraft.authorizer.port import DESCRIBE_GROUP, DESCRIBE_TOPIC
+from tinykraft.clock.slices import Steps
+from tinykraft.group.share.group import ShareGroup
+from tinykraft.metadata.topic_names import SHARE_GROUP_STATE
+from tinykraft.server.handlers.list_offsets import CONSUMER, LATEST
+from tinykraft.server.services import DEFERRED, BrokerServices, Reply, RequestContext
+from tinykraft.server.share_admin import check_request, find_topic, shares_of
+from tinykraft.share.persister import Outcomes, TopicPartition
+from tinykraft.share.ports import UNSET
+
+Answer = DescribeShareGroupOffsetsResponsePartition
+
+
+def handle(request: DescribeShareGroupOffsetsRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
+    response = DescribeShareGroupOffsetsResponse()
+    named = sum(1 + sum(1 + len(topic.partitions) for topic in group.topics or ()) for group in request.groups)
+    # A short request must not make a response without bound: all topics of a group are listed once.
+    listed: set[str] = set()
+    # The groups that wait, and this loop.
+    left = 1
+
+    def settled() -> None:
+        nonlocal left
+        left -= 1
+        if left == 0:
+            context.respond(response)
+
+    for asked in request.groups:
+        if asked.topics is None:
+            if asked.group_id in listed:
+                continue
+            listed.add(asked.group_id)
+        group = DescribeShareGroupOffsetsResponseGroup(group_id=asked.group_id)
+        response.groups.append(group)
+        try:
+            check_request(named, broker)
+            broker.authorizer.check(context, DESCRIBE_GROUP, asked.group_id)
+            lookup = _Lookup(group, broker, settled)
+            for name, indexes in _wanted(asked, context, broker):
+                lookup.add(name, indexes, context)
+        except KafkaError as error:
+            group.error_code, group.error_message = error.code, error.message
+        else:
+            left += 1
+            lookup.begin()
+        yield
+    left -= 1
+    return DEFERRED if left else response
+
+
+def _wanted(
+    asked: DescribeShareGroupOffsetsRequestGroup, context: RequestContext, broker: BrokerServices
+) -> list[tuple[str, list[int]]]:
+    """Topics and partitions: those that are named, or all that the group has a state for and the client may see."""
+    if asked.topics is not None:
+        return [(topic.topic_name, topic.partitions) for topic in asked.topics]
+    group = shares_of(asked.group_id, broker).shard.groups.get(asked.group_id)
+    names = broker.metadata.image.names_by_id
+    return sorted(
+        (names[topic_id], sorted(indexes))
+        for topic_id, indexes in (group.partitions.initialized.items() if isinstance(group, ShareGroup) else ())
+        if topic_id in names and broker.authorizer.allows(context, DESCRIBE_TOPIC, names[topic_id], quiet=True)
+    )
+
+
+class _Lookup:
+    """Fills in the topics of one group, and then calls `done`."""
+
+    def __init__(self, group: DescribeShareGroupOffsetsResponseGroup, broker: BrokerServices, done: Callable[[], None]) -> None:
+        self._group, self._broker, self._done = group, broker, done
+        # The partitions that exist, with the names of their topics.
+        self._answers: dict[TopicPartition, tuple[str, Answer]] = {}
+        self._leaders_left = 0
+
+    def add(self, name: str, indexes: list[int], context: RequestContext) -> None:
+        answers = [Answer(partition_index=index, start_offset=UNSET) for index in indexes]
+        result = DescribeShareGroupOffsetsResponseTopic(topic_name=name, partitions=answers)
+        self._group.topics.append(result)
+        try:
+            topic = find_topic(name, DESCRIBE_TOPIC, context, self._broker)
+        except KafkaError as error:
+            for answer in answers if error.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED else ():
+                answer.error_code, answer.error_message = error.code, error.message
+            return
+        result.topic_id = topic.topic_id
+        for place, answer in enumerate(answers):
+            if answer.partition_index in topic.partitions:
+                # A partition that is named twice has one answer in both places.
+                answers[place] = self._answers.setdefault((topic.topic_id, answer.partition_index), (name, answer))[1]
+
+    def begin(self) -> None:
+        """A mere question does not create `__share_group_state`."""
+        if self._answers and self._group.group_id and SHARE_GROUP_STATE in self._broker.metadata.image.topics:
+            self._broker.persister.summarize(self._group.group_id, self._answers, self._summarized)
+        else:
+            self._done()
+
+    def _summarized(self, outcomes: Outcomes) -> None:
+        # By leader, topic and partition: the answer, and what to take from the end offset for its lag.
+        lagging: dict[int, dict[str, dict[int, tuple[Answer, int]]]] = {}
+        for partition, (name, answer) in self._answers.items():
+            code, state = outcomes[partition]
+            answer.start_offset, answer.leader_epoch = state.start_offset, state.leader_epoch
+            if code is ErrorCode.COORDINATOR_NOT_AVAILABLE:
+                answer.error_code = code
+            elif UNSET not in (state.start_offset, state.delivery_complete_count):
+                leader, _ = self._broker.leader_of(name, answer.partition_index)
+                finished = state.start_offset + state.delivery_complete_count
+                lagging.setdefault(leader, {}).setdefault(name, {})[answer.partition_index] = answer, finished
+                answer.error_code = ErrorCode.LEADER_NOT_AVAILABLE
+        self._leaders_left = len(lagging)
+        for leader, topics in lagging.items():
+            asked = [
+                ListOffsetsTopic(name=name, partitions=[ListOffsetsPartition(partition_index=i, timestamp=LATEST) for i in those])
+                for name, those in topics.items()
+            ]
+            self._broker.peers.send(leader, ListOffsetsRequest(replica_id=CONSUMER, topics=asked), partial(self._listed, topics))
+        if not lagging:
+            self._done()
+
+    def _listed(self, topics: dict[str, dict[int, tuple[Answer, int]]], outcome: Outcome) -> None:
+        """What a leader does not answer keeps its LEADER_NOT_AVAILABLE."""
+        for topic in outcome.topics if isinstance(outcome, ListOffsetsResponse) else ():
+            for end in topic.partitions:
+                answer, finished = topics[topic.name][end.partition_index]
+                answer.error_code = end.error_code
+                answer.lag = UNSET if end.error_code else end.offset - finished
+        self._leaders_left -= 1
+        if self._leaders_left == 0:
+            self._done()
