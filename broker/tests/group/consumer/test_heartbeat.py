@@ -1,0 +1,233 @@
+"""Members join, move partitions, time out and leave."""
+
+import random
+from dataclasses import replace
+from typing import Any
+from uuid import UUID
+
+import pytest
+from tinykraft.group.consumer.heartbeat import WAITING_INTERVAL_MS
+from tinykraft.group.modern.membership import REMOVAL_RETRY_MS
+from tinykraft.metadata.image import GROUP_RESOURCE
+from tinykraft_wire.protocol.errors import ErrorCode
+
+from .scene import REBALANCE_MS, SESSION_MS, Scene, T, U, error, partitions
+
+ALL = {0, 1, 2, 3}
+
+
+@pytest.fixture
+def scene() -> Scene:
+    return Scene()
+
+
+def test_a_partition_moves_only_after_its_owner_has_given_it_up(scene: Scene) -> None:
+    first = scene.join("a")
+    assert (first.member_epoch, partitions(first), first.heartbeat_interval_ms) == (2, ALL, 5000)
+    second = scene.join("b")
+    assert (second.member_epoch, partitions(second), second.heartbeat_interval_ms) == (3, set(), WAITING_INTERVAL_MS)
+    told = scene.beat("a", 2)
+    kept = partitions(told)
+    assert (told.member_epoch, len(kept), scene.group.state) == (2, 2, "Reconciling")
+    assert scene.beat("a", 2, ALL).member_epoch == 2
+    assert scene.beat("b", 3).assignment is None
+    confirmed = scene.beat("a", 2, kept)
+    assert (confirmed.member_epoch, confirmed.assignment) == (3, None)
+    got = scene.beat("b", 3)
+    assert (partitions(got), got.heartbeat_interval_ms, scene.group.state) == (ALL - kept, 5000, "Stable")
+
+
+def test_a_heartbeat_without_news_writes_nothing_and_sets_no_timer(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
+    scene.pair()
+    scene.wait(5000)
+    written = len(scene.log.batches)
+    monkeypatch.delattr(type(scene.clock), "call_at")
+    assert scene.beat("a", 3).assignment is None
+    assert scene.written(written) == []
+
+
+def test_a_full_request_gets_the_assignment_again(scene: Scene) -> None:
+    kept, _ = scene.pair()
+    assert partitions(scene.beat("a", 3, kept, rebalance_timeout_ms=REBALANCE_MS, subscribed_topic_names=["t"])) == kept
+
+
+def test_epochs(scene: Scene) -> None:
+    assert scene.beat("a", 1).error_message == "Consumer group g not found."
+    kept, _ = scene.pair()
+    assert scene.beat("a", 2, kept).member_epoch == 3
+    for epoch, owned in [(2, ALL), (2, None), (1, kept), (4, kept)]:
+        assert error(scene.beat("a", epoch, owned)) == "FENCED_MEMBER_EPOCH"
+    assert scene.beat("c", 3).error_message == "Member c is not a member of group g."
+    assert partitions(scene.join("a")) == kept
+
+
+def test_a_member_without_an_id_gets_one(scene: Scene) -> None:
+    assert list(scene.coordinator.shard.groups) == []
+    assert [scene.join("").member_id] == list(scene.group.members) != [""]
+
+
+def test_the_partitions_of_a_member_that_leaves_are_free_at_once(scene: Scene) -> None:
+    scene.pair()
+    assert scene.beat("a", -1).member_epoch == -1
+    assert scene.written()[-1] == [-8, -7, -5, 3]
+    assert partitions(scene.beat("b", 3)) == ALL
+    assert error(scene.beat("a", -1)) == "UNKNOWN_MEMBER_ID"
+
+
+def test_a_session_counts_from_the_last_heartbeat(scene: Scene) -> None:
+    scene.pair()
+    scene.wait(SESSION_MS - 1)
+    scene.beat("b", 3)
+    scene.wait(1)
+    assert list(scene.group.members) == ["b"]
+    scene.wait(SESSION_MS - 2)
+    assert list(scene.group.members) == ["b"]
+    scene.wait(1)
+    assert scene.group.state == "Empty"
+
+
+@pytest.mark.parametrize("failover", [False, True])
+@pytest.mark.parametrize("confirms", [False, True])
+def test_a_member_must_give_up_within_its_rebalance_timeout(scene: Scene, failover: bool, confirms: bool) -> None:
+    scene.join("a")
+    scene.join("b")
+    kept = partitions(scene.beat("a", 2))
+    if failover:
+        scene.load()
+    scene.wait(REBALANCE_MS - 1)
+    scene.beat("a", 2, kept if confirms else ALL)
+    scene.wait(1)
+    assert ("a" in scene.group.members) == confirms
+
+
+def test_a_removal_that_cannot_be_written_is_tried_again(scene: Scene) -> None:
+    scene.join("a")
+    scene.log.refuse = ErrorCode.NOT_ENOUGH_REPLICAS
+    scene.wait(SESSION_MS)
+    assert list(scene.group.members) == ["a"]
+    scene.wait(REMOVAL_RETRY_MS)
+    assert scene.group.members == {}
+
+
+def test_a_member_learns_only_what_is_committed(scene: Scene) -> None:
+    scene.log.hold = True
+    answers = scene.send("a", 0, set(), rebalance_timeout_ms=1, subscribed_topic_names=["t"])
+    assert answers == []
+    scene.log.release(ErrorCode.REQUEST_TIMED_OUT)
+    assert (error(answers[0]), answers[0].assignment) == ("COORDINATOR_NOT_AVAILABLE", None)
+    scene.log.release()
+    assert partitions(scene.join("a")) == ALL
+
+
+def test_topics_that_come_grow_and_go(scene: Scene) -> None:
+    new, again = UUID(int=3), UUID(int=4)
+    assert partitions(scene.join("a", subscribed_topic_names=["new"]), new) == set()
+    scene.topic("other", UUID(int=9), 1)
+    assert scene.beat("a", 2).member_epoch == 2
+    scene.topic("new", new, 1)
+    assert partitions(scene.beat("a", 2), new) == {0}
+    scene.topic("new", new, 2)
+    assert partitions(scene.beat("a", 3), new) == {0, 1}
+    scene.topic("new", again, 2)
+    assert scene.beat("a", 4).assignment.topic_partitions == []
+    assert partitions(scene.beat("a", 4, set()), again) == {0, 1}
+
+
+def test_assignments_keep_their_interval_but_a_topic_that_was_left_is_revoked_at_once() -> None:
+    scene = Scene(group_consumer_assignment_interval_ms="1000")
+    assert partitions(scene.join("a", subscribed_topic_names=["t", "u"]), U) == {0, 1}
+    told = scene.beat("a", 2, subscribed_topic_names=["t"])
+    assert (partitions(told), partitions(told, U), scene.group.state) == (ALL, set(), "Assigning")
+    scene.wait(999)
+    assert scene.beat("a", 2, ALL).member_epoch == 2
+    scene.wait(1)
+    assert scene.beat("a", 2).member_epoch == 3
+
+
+def test_the_settings_of_a_group(scene: Scene) -> None:
+    own = {"consumer.heartbeat.interval.ms": "7000", "consumer.session.timeout.ms": "50000"}
+    scene.image = replace(scene.image, configs={(GROUP_RESOURCE, "g"): own})
+    assert scene.join("a").heartbeat_interval_ms == 7000
+    scene.wait(49_999)
+    assert scene.group.state == "Stable"
+    scene.wait(1)
+    assert scene.group.state == "Empty"
+
+
+def test_most_members_choose_the_assignor(scene: Scene) -> None:
+    scene.join("a")
+    assert scene.group.preferred_assignor(["uniform", "range"]) == "uniform"
+    for member_id in "bc":
+        scene.join(member_id, server_assignor="range")
+    assert [sorted(scene.group.targets[one][T]) for one in "abc"] == [[0, 1], [2], [3]]
+    assert scene.group.preferred_assignor(["uniform", "range"]) == "range"
+    assert scene.group.preferred_assignor(["uniform"]) == "uniform"
+
+
+def test_a_static_member_comes_back_unnoticed_even_to_a_full_group() -> None:
+    scene = Scene(group_consumer_max_size="2")
+    kept, _ = scene.pair(instance_id="i")
+    assert error(scene.join("c")) == "GROUP_MAX_SIZE_REACHED"
+    assert error(scene.join("a2", instance_id="i")) == "UNRELEASED_INSTANCE_ID"
+    assert partitions(scene.join("a", instance_id="i")) == kept
+    assert scene.beat("a", -2, instance_id="i").member_epoch == -2
+    assert error(scene.join("b", instance_id="i")) == "INVALID_REQUEST"
+    scene.wait(SESSION_MS - 1)
+    assert scene.beat("b", 3).assignment is None
+    back = scene.join("a2", instance_id="i")
+    assert (back.member_epoch, partitions(back)) == (3, kept)
+    scene.wait(1)
+    assert (scene.group.epoch, scene.group.state) == (3, "Stable")
+    assert error(scene.beat("a", 3, instance_id="i")) == "FENCED_INSTANCE_ID"
+    assert scene.beat("b", 3, instance_id="j").error_message == "Instance id j is unknown."
+
+
+def test_a_static_member_that_stays_away_loses_its_place(scene: Scene) -> None:
+    scene.join("a", instance_id="i")
+    scene.beat("a", -2, instance_id="i")
+    scene.wait(SESSION_MS)
+    assert (scene.group.members, scene.group.static_members) == ({}, {})
+
+
+def test_a_large_assignment_goes_on_in_the_background_while_members_change(scene: Scene) -> None:
+    scene.topic("t", T, 100_000)
+    assert partitions(scene.join("a", instance_id="i")) == set()
+    assert scene.group.is_assigning
+    scene.beat("a", -2, instance_id="i")
+    scene.join("a2", instance_id="i")
+    scene.wait(1000)
+    assert {member_id: len(target[T]) for member_id, target in scene.group.targets.items()} == {"a2": 100_000}
+    assert scene.group.assignment_epoch == scene.group.epoch == 2
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_no_partition_has_two_owners_whatever_is_lost(scene: Scene, seed: int) -> None:
+    chance = random.Random(seed)
+    scene.topic("t", T, 12)
+    # What each client believes: its epoch and its partitions.
+    clients: dict[str, tuple[int, set[int]]] = {name: (0, set()) for name in "abcde"}
+
+    def beat(name: str, *, is_lost: bool = False) -> None:
+        epoch, owned = clients[name]
+        answer: Any = scene.beat(name, epoch, owned, rebalance_timeout_ms=REBALANCE_MS, subscribed_topic_names=["t"])
+        if not is_lost and error(answer) != "COORDINATOR_NOT_AVAILABLE":
+            clients[name] = (0, set()) if answer.error_code else (answer.member_epoch, partitions(answer))
+        held = [index for _, indexes in clients.values() for index in indexes]
+        assert len(held) == len(set(held))
+
+    for _ in range(150):
+        name, dice = chance.choice("abcde"), chance.random()
+        if dice < 0.1:
+            clients[name] = (0, set())
+            scene.beat(name, -1)
+        elif dice < 0.13:
+            scene.load()
+        elif dice < 0.2:
+            scene.log.refuse = ErrorCode.NOT_ENOUGH_REPLICAS
+        else:
+            beat(name, is_lost=dice < 0.4)
+    scene.log.refuse = None
+    for name in "abcde" * 5:
+        beat(name)
+    assert scene.group.state == "Stable"
+    assert sorted(len(owned) for _, owned in clients.values()) == [2, 2, 2, 3, 3]

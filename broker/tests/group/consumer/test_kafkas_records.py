@@ -1,0 +1,55 @@
+"""What Apache Kafka 4.3.1 wrote when member "a" joined a new group on a topic with two partitions, both named "cg205b"."""
+
+from typing import Any
+from uuid import UUID
+
+from tinykraft.group.consumer.group import ConsumerGroup
+from tinykraft.group.membership import Client
+from tinykraft.group.records import decode_record, record_type
+from tinykraft_wire.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
+
+from .scene import Scene, partitions
+
+NAME, TOPIC_ID = "cg205b", UUID("82563611-49df-4fd5-90c1-a7d87fbb460a")
+IN_HEX = {
+    "00050006636732303562000161": "00000000047261770b2f3132372e302e302e31020763673230356201000027100001000100",
+    "00030006636732303562": "0000000000020100087d867200f6c939e3",
+    "00070006636732303562000161": "0000028256361149df4fd590c1a7d87fbb460a0300000000000000010000",
+    "00060006636732303562": "000000000002010008000001a2b2c590d3",
+    "00080006636732303562000161": (
+        "0000000000020000000000028256361149df4fd590c1a7d87fbb460a0300000000000000010100090300000002000000020100"
+    ),
+}
+RECORDS = {bytes.fromhex(key): bytes.fromhex(value) for key, value in IN_HEX.items()}
+
+
+def join(scene: Scene) -> Any:
+    request = ConsumerGroupHeartbeatRequest(
+        group_id=NAME, member_id="a", rebalance_timeout_ms=10_000, subscribed_topic_names=[NAME], topic_partitions=[]
+    )
+    answers: list[Any] = []
+    scene.coordinator.heartbeats.handle(request, Client("raw", "/127.0.0.1"), answers.append)
+    return answers[0]
+
+
+def test_the_group_goes_on_here_without_a_change() -> None:
+    scene = Scene()
+    scene.topic(NAME, TOPIC_ID, 2)
+    scene.log.add(list(RECORDS.items()))
+    scene.load()
+    answer = join(scene)
+    assert (answer.member_epoch, partitions(answer, TOPIC_ID), scene.written(1)) == (2, {0, 1}, [])
+
+
+def test_the_same_join_writes_the_same_here() -> None:
+    scene = Scene()
+    scene.topic(NAME, TOPIC_ID, 2)
+    join(scene)
+    ours = {key: value for batch in scene.log.batches for key, value in batch}
+    assert ours.keys() == RECORDS.keys()
+    for key, value in RECORDS.items():
+        schema = ConsumerGroup.SCHEMAS.by_number(record_type(key))
+        (_, expected), (_, found) = (decode_record(*schema, key, one) for one in (value, ours[key]))
+        if schema is ConsumerGroup.SCHEMAS.target_epoch:
+            expected.assignment_timestamp = scene.clock.wall_ms()
+        assert found == expected

@@ -1,0 +1,86 @@
+"""ConsumerGroupHeartbeat and ConsumerGroupDescribe over their versions: what is refused before it reaches a group."""
+
+from typing import Any
+
+import pytest
+from tinykraft.authorizer.port import Authorizer
+from tinykraft.server.handlers.consumer_group_heartbeat import SUBSCRIBED_TOPICS_MAX
+from tinykraft_wire.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest
+from tinykraft_wire.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, TopicPartitions
+from tinykraft_wire.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
+
+from ..world import Node, codes
+from .test_find_coordinator import ready
+
+__all__ = ["ready"]
+SAFE_DOWNGRADE = 2
+
+
+def joining(**fields: Any) -> ConsumerGroupHeartbeatRequest:
+    usual = {
+        "group_id": "g",
+        "member_id": "m",
+        "rebalance_timeout_ms": 1,
+        "subscribed_topic_names": ["t"],
+        "topic_partitions": [],
+    }
+    return ConsumerGroupHeartbeatRequest(**usual | fields)
+
+
+@pytest.mark.parametrize("version", [0, 1])
+def test_every_version(ready: Node, version: int) -> None:
+    ready.topic("t", 2)
+    joined = ready.ask(joining(), version)
+    assert (joined.member_id, joined.member_epoch, joined.assignment.topic_partitions[0].partitions) == ("m", 2, [0, 1])
+    request = ConsumerGroupDescribeRequest(group_ids=["g", "none", "", "g"], include_authorized_operations=True)
+    group, *others = ready.ask(request, version).groups
+    assert (group.group_state, group.group_epoch, group.assignment_epoch, group.assignor_name) == ("Stable", 2, 2, "uniform")
+    assert group.authorized_operations > 0
+    (member,) = group.members
+    assert (member.client_id, member.client_host, member.member_type) == ("test", "/127.0.0.1", 1 if version else -1)
+    assert member.assignment == member.target_assignment
+    assert [(one.topic_name, one.partitions) for one in member.assignment.topic_partitions] == [("t", [0, 1])]
+    assert codes(others) == ["GROUP_ID_NOT_FOUND", "INVALID_GROUP_ID"]
+
+
+@pytest.mark.parametrize(
+    ("fields", "code", "words"),
+    [
+        ({"member_id": ""}, "INVALID_REQUEST", "MemberId can't be empty."),
+        ({"group_id": " "}, "INVALID_REQUEST", "GroupId can't be empty."),
+        ({"instance_id": ""}, "INVALID_REQUEST", "InstanceId can't be empty."),
+        ({"rack_id": ""}, "INVALID_REQUEST", "RackId can't be empty."),
+        ({"rebalance_timeout_ms": -1}, "INVALID_REQUEST", "RebalanceTimeoutMs must be provided"),
+        ({"topic_partitions": None}, "INVALID_REQUEST", "TopicPartitions must be empty"),
+        ({"topic_partitions": [TopicPartitions()]}, "INVALID_REQUEST", "TopicPartitions must be empty"),
+        ({"subscribed_topic_names": None}, "INVALID_REQUEST", "Either SubscribedTopicNames or"),
+        ({"subscribed_topic_names": ["t"] * (SUBSCRIBED_TOPICS_MAX + 1)}, "INVALID_REQUEST", "at most 50000"),
+        ({"member_epoch": -2}, "INVALID_REQUEST", "InstanceId can't be null."),
+        ({"member_epoch": -3}, "INVALID_REQUEST", "MemberEpoch is invalid."),
+        ({"server_assignor": "sticky"}, "UNSUPPORTED_ASSIGNOR", "Supported assignors: uniform, range."),
+        ({"group_id": "g" * 32_767, "member_epoch": 1}, "GROUP_ID_NOT_FOUND", "Consumer group ggg"),
+        ({"subscribed_topic_names": [f"{n:0>30000}" for n in range(40)]}, "UNKNOWN_SERVER_ERROR", "max.message.bytes"),
+    ],
+)
+def test_what_is_refused(ready: Node, fields: dict[str, Any], code: str, words: str) -> None:
+    answer = ready.ask(joining(**fields))
+    assert codes([answer]) == [code]
+    assert words in answer.error_message
+
+
+def test_a_topic_that_may_not_be_described_hides_the_group(ready: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    ready.topic("t")
+    ready.ask(joining())
+    monkeypatch.setattr(Authorizer, "allows", lambda self, caller, permission, name, quiet=False: name != "t")
+    (group,) = ready.ask(ConsumerGroupDescribeRequest(group_ids=["g"])).groups
+    assert codes([ready.ask(joining(member_id="n")), group]) == ["TOPIC_AUTHORIZATION_FAILED"] * 2
+    assert group.members == []
+
+
+def test_at_level_0_the_log_says_how_to_raise_it(ready: Node, caplog: pytest.LogCaptureFixture) -> None:
+    off = FeatureUpdateKey(feature="group.version", max_version_level=0, upgrade_type=SAFE_DOWNGRADE)
+    assert ready.ask(UpdateFeaturesRequest(feature_updates=[off])).error_code == 0
+    ready.until(lambda: not ready.services.metadata.image.features.get("group.version"))
+    (group,) = ready.ask(ConsumerGroupDescribeRequest(group_ids=["g"])).groups
+    assert codes([ready.ask(joining()), ready.ask(joining()), group]) == ["UNSUPPORTED_VERSION"] * 3
+    assert caplog.text.count("upgrade --feature group.version=1") == 1
