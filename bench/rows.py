@@ -9,6 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 import clients
+import consumer_groups
 import failover
 import flushing
 import large_requests
@@ -106,6 +107,13 @@ def throughput(side: Side, number: int) -> Figures:
     broker, total = side.warm(), side.options.megabytes * MEGABYTE
     produced = measure.produce(broker, f"kilobyte-{number}", 1000, total)
     return produced | measure.consume(broker, f"kilobyte-{number}", total // 1000, 1000)
+
+
+def group_joins(side: Side, number: int) -> Figures:
+    """Heartbeats take the time, so a cold JVM is no slower."""
+    with side.fresh() as broker:
+        measure.first_record(broker)
+        return consumer_groups.joins(broker, f"joins-{number}")
 
 
 def small_records(side: Side, number: int) -> Figures:
@@ -273,6 +281,7 @@ MEASUREMENTS = {
     "read-committed": Measurement(read_committed, brokers=(3,)),
     "kill-coordinator": Measurement(kill_coordinator, kills, (3,)),
     "transactional-ids": Measurement(transactional_ids, ours_once, (3,)),
+    "group-joins": Measurement(group_joins),
     "large-requests": Measurement(many_partitions, ours_alone),
     "kill": Measurement(kill, kills, (3,)),
     "kill-controller": Measurement(kill_controller, kills, (3,)),

@@ -15,7 +15,7 @@ WAIT_S = 60
 
 @pytest.fixture(scope="module")
 def broker() -> Iterator[BrokerProcess]:
-    with BrokerProcess({"offsets.topic.num.partitions": "1"}) as running:
+    with BrokerProcess({"offsets.topic.num.partitions": "1", "group.coordinator.rebalance.protocols": "classic"}) as running:
         yield running
 
 
@@ -23,7 +23,7 @@ def logged(broker: BrokerProcess, words: str) -> int:
     return broker.log_path.read_text().count(words)
 
 
-def test_the_consumer_protocol_of_kip_848(broker: BrokerProcess) -> None:
+def test_the_consumer_protocol_where_it_is_switched_off(broker: BrokerProcess) -> None:
     consumer = Consumer({"bootstrap.servers": broker.bootstrap_servers, "group.id": "g", "group.protocol": "consumer"})
     try:
         consumer.subscribe(["t"])
@@ -32,7 +32,7 @@ def test_the_consumer_protocol_of_kip_848(broker: BrokerProcess) -> None:
         consumer.close()
     assert message is not None
     assert message.error().code() == KafkaError._FATAL
-    assert logged(broker, "KIP-848; set group.protocol=classic") == 1
+    assert logged(broker, "group.coordinator.rebalance.protocols does not name consumer") == 1
 
 
 def test_share_groups(broker: BrokerProcess) -> None:

@@ -42,7 +42,15 @@ RIGHTS = (
 SENT = {
     "nobody": {api.key.name for api in TABLE},
     "viewer": {api.key.name for api in TABLE},
-    "member": {"OFFSET_COMMIT", "OFFSET_FETCH", "OFFSET_DELETE", "TXN_OFFSET_COMMIT", "LIST_GROUPS", "DESCRIBE_GROUPS"},
+    "member": {
+        "CONSUMER_GROUP_HEARTBEAT",
+        "OFFSET_COMMIT",
+        "OFFSET_FETCH",
+        "OFFSET_DELETE",
+        "TXN_OFFSET_COMMIT",
+        "LIST_GROUPS",
+        "DESCRIBE_GROUPS",
+    },
     "transactor": {"PRODUCE", "ADD_PARTITIONS_TO_TXN", "ADD_OFFSETS_TO_TXN", "TXN_OFFSET_COMMIT", "LIST_TRANSACTIONS"},
     "creator": {"CREATE_TOPICS", "METADATA", "CREATE_PARTITIONS"},
 }

@@ -52,8 +52,9 @@ RANGES = {
     "UPDATE_FEATURES": (0, 2),
     "SHARE_FETCH": (1, 2),
     "SHARE_ACKNOWLEDGE": (1, 2),
-    # Refused.
     "CONSUMER_GROUP_HEARTBEAT": (0, 1),
+    "CONSUMER_GROUP_DESCRIBE": (0, 1),
+    # Refused.
     "SHARE_GROUP_HEARTBEAT": (1, 1),
     "STREAMS_GROUP_HEARTBEAT": (0, 0),
     "SASL_HANDSHAKE": (0, 1),

@@ -8,7 +8,6 @@ from tinykraft.server import missing
 from tinykraft_wire.protocol.api_keys import ApiKey
 from tinykraft_wire.protocol.headers import RequestHeader, encode_request_header
 from tinykraft_wire.protocol.message import Request
-from tinykraft_wire.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from tinykraft_wire.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from tinykraft_wire.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
 from tinykraft_wire.protocol.messages.describe_acls import DescribeAclsRequest
@@ -36,7 +35,6 @@ def unserved(key: int, version: int) -> bytes:
 @pytest.mark.parametrize(
     ("asked", "results", "expected", "words"),
     [
-        (ConsumerGroupHeartbeatRequest(), None, ["UNSUPPORTED_VERSION"], "KIP-848; set group.protocol=classic"),
         (ShareGroupHeartbeatRequest(), None, ["UNSUPPORTED_VERSION"], "share groups"),
         (StreamsGroupHeartbeatRequest(), None, ["UNSUPPORTED_VERSION"], "streams groups"),
         (SaslHandshakeRequest(mechanism="PLAIN"), None, ["ILLEGAL_SASL_STATE"], "this listener has no SASL"),

@@ -124,9 +124,12 @@ def test_a_fetch_in_a_session_is_made_to_name_its_topic(faults, topic, connectio
     assert answer.partitions[0].error_code == ErrorCode.OFFSET_OUT_OF_RANGE
 
 
-def test_a_group_rebalances(broker, faults, topic) -> None:
+@pytest.mark.parametrize(
+    "protocol", [{"heartbeat.interval.ms": 50}, pytest.param({"group.protocol": "consumer"}, marks=pytest.mark.full)]
+)
+def test_a_group_rebalances(broker, faults, topic, protocol) -> None:
     group, events = secrets.token_hex(4), []
-    settings = {"bootstrap.servers": broker.bootstrap_servers, "group.id": group, "heartbeat.interval.ms": 50}
+    settings = {"bootstrap.servers": broker.bootstrap_servers, "group.id": group, **protocol}
     with closing(Consumer(settings)) as consumer:
         consumer.subscribe([topic], on_assign=lambda *_: events.append("assign"), on_revoke=lambda *_: events.append("revoke"))
         wait_until(lambda: consumer.poll(0.05) or events, "the first assignment")

@@ -1,5 +1,6 @@
 """What a shard and its offsets ask of a group, whatever its type, and what groups ask of their node. Source: ``Group``."""
 
+from collections import Counter
 from collections.abc import Callable
 from enum import StrEnum
 from typing import NamedTuple, Protocol
@@ -35,6 +36,8 @@ class Surroundings(NamedTuple):
     randomness: Randomness
     config: BrokerConfig
     image: Callable[[], MetadataImage]
+    # New group epochs since the node started, for its metrics.
+    rebalances: Counter[GroupType]
 
 
 class Group(Protocol):

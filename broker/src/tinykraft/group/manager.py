@@ -4,6 +4,7 @@ Requests for a group of a partition that another node leads fail with NOT_COORDI
 Leaves out: loading, writing and leadership (`coordinator`). Source: ``GroupCoordinatorService``.
 """
 
+from collections import Counter
 from collections.abc import Callable, Iterator
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
@@ -71,13 +72,16 @@ class Coordinator:
         *,
         slices: Slices | None = None,
         image: Callable[[], MetadataImage] = MetadataImage,
+        rebalances: Counter[GroupType] | None = None,
         persister: "Callable[[], SharePersister] | None" = None,
     ) -> None:
         self._persister = persister
         self.shard = Shard(journal)
         self.membership = Membership(self.shard, clock, randomness, config)
         self.offsets = Offsets(self.shard, self.membership, clock, config)
-        self.node = Surroundings(clock, slices or Slices(clock), randomness, config, image)
+        self.node = Surroundings(
+            clock, slices or Slices(clock), randomness, config, image, Counter() if rebalances is None else rebalances
+        )
 
     @cached_property
     def consumers(self) -> "ConsumerMembership":
@@ -146,10 +150,13 @@ class GroupManager:
     ) -> None:
         self._clock = clock
         self._config = config
+        self.rebalances: Counter[GroupType] = Counter()
         self.runtime = CoordinatorRuntime(
             offsets_log,
             slices,
-            lambda journal: Coordinator(journal, clock, randomness, config, slices=slices, image=image, persister=persister),
+            lambda journal: Coordinator(
+                journal, clock, randomness, config, slices=slices, image=image, rebalances=self.rebalances, persister=persister
+            ),
         )
         self._timer: Timer | None = None
 

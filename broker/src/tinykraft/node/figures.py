@@ -10,6 +10,8 @@ from collections.abc import Iterable
 
 from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgeType
 
+from tinykraft.group.group import GroupType
+from tinykraft.group.manager import GroupManager
 from tinykraft.metrics import Page, Summary
 from tinykraft.node import process
 from tinykraft.node.broker import Broker
@@ -21,6 +23,7 @@ from tinykraft.transaction.coordinator import TransactionCoordinator
 
 # A transaction is late when it is silent for this much longer than transaction.max.timeout.ms.
 LATE_TRANSACTION_BUFFER_MS = 5 * 60_000
+GROUP_STATES = {GroupType.CONSUMER: ("empty", "assigning", "reconciling", "stable"), GroupType.SHARE: ("empty", "stable")}
 LOGIN_EVENTS = {
     "successful_authentication": "Logins.",
     "failed_authentication": "Connections that were closed without a login.",
@@ -41,6 +44,7 @@ def page_of(broker: Broker, loop_delay: Summary, started_ms: int) -> Page:
     _stable_offsets(page, broker)
     _transactions(page, broker.services.transactions)
     _share_partitions(page, broker)
+    _groups(page, broker.services.groups)
     _cluster(page, broker)
     _access(page, broker)
     _disk(page, broker.world.storage)
@@ -169,6 +173,19 @@ def _share_partitions(page: Page, broker: Broker) -> None:
     page.counter("kafka_server_sharegroupmetrics_recordacknowledgements_total", "Acknowledged records.", counts, "ackType")
     timeouts = manager.figures.lock_timeouts if manager else 0
     page.counter("tinykraft_share_lock_timeouts_total", "Records whose lock ended before they were acknowledged.", timeouts)
+
+
+def _groups(page: Page, manager: GroupManager) -> None:
+    """Of the groups that this node coordinates."""
+    groups = [group for coordinator in manager.runtime.machines.values() for group in coordinator.shard.groups.values()]
+    name = "kafka_server_group_coordinator_metrics"
+    by_type = {kind.value: sum(group.type is kind for group in groups) for kind in GroupType}
+    page.gauge(f"{name}_group_count", "Groups coordinated here.", by_type, "protocol")
+    for kind, states in GROUP_STATES.items():
+        by_state = Counter(dict.fromkeys(states, 0))
+        by_state.update(group.state.lower() for group in groups if group.type is kind)
+        page.gauge(f"{name}_{kind}_group_count", f"The {kind} groups coordinated here.", by_state, "state")
+        page.counter(f"{name}_{kind}_group_rebalance_count", f"New epochs of {kind} groups.", manager.rebalances[kind])
 
 
 def _cluster(page: Page, broker: Broker) -> None:

@@ -3,14 +3,14 @@
 from typing import Any
 from uuid import UUID
 
-from tinykraft.group.consumer.group import ConsumerGroup
 from tinykraft.group.membership import Client
-from tinykraft.group.records import decode_record, record_type
+from tinykraft.group.records import record_type
 from tinykraft_wire.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 
 from .scene import Scene, partitions
 
 NAME, TOPIC_ID = "cg205b", UUID("82563611-49df-4fd5-90c1-a7d87fbb460a")
+TARGET_EPOCH = 6
 IN_HEX = {
     "00050006636732303562000161": "00000000047261770b2f3132372e302e302e31020763673230356201000027100001000100",
     "00030006636732303562": "0000000000020100087d867200f6c939e3",
@@ -48,8 +48,5 @@ def test_the_same_join_writes_the_same_here() -> None:
     ours = {key: value for batch in scene.log.batches for key, value in batch}
     assert ours.keys() == RECORDS.keys()
     for key, value in RECORDS.items():
-        schema = ConsumerGroup.SCHEMAS.by_number(record_type(key))
-        (_, expected), (_, found) = (decode_record(*schema, key, one) for one in (value, ours[key]))
-        if schema is ConsumerGroup.SCHEMAS.target_epoch:
-            expected.assignment_timestamp = scene.clock.wall_ms()
-        assert found == expected
+        timestamp_bytes = 8 if record_type(key) == TARGET_EPOCH else 0
+        assert (len(ours[key]), ours[key][: len(value) - timestamp_bytes]) == (len(value), value[: len(value) - timestamp_bytes])

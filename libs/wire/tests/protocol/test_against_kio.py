@@ -20,6 +20,7 @@ from tinykraft_wire.protocol.codec import decode
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.message import Message, Request, Response, Struct
 from tinykraft_wire.protocol.messages import (
+    consumer_group_records,
     group_records,
     metadata_records,
     share_group_records,
@@ -30,7 +31,7 @@ from tinykraft_wire.protocol.types import ZERO_UUID
 
 # Records of the broker's own logs: kio knows those of the wire only (test_record_messages has bytes that Kafka wrote).
 ELSEWHERE = {metadata_records.__name__, group_records.__name__, transaction_records.__name__}
-ELSEWHERE |= {share_group_records.__name__, share_state_records.__name__}
+ELSEWHERE |= {consumer_group_records.__name__, share_group_records.__name__, share_state_records.__name__}
 CLASSES = [cls for cls in message_classes() if cls.__module__ not in ELSEWHERE]
 PLAIN_SAMPLES = 6
 # Tagged fields that Kafka does not have.

@@ -63,6 +63,7 @@ KAFKA_4_3 = {
     "UpdateRaftVoter": (82, 0, 0, 0, "c"),
     "DescribeTopicPartitions": (75, 0, 0, 0, "b"),
     "ConsumerGroupHeartbeat": (68, 0, 1, 0, "b"),
+    "ConsumerGroupDescribe": (69, 0, 1, 0, "b"),
     "ShareGroupHeartbeat": (76, 1, 1, 0, "b"),
     "ShareFetch": (78, 1, 2, 0, "b"),
     "ShareAcknowledge": (79, 1, 2, 0, "b"),

@@ -96,10 +96,12 @@ class ModernMembership(Generic[G, M]):
         subscriptions = group.subscriptions_after(leaving, joining)
         records += group.needless_records(subscriptions)
         metadata_hash = self.metadata_hash(group.topics_of_all(subscriptions))
-        if new_epoch or metadata_hash != group.metadata_hash:
+        new_epoch |= metadata_hash != group.metadata_hash
+        if new_epoch:
             records.append(group.epoch_record(group.epoch + 1, metadata_hash))
         self.write(records)
         group.refreshed_at = self.node.image().offset
+        self.node.rebalances[group.type] += new_epoch
 
     # The target assignment.
 

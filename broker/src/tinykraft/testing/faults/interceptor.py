@@ -18,6 +18,7 @@ from tinykraft.testing.faults.table import (
     DISCONNECT_AFTER,
     DISCONNECT_BEFORE,
     FAIL,
+    REBALANCE,
     TOPIC_ARRAYS,
     FaultTable,
     Rule,
@@ -93,6 +94,8 @@ class _Call:
             self._context.respond = lambda response: self._delay(
                 response, rule, self._broker.clock.monotonic_ms() + rule.argument
             )
+        elif self._api.key == ApiKey.CONSUMER_GROUP_HEARTBEAT:
+            return self._handle_with_empty_target()
         else:
             self._rebalance()
         return self._handle()
@@ -117,6 +120,7 @@ class _Call:
     def _seen(self) -> SeenRequest:
         request, context, broker = self._request, self._context, self._broker
         groups = [*(getattr(request, "groups", None) or ()), *getattr(request, "groups_names", ()), request]
+        groups += getattr(request, "group_ids", ())
         if self._api.key == ApiKey.FIND_COORDINATOR and request.key_type == 0:
             groups += [request.key, *request.coordinator_keys]
         topics = [topic for part in groups for array in TOPIC_ARRAYS for topic in getattr(part, array, None) or ()]
@@ -141,6 +145,8 @@ class _Call:
         """Whether the client would notice."""
         if rule.action == FAIL:
             return has_error(error_response(self._request, self._context.api_version, ErrorCode(rule.argument)))
+        if rule.action == REBALANCE and self._api.key == ApiKey.CONSUMER_GROUP_HEARTBEAT:
+            return self._has_settled_owner()
         return not (rule.action == DELAY and self._is_unanswered)
 
     # What is done to it.
@@ -182,6 +188,30 @@ class _Call:
             return
         if (group := coordinator.shard.group(self._request.group_id)) is not None and group.members:
             coordinator.membership.rebalance.prepare_or_complete(group, REASON)
+
+    def _has_settled_owner(self) -> bool:
+        """Whether this is a plain heartbeat of a member that has reached its target, and has partitions to lose."""
+        request = self._request
+        try:
+            group = self._broker.groups.runtime.find(request.group_id).consumers.find(request.group_id)
+            member = group.member(request.member_id)
+        except KafkaError:
+            return False
+        is_plain = request.member_epoch == member.epoch and request.topic_partitions is None
+        return is_plain and member.is_reconciled_to(group.epoch) and bool(member.assigned)
+
+    def _handle_with_empty_target(self) -> Any:
+        """The member is told to give up its partitions. The group is one epoch further, so the assignor hands them out again."""
+        consumers = self._broker.groups.runtime.find(self._request.group_id).consumers
+        group = consumers.find(self._request.group_id)
+        target = [group.target_record(self._request.member_id, {}), group.target_epoch_record(group.epoch + 1, 0)]
+        consumers.shard.journal.write([group.epoch_record(group.epoch + 2, group.metadata_hash), *target])
+        # Not within this heartbeat, or the member would never learn of the empty target.
+        group.is_assigning = True
+        try:
+            return self._handle()
+        finally:
+            group.is_assigning = False
 
 
 def _distinct(names: Iterator[str | None]) -> list[str]:

@@ -23,7 +23,7 @@ FAIL, DELAY, DISCONNECT_BEFORE, DISCONNECT_AFTER, REBALANCE = (
 )
 # The fields in which requests name topics and groups. OffsetFetch has its topics within its groups as well.
 TOPIC_ARRAYS = ("topic_data", "topics", "topic_names", "v3_and_below_topics")
-GROUP_FIELDS = ("group_id", "groups", "groups_names", "coordinator_keys")
+GROUP_FIELDS = ("group_id", "groups", "group_ids", "groups_names", "coordinator_keys")
 # About 300,000 requests.
 REQUESTS_BYTES_MAX = 64 * 1024 * 1024
 
@@ -75,6 +75,12 @@ class Rule(Selector):
     @property
     def is_due(self) -> bool:
         return not self.is_cleared and (self.times is None or self.hits < self.times)
+
+    def selects(self, request: SeenRequest) -> bool:
+        """A rebalance is for the heartbeats of both protocols."""
+        if self.action == REBALANCE and request.api == "ConsumerGroupHeartbeat":
+            return self.group in request.groups
+        return super().selects(request)
 
 
 class FaultTable:

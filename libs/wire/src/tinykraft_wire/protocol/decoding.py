@@ -95,7 +95,7 @@ class _Decoder:
                 marker = source.temporary("m")
                 source.add(indent, f"{marker} = b[p]", label)
                 source.add(indent, "p += 1", label)
-                source.add(indent, f"if {marker} > 127: {target} = None", label)
+                source.add(indent, f"if {marker} {'> 127' if field.tag is None else '== 0'}: {target} = None", label)
                 source.add(indent, f"else: {target}, p = {decoder}(b, p, end)", label)
             else:
                 source.add(indent, f"{target}, p = {decoder}(b, p, end)", label)

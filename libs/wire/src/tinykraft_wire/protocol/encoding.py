@@ -92,7 +92,8 @@ class _Encoder:
         else:
             encoder = source.name(build_encoder(field.kind, self.version, self.flexible), "encode")
             if nullable:
-                source.add(indent, f"if {value} is None: out.append(255)", label)
+                # In a tagged field Kafka marks null with 0, elsewhere with -1.
+                source.add(indent, f"if {value} is None: out.append({255 if field.tag is None else 0})", label)
                 source.add(indent, "else:", label)
                 indent += 1
                 source.add(indent, "out.append(1)", label)

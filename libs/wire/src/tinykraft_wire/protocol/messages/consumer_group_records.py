@@ -69,7 +69,8 @@ class ConsumerGroupMemberMetadataValue(Record, key=5, versions="0", flexible="0+
     subscribed_topic_regex: str | None = string(nullable="0+")
     rebalance_timeout_ms: int = int32(default=-1)
     server_assignor: str | None = string(nullable="0+")
-    classic_member_metadata: ClassicMemberMetadata | None = struct(ClassicMemberMetadata, nullable="0+", default=None, tag=0)
+    # Null has to be written: where the tag is missing, Kafka reads an empty struct and takes the member for a classic one.
+    classic_member_metadata: ClassicMemberMetadata | None = struct(ClassicMemberMetadata, nullable="0+", tag=0)
 
 
 class ConsumerGroupTargetAssignmentMetadataKey(Record, key=6, versions="0"):
