@@ -3,12 +3,9 @@
 Invariant: nothing is sent from a file that was cut or removed since the slice was made. Leaves out: how they are sent (`server`).
 """
 
-from collections.abc import Callable, Iterator
-
-from tinykraft_wire.record.batch import BatchHeader
+from collections.abc import Callable
 
 from tinykraft.log.open_files import LogFile
-from tinykraft.log.scan import scan_headers
 from tinykraft.storage.port import File, OnDone
 
 
@@ -36,10 +33,6 @@ class FileSlice:
         if self._file.version != self._version:
             raise StaleSlice(f"{self._file.path} was truncated or deleted while it was being sent")
         return self._file.get()
-
-    def headers(self) -> Iterator[BatchHeader]:
-        """Of its batches; for the turn of the loop in which it was made. OSError."""
-        return (header for _, header in scan_headers(self._file, self.position, self.position + self._length))
 
     def part(self, begin: int, end: int) -> "FileSlice":
         """Some of its bytes; for the turn of the loop in which it was made."""

@@ -14,7 +14,7 @@ import sys
 from collections.abc import Callable, Sequence
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
-from tinykraft_wire.record.batch import BatchHeader, Buffer, iter_headers
+from tinykraft_wire.record.batch import BatchHeader, Buffer
 
 from tinykraft.log.durability import Durability
 from tinykraft.log.failure import LogDirFailure, is_of_directory
@@ -388,19 +388,12 @@ class LocalLog:
         except OSError as error:
             raise self._unreadable(error) from error
 
-    def headers_of(self, batches: Batches, end_offset: int, count_max: int) -> list[BatchHeader]:
-        """The first headers of what `slice` has just returned: until they reach `end_offset`, but at least one."""
-        headers: list[BatchHeader] = []
+    def headers_in_slice(self, batches: Batches, end_offset: int, max_bytes: int, max_count: int) -> list[BatchHeader]:
+        """The first headers of what `slice` has just returned, until they reach `end_offset` or a bound; at least one."""
         try:
-            for header in batches.headers() if isinstance(batches, FileSlice) else (one for one, _ in iter_headers(batches)):
-                headers.append(header)
-                if header.next_offset >= end_offset or len(headers) >= count_max:
-                    break
+            return self._reader.headers_in_slice(batches, end_offset, max_bytes, max_count)
         except OSError as error:
             raise self._unreadable(error) from error
-        if not headers:
-            raise KafkaError(ErrorCode.CORRUPT_MESSAGE, f"{self.directory} has no batch where its index points")
-        return headers
 
     def aborted_in_slice(self) -> list[AbortedTransaction]:
         """The aborted transactions that reach into the batches which `slice` has just returned."""

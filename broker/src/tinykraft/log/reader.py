@@ -11,7 +11,7 @@ from functools import partial
 from itertools import islice
 from typing import NamedTuple
 
-from tinykraft_wire.record.batch import BatchHeader
+from tinykraft_wire.record.batch import BatchHeader, CorruptBatch
 
 from tinykraft.clock.slices import Steps
 from tinykraft.log.decoding import decoded
@@ -86,6 +86,23 @@ class LogReader:
         if segment.is_suspect(position, end):
             return segment.read_suspect(position, end)
         return FileSlice(segment.log, position, end - position, partial(self._on_slice_failed, segment))
+
+    def headers_in_slice(self, batches: Batches, end_offset: int, max_bytes: int, max_count: int) -> list[BatchHeader]:
+        """For a reader that takes only the first batches of the last slice. Where those end is remembered as well."""
+        segment, end = self._ends[self.sliced.stop]
+        headers: list[BatchHeader] = []
+        size, begin = 0, end - len(batches)
+        for _, header in scan_headers(segment.log, begin, end):
+            if headers and size + header.size > max_bytes:
+                break
+            headers.append(header)
+            size += header.size
+            if header.next_offset >= end_offset or len(headers) >= max_count:
+                break
+        if not headers:
+            raise CorruptBatch(f"{segment.log.path} has no batch at {begin}")
+        self._remember_end(headers[-1].next_offset, segment, begin + size)
+        return headers
 
     def aborted_among(self, offsets: range) -> list[AbortedTransaction]:
         """The aborted transactions that reach into `offsets`, in the order of their markers, which may be in later segments."""

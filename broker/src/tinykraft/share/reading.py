@@ -5,6 +5,7 @@ read_committed the broker leaves out aborted batches, since a share consumer is 
 records, and the member acknowledges them as gaps. Source: ``DelayedShareFetch``, ``ShareFetchUtils``.
 """
 
+import sys
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 from itertools import accumulate
@@ -20,11 +21,10 @@ from tinykraft.share.partition import Found
 
 
 class Read(NamedTuple):
-    """The batches from an offset on. `available_bytes` counts also those whose headers were not needed."""
+    """The batches from an offset to the end of their segment, and what is known of the first of them."""
 
     found: Found
     batches: Batches
-    available_bytes: int
     # For each batch that was looked at: its first offset, and where it begins among `batches`. One more position ends the last.
     base_offsets: list[int]
     positions: list[int]
@@ -46,10 +46,14 @@ def read_log(
     partition: Partition, offsets: range, max_bytes: int, max_batches: int, *, at_least_one: bool, read_committed: bool
 ) -> Read | None:
     """The batches that have `offsets`, or else the next one. None when there is none that a consumer may see. KafkaError."""
-    batches = (partition.read_stable if read_committed else partition.read)(offsets.start, max_bytes, at_least_one=at_least_one)
+    read = partition.read_stable if read_committed else partition.read
+    # To the end of the segment: where fewer bytes end, the index would have to say.
+    batches = read(offsets.start, sys.maxsize, at_least_one=True)
     if batches is None:
         return None
-    headers = partition.log.headers_of(batches, offsets.stop, max_batches)
+    headers = partition.log.headers_in_slice(batches, offsets.stop, max_bytes, max_batches)
+    if headers[0].size > max_bytes and not at_least_one:
+        return None
     last = headers[-1].last_offset
     with_records = [header for header in headers if header.records_count]
     if read_committed and (aborted := partition.log.aborted_among(range(headers[0].base_offset, last + 1))):
@@ -57,7 +61,7 @@ def read_log(
     firsts, lasts = [header.base_offset for header in with_records], [header.last_offset for header in with_records]
     positions = list(accumulate((header.size for header in headers), initial=0))
     base_offsets = [header.base_offset for header in headers]
-    return Read(Found(offsets.start, last, firsts, lasts), batches, len(batches), base_offsets, positions)
+    return Read(Found(offsets.start, last, firsts, lasts), batches, base_offsets, positions)
 
 
 def _without_aborted(headers: list[BatchHeader], aborted: Sequence[AbortedTransaction]) -> list[BatchHeader]:

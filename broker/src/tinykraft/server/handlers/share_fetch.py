@@ -31,7 +31,7 @@ from tinykraft.share.reading import Read, read_log
 from tinykraft.share.sessions import PARTITIONS_MAX, ShareSession
 
 # How many batches of the log one fetch looks at in a turn of the loop.
-BATCHES_PER_TURN = 5_000
+BATCHES_PER_TURN = 2_000
 Reads = list[tuple[ShareLeader, Read | KafkaError]]
 
 
@@ -187,7 +187,7 @@ class PendingShareFetch:
             if isinstance(read, KafkaError):
                 self._fail(leader.key, read)
         found = [(leader, read) for leader, read in reads if isinstance(read, Read)]
-        is_enough = sum(read.available_bytes for _, read in found) >= min(self._request.min_bytes, self._max_bytes)
+        is_enough = sum(len(read.batches) for _, read in found) >= min(self._request.min_bytes, self._max_bytes)
         is_due = self._is_due or not self._leaders or not self._may_acquire
         is_due |= self._request.min_bytes <= 0 and any(leader.is_ready for leader in self._leaders.values())
         acquired = self._acquire(found) if is_enough or is_due else {}
@@ -225,7 +225,7 @@ class PendingShareFetch:
     def _read(self) -> Reads:
         """What the partitions could give, until that is enough. It may run again, so it acquires nothing."""
         reads: Reads = []
-        records, size, batches = self._request.max_records, 0, BATCHES_PER_TURN
+        records, size, available, batches = self._request.max_records, 0, 0, BATCHES_PER_TURN
         for key, leader in self._leaders.items() if self._may_acquire else ():
             if (offset := leader.next_offset()) is None or leader.state is None or not leader.is_current:
                 continue
@@ -248,7 +248,8 @@ class PendingShareFetch:
                 reads.append((leader, read))
                 records -= count + max(0, read.found.last + 1 - leader.state.spans.end)
                 size, batches = size + read.positions[-1], batches - len(read.base_offsets)
-            if (records <= 0 and size >= self._request.min_bytes) or batches <= 0 or len(reads) == FILLED_PER_TURN:
+                available += len(read.batches)
+            if (records <= 0 and available >= self._request.min_bytes) or batches <= 0 or len(reads) == FILLED_PER_TURN:
                 break
         return reads
 
