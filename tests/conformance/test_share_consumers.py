@@ -1,0 +1,122 @@
+"""The share consumers of librdkafka and Java, and Kafka's console tool, unmodified; and what survives killed brokers of ours."""
+
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing, contextmanager
+from pathlib import Path
+
+import pytest
+from confluent_kafka import AcknowledgeType, Message, Producer, ShareConsumer
+from confluent_kafka.admin import AdminClient, NewTopic
+from peers.apache_kafka import tool
+from peers.java import compiled, run_program
+from tinykraft.testing import Cluster
+from waiting import TIMEOUT_SECONDS, wait_until
+
+from . import sharing
+from .conftest import OVERRIDES
+from .sharing import Queue, configure
+
+make_queue = sharing.make_queue
+pytestmark = pytest.mark.timeout(300)
+MakeQueue = Callable[..., Queue]
+SOURCE = Path(__file__).with_name("java") / "ShareConsumers.java"
+COMMITTED = "committed [Optional.empty]"
+
+
+@contextmanager
+def consumer(bootstrap_servers: str, group: str, topic: str, mode: str = "explicit") -> Iterator[ShareConsumer]:
+    settings = {"bootstrap.servers": bootstrap_servers, "group.id": group, "share.acknowledgement.mode": mode}
+    with closing(ShareConsumer(settings | {"fetch.wait.max.ms": 50, "max.poll.records": 5, "log_level": 0})) as made:
+        made.subscribe([topic])
+        yield made
+
+
+def poll(member: ShareConsumer) -> list[Message]:
+    messages: list[Message] = []
+    wait_until(lambda: messages.extend(one for one in member.poll(0.1) if one.error() is None) or messages, "records")
+    return messages
+
+
+def deliveries(messages: list[Message]) -> list[tuple[int | None, int | None]]:
+    return [(one.offset(), one.delivery_count()) for one in messages]
+
+
+def commit(member: ShareConsumer) -> None:
+    assert set(member.commit_sync(TIMEOUT_SECONDS).values()) == {None}
+
+
+def test_librdkafka_accepts_releases_and_rejects(make_queue: MakeQueue) -> None:
+    queue = make_queue().produce(3)
+    with consumer(queue.target.bootstrap_servers, queue.group, queue.topic) as member:
+        messages = poll(member)
+        assert deliveries(messages) == [(0, 1), (1, 1), (2, 1)]
+        for message, kind in zip(
+            messages, (AcknowledgeType.ACCEPT, AcknowledgeType.RELEASE, AcknowledgeType.REJECT), strict=True
+        ):
+            member.acknowledge(message, kind)
+        commit(member)
+        assert deliveries(poll(member)) == [(1, 2)]
+    with consumer(queue.target.bootstrap_servers, queue.group, queue.topic) as member:
+        assert deliveries(poll(member)) == [(1, 3)]
+
+
+def test_several_of_librdkafka_share_one_partition(make_queue: MakeQueue) -> None:
+    queue = make_queue().produce(*[5] * 4)
+    with ExitStack() as stack:
+        members = [
+            stack.enter_context(consumer(queue.target.bootstrap_servers, queue.group, queue.topic, "implicit")) for _ in range(4)
+        ]
+        assert sorted(one for member in members for one in deliveries(poll(member))) == [(offset, 1) for offset in range(20)]
+        for member in members:
+            commit(member)
+
+
+@pytest.mark.usefixtures("kafka_jars")
+@pytest.mark.parametrize(
+    ("scenario", "expected"),
+    [
+        ("implicit", ["[0#1, 1#1, 2#1]", COMMITTED, "[3#1, 4#1, 5#1]", "[3#2, 4#2, 5#2]", COMMITTED]),
+        ("explicit", ["[0#1, 1#1, 2#1, 3#1]", COMMITTED, "lock 30000", "[2#1]", COMMITTED, "[3#2, 4#1, 5#1]", COMMITTED]),
+    ],
+)
+def test_java(make_queue: MakeQueue, scenario: str, expected: list[str]) -> None:
+    queue = make_queue().produce(3, 3)
+    arguments = (scenario, queue.target.bootstrap_servers, queue.group, queue.topic)
+    done = run_program("ShareConsumers", *arguments, classes=[compiled(SOURCE)], timeout_seconds=240)
+    assert (done.returncode, done.stdout.splitlines()) == (0, expected), done.stderr
+
+
+@pytest.mark.usefixtures("kafka_jars")
+def test_the_console_share_consumer(make_queue: MakeQueue) -> None:
+    queue = make_queue().produce(2)
+    named = ("--bootstrap-server", queue.target.bootstrap_servers, "--group", queue.group, "--topic", queue.topic)
+    shown = ("--formatter-property", "print.offset=true", "--formatter-property", "print.delivery=true")
+    done = tool("console-share-consumer", *named, *shown, "--max-messages", "2")
+    assert done.stdout.splitlines() == ["Offset:0\tDelivery:1\tv", "Offset:1\tDelivery:1\tv"], done.stderr
+
+
+def test_state_survives_the_death_of_every_broker_in_turn() -> None:
+    """So the partition's leader and the share coordinator each die at least once. Ours alone: Kafka is not killed here."""
+    with Cluster(3, OVERRIDES) as cluster:
+        servers = cluster.bootstrap_servers
+        configure(servers, "g", delivery_count_limit=10)
+        admin = AdminClient({"bootstrap.servers": servers, "log_level": 0})
+        admin.create_topics([NewTopic("t", 1, 3)])["t"].result(TIMEOUT_SECONDS)
+        producer = Producer({"bootstrap.servers": servers, "enable.idempotence": True, "log_level": 0})
+        producer.produce("t", b"released each time")
+        for number, victim in enumerate([*cluster.ids, None], 1):
+            producer.produce("t", b"accepted at once")
+            assert producer.flush(TIMEOUT_SECONDS) == 0
+            with consumer(servers, "g", "t") as member:
+                seen: list[Message] = []
+                while len(seen) < 2:
+                    for message in poll(member):
+                        seen.append(message)
+                        member.acknowledge(message, AcknowledgeType.ACCEPT if message.offset() else AcknowledgeType.RELEASE)
+                    commit(member)
+            assert deliveries(seen) == [(0, number), (number, 1)]
+            if victim is not None:
+                cluster.wait_until_in_sync()
+                cluster.kill(victim)
+                cluster.start(victim)
+                cluster.wait_until_in_sync()
