@@ -18,6 +18,7 @@ PLAIN = (
     "broker/src",
     "libs/wire/src",
     "libs/cluster/src",
+    "libs/celery/src",
     "libs/lessons/src",
     "libs/events/src",
     "simulation/src",

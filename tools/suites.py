@@ -80,6 +80,7 @@ SUITES = (
     Suite("e2e.drills", "end to end", "tests/e2e", FULL, only=DRILLS),
     Suite("conformance", "conformance", "tests/conformance", FULL),
     Suite("compose", "compose", "tests/compose", FULL),
+    Suite("celery", "unit", "libs/celery/tests"),
     Suite("servicekit", "services", "libs/servicekit"),
     Suite("promises", "promises", "tests/promises"),
     Suite("broker.real-time", "unit", "broker/tests", only=BROKER_IN_REAL_TIME),

@@ -5,6 +5,7 @@ Requests can be begun on several connections and waited for afterwards. Leaves o
 
 import socket
 import time
+from contextlib import suppress
 from typing import TypeVar
 
 from tinykraft_wire.client.exchange import ConnectionFailed, Exchange, LoginFailed, Outcome, RequestFailed
@@ -38,11 +39,13 @@ class BlockingConnection:
         client_id: str,
         request_timeout_s: float = REQUEST_TIMEOUT_S,
         security: ClientSecurity = PLAINTEXT,
+        *,
+        receive_bytes: int = RECEIVE_BYTES,
     ) -> None:
         self._request_timeout_s = request_timeout_s
         self._security = security
         self._exchange = Exchange(client_id, login=security.login, now_ms=_now_ms)
-        self._buffer = memoryview(bytearray(RECEIVE_BYTES))
+        self._buffer = memoryview(bytearray(receive_bytes))
         security.refresh()
         self._socket = self._connect(host, port)
         self._exchange.start(_now_ms())
@@ -94,6 +97,12 @@ class BlockingConnection:
     def ask(self, request: Request, response: type[R], *, timeout_s: float | None = None, version_max: int | None = None) -> R:
         """One request and its answer, as `begin` and `wait`."""
         return self.wait(self.begin(request, timeout_s=timeout_s, version_max=version_max), response)
+
+    def interrupt(self) -> None:
+        """From any thread: end the connection, so that whoever waits on it gets ConnectionFailed. `close` it afterwards."""
+        with suppress(OSError):
+            # Not that of a TLS socket, which drops its session under the thread that reads.
+            socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
 
     def close(self) -> None:
         self._exchange.fail("this side closed the connection")

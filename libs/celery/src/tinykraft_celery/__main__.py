@@ -1,0 +1,7 @@
+"""`python -m tinykraft_celery`."""
+
+import sys
+
+from tinykraft_celery.command import main
+
+sys.exit(main())

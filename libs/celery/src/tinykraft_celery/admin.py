@@ -1,0 +1,153 @@
+"""A queue from outside: create it, count its tasks, purge it, and list, requeue or discard its dead tasks.
+
+It imports nothing of Celery, so that a web page can show queues. Each step of a call ends within `send_timeout`.
+"""
+
+import time
+from collections.abc import Collection
+from datetime import UTC, datetime
+from functools import partial
+from typing import Any, NamedTuple
+
+from tinykraft_wire.protocol.messages.delete_records import (
+    DeleteRecordsPartition,
+    DeleteRecordsRequest,
+    DeleteRecordsResponse,
+    DeleteRecordsTopic,
+)
+from tinykraft_wire.record.records import Record
+
+from tinykraft_celery import records
+from tinykraft_celery.cluster import Cluster, Placement
+from tinykraft_celery.errors import check
+from tinykraft_celery.groups import prepare_group, progress_of, require_share_groups
+from tinykraft_celery.link import REQUEST_TIMEOUT_S
+from tinykraft_celery.producer import Outgoing, Producer
+from tinykraft_celery.reader import EARLIEST, Table, offset_of
+from tinykraft_celery.records import Entry
+from tinykraft_celery.sender import Sender
+from tinykraft_celery.topics import QueueTopics
+
+
+class Counts(NamedTuple):
+    """The tasks of a queue."""
+
+    waiting: int
+    # By workers, running or prefetched. A task counts as waiting for its first second or two there.
+    held: int
+    # Waiting for their time; `retried` are those of them that have run before.
+    delayed: int
+    retried: int
+    dead: int
+
+
+class DeadTask(NamedTuple):
+    """`id` is Celery's, or the record's key if the task could not be parsed."""
+
+    id: str
+    task: str
+    reason: str
+    died_at: datetime
+    offset: int
+
+    @classmethod
+    def of(cls, record: Record) -> "DeadTask":
+        task_id = records.text(record, "id") or (record.key or b"").decode(errors="replace")
+        died_at = datetime.fromtimestamp(max(0, record.timestamp) / 1000, UTC)
+        return cls(task_id, records.text(record, "task"), records.text(record, "reason"), died_at, record.offset)
+
+
+class Queue:
+    """For one thread at a time. Keep it if you count often: it reads only what is new."""
+
+    def __init__(self, cluster: Cluster, name: str) -> None:
+        self._cluster, self.name = cluster, name
+        self.topics = QueueTopics.of(cluster.options, name)
+        self._producer = Producer(cluster)
+        self._delayed = Table(cluster, self.topics.delayed, Entry.of)
+        self._dead = Table(cluster, self.topics.dead, DeadTask.of)
+
+    def create(self, *, priorities: bool = False) -> None:
+        """The topics and the groups' settings, for senders and workers that may not make them."""
+        self._cluster.persist(partial(require_share_groups, self._cluster))
+        for topic in self.topics.always:
+            self._cluster.persist(partial(self._cluster.place, topic))
+        for level, topic in self.topics.waiting.items():
+            if priorities or not level:
+                self._cluster.persist(partial(prepare_group, self._cluster, topic))
+
+    def exists(self) -> bool:
+        return bool(self._cluster.persist(self._placements))
+
+    def counts(self) -> Counts:
+        unfinished = self._cluster.persist(self._unfinished)
+        self._read(self._delayed)
+        now, rows = time.time(), self._delayed.rows.items()
+        locked = min(unfinished, sum(entry.held for key, entry in rows if key.startswith(records.HELD) and entry.due > now))
+        parked = [entry.due > now for key, entry in rows if key.startswith(records.PARKED)]
+        delayed = [entry.retries > 0 for key, entry in rows if key.startswith(records.TASK)]
+        waiting = unfinished - locked + parked.count(False)
+        return Counts(waiting, locked + parked.count(True), len(delayed), sum(delayed), len(self.dead()))
+
+    def purge(self) -> int:
+        """Delete the waiting and the delayed tasks; how many there were. Workers finish those that they hold."""
+        counts = self.counts()
+        self._cluster.persist(self._delete_waiting)
+        self._producer.send(self.topics.delayed, [Outgoing(key) for key in self._delayed.rows if key.startswith(records.TASK)])
+        return counts.waiting + counts.delayed
+
+    def dead(self) -> list[DeadTask]:
+        """The oldest first."""
+        self._read(self._dead)
+        if self._dead.rows:
+            # Retention deletes without a tombstone.
+            start = self._cluster.persist(lambda: offset_of(self._cluster, self._cluster.place(self.topics.dead), EARLIEST))
+            self._dead.rows = {key: task for key, task in self._dead.rows.items() if task.offset >= start}
+        return list(self._dead.rows.values())
+
+    def requeue(self, ids: Collection[str] | None = None) -> int:
+        """Put these dead tasks, or all, at the end of the queue, as if they were new. How many there were."""
+        sender, count = Sender(self._producer), 0
+        for task in self._chosen(ids):
+            for record in self._cluster.persist(partial(self._look_up, task)):
+                sender.send(self.name, record.value or b"", {}, records.number(record, "level"))
+                self._producer.send(self.topics.dead, [Outgoing(record.key)])
+                count += 1
+        return count
+
+    def discard(self, ids: Collection[str] | None = None) -> int:
+        """Delete these dead tasks, or all. How many there were."""
+        chosen = set(self._chosen(ids))
+        self._producer.send(self.topics.dead, [Outgoing(key) for key, task in self._dead.rows.items() if task in chosen])
+        return len(chosen)
+
+    def _chosen(self, ids: Collection[str] | None) -> list[DeadTask]:
+        return [task for task in self.dead() if ids is None or task.id in ids]
+
+    def _look_up(self, task: DeadTask) -> list[Record]:
+        return list(self._dead.look_up([task.offset]))
+
+    def _placements(self) -> list[Placement]:
+        return [placement for topic in self.topics.waiting.values() if (placement := self._cluster.find(topic))]
+
+    def _unfinished(self) -> int:
+        return sum(progress.unfinished for placement in self._placements() for progress in progress_of(self._cluster, placement))
+
+    def _read(self, table: Table[Any]) -> None:
+        """To its end. Looking creates no topic."""
+        if self._cluster.persist(partial(self._cluster.find, table.topic)) is None:
+            table.rows.clear()
+            return
+        self._cluster.persist(table.read)
+        while not table.at_end:
+            self._cluster.persist(table.read)
+
+    def _delete_waiting(self) -> None:
+        """A share group follows the start of its log."""
+        for placement in self._placements():
+            for partition in range(len(placement.leaders)):
+                to_the_end = DeleteRecordsPartition(partition_index=partition, offset=-1)
+                topic = DeleteRecordsTopic(name=placement.name, partitions=[to_the_end])
+                request = DeleteRecordsRequest(topics=[topic], timeout_ms=int(REQUEST_TIMEOUT_S * 1000))
+                result = self._cluster.ask(placement.leader(partition), request, DeleteRecordsResponse).topics[0].partitions[0]
+                check(result.error_code, "Delete", f"topic {placement.name}")

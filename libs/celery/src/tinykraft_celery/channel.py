@@ -1,0 +1,282 @@
+"""kombu's channel: AMQP's words in terms of this package. kombu keeps the exchanges and bindings that were declared on it.
+
+A queue lasts, as a topic with a share group, unless it is exclusive, auto-deleted, or Celery's own for control or events.
+Those are mailboxes of the process (`broadcasts`).
+"""
+
+import os
+import re
+from collections.abc import Callable
+from itertools import count
+from typing import Any
+
+from amqp.protocol import queue_declare_ok_t
+from kombu.exceptions import ChannelError, OperationalError
+from kombu.transport import virtual
+from kombu.utils.json import dumps, loads
+from kombu.utils.uuid import uuid
+
+from tinykraft_celery.admin import Queue
+from tinykraft_celery.broadcasts import Mailbox
+from tinykraft_celery.client import Client
+from tinykraft_celery.custody import Delivery
+from tinykraft_celery.errors import Refused, Unavailable
+from tinykraft_celery.intake import Intake
+from tinykraft_celery.loop import log
+from tinykraft_celery.producer import Outgoing
+from tinykraft_celery.topics import exchange_topic
+
+# A worker sends events and replies from its main loop, which has better things to do.
+BROADCAST_TIMEOUT_S = 5.0
+# Workers send the results of `rpc://` to queues that they never declare. Only the name tells them from others.
+_RESULT_QUEUE = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+
+
+class Message(virtual.Message):  # type: ignore[misc]
+    """Notes that it could not be decoded, since Celery acknowledges such a message like a finished one."""
+
+    delivery: Delivery | None = None
+    mailbox: Mailbox | None = None
+    flaw: str | None = None
+
+    def decode(self) -> Any:
+        try:
+            return super().decode()
+        except Exception as error:
+            self.flaw = repr(error)
+            raise
+
+
+class Channel(virtual.Channel):  # type: ignore[misc]
+    """See the module."""
+
+    Message = Message
+    do_restore = False
+    _tags = count(1)
+
+    def __init__(self, connection: Any, **kwargs: Any) -> None:
+        super().__init__(connection, **kwargs)
+        self._process = os.getpid()
+        self._intake: Intake | None = None
+        # By queue: whether it needs no acknowledgements, and who gets its messages.
+        self._receivers: dict[str, tuple[bool, Callable[[Message], None]]] = {}
+        self._unsettled: dict[str, Message] = {}
+        self._bound_mailboxes: set[str] = set()
+        self._prefetch_count = 0
+
+    @property
+    def _client(self) -> Client:
+        found: Client = self.connection.shared
+        return found
+
+    def _mailbox(self, queue: str) -> Mailbox | None:
+        return self._client.broadcasts.declare(queue) if queue in self.connection.passing_queues else None
+
+    # Declaring.
+
+    def queue_declare(self, queue: str | None = None, passive: bool = False, **kwargs: Any) -> Any:
+        """The topics of a queue are made when it is first used. Only a passive declaration counts its messages."""
+        name = queue or f"amq.gen-{uuid()}"
+        is_celerys = name.endswith(".pidbox") or name.startswith("celeryev.")
+        if not passive and (kwargs.get("exclusive") or kwargs.get("auto_delete") or is_celerys):
+            self.connection.passing_queues.add(name)
+            if _RESULT_QUEUE.fullmatch(name):
+                self._client.broadcasts.bind(name, "", name, name.__eq__)
+        if mailbox := self._mailbox(name):
+            return queue_declare_ok_t(name, len(mailbox.messages), 0)
+        if not passive:
+            self.connection.lasting_queues.add(name)
+            return queue_declare_ok_t(name, 0, 0)
+        found = Queue(self._client.cluster, name)
+        if name not in self.connection.lasting_queues and not found.exists():
+            raise ChannelError(f"NOT_FOUND - no queue {name!r}", (50, 10), "Channel.queue_declare", "404")
+        return queue_declare_ok_t(name, found.counts().waiting, 0)
+
+    def queue_bind(self, queue: str, exchange: str | None = None, routing_key: str = "", arguments: Any = None, **_: Any) -> None:
+        if self._mailbox(queue) is None:
+            super().queue_bind(queue, exchange, routing_key, arguments)
+        elif exchange:
+            kind = self.typeof(exchange)
+            table = [kind.prepare_bind(queue, exchange, routing_key, arguments)]
+            self._bound_mailboxes.add(queue)
+            self._client.broadcasts.bind(queue, exchange, routing_key, lambda key: bool(kind.lookup(table, exchange, key, None)))
+
+    def queue_unbind(
+        self, queue: str, exchange: str | None = None, routing_key: str = "", arguments: Any = None, **_: Any
+    ) -> None:
+        if self._mailbox(queue) is None:
+            super().queue_unbind(queue, exchange, routing_key, arguments)
+        else:
+            self._client.broadcasts.unbind(queue, exchange or "", routing_key)
+
+    def queue_delete(self, queue: str, if_unused: bool = False, if_empty: bool = False, **kwargs: Any) -> None:
+        """A lasting queue is only emptied: its topics are the administrator's."""
+        if queue in self.connection.passing_queues:
+            self.connection.passing_queues.discard(queue)
+            self._client.broadcasts.delete(queue)
+        elif not if_empty and not if_unused:
+            self._purge(queue)
+
+    def after_reply_message_received(self, queue: str) -> None:
+        if queue in self.connection.passing_queues:
+            self.queue_delete(queue)
+
+    def _purge(self, queue: str) -> int:
+        if mailbox := self._mailbox(queue):
+            size = len(mailbox.messages)
+            mailbox.messages.clear()
+            return size
+        return Queue(self._client.cluster, queue).purge()
+
+    # Sending.
+
+    def basic_publish(self, message: dict[str, Any], exchange: str, routing_key: str, **kwargs: Any) -> None:
+        self._inplace_augment_message(message, exchange, routing_key)
+        client, value, headers = self._client, dumps(message).encode(), message.get("headers") or {}
+        queues = self._lasting_queues_for(exchange, routing_key)
+        is_fanout = bool(exchange) and self.typeof(exchange).type == "fanout"
+        if "task" in headers and not queues and not is_fanout:
+            raise Refused(f"no queue is known for exchange {exchange!r} and routing key {routing_key!r}; send with queue=NAME")
+        try:
+            for queue in queues:
+                client.sender.send(queue, value, headers, self._get_message_priority(message))
+            if is_fanout or not queues:
+                client.sender.check_size(value)
+                options, record = client.cluster.options, Outgoing((routing_key or "").encode(), value)
+                seconds = min(BROADCAST_TIMEOUT_S, options.send_timeout)
+                client.producer.send(exchange_topic(options, exchange), [record], seconds)
+        except Unavailable as error:
+            # Not a connection error: kombu would send again, and the broker could not tell that it is the same message.
+            raise OperationalError(f"the brokers did not confirm the message: {error}") from error
+
+    def _lasting_queues_for(self, exchange: str, routing_key: str) -> list[str]:
+        if exchange:
+            return list(self._lookup(exchange, routing_key))
+        if routing_key in self.connection.lasting_queues:
+            return [routing_key]
+        return [] if _RESULT_QUEUE.fullmatch(routing_key) else [routing_key]
+
+    # Receiving.
+
+    def basic_qos(self, prefetch_size: int = 0, prefetch_count: int = 0, apply_global: bool = False) -> None:
+        self._prefetch_count = prefetch_count
+        if self._intake is not None:
+            self._intake.limit_to(prefetch_count)
+
+    def basic_consume(self, queue: str, no_ack: bool, callback: Callable[[Message], None], consumer_tag: str, **_: Any) -> None:
+        self._receivers[queue] = no_ack, callback
+        self._tag_to_queue[consumer_tag] = queue
+        if mailbox := self._mailbox(queue):
+            mailbox.on_ready = self.connection.ring
+            self.connection.ring()
+            return
+        if self._intake is None:
+            self._intake = Intake(self._client.producer, self.connection.ring)
+            self._intake.limit_to(self._prefetch_count)
+        self._intake.consume(queue)
+
+    def basic_cancel(self, consumer_tag: str) -> None:
+        queue = self._tag_to_queue.pop(consumer_tag, None)
+        if queue is None or queue in self._tag_to_queue.values() or self._process != os.getpid():
+            return
+        del self._receivers[queue]
+        if mailbox := self._client.broadcasts.mailboxes.get(queue):
+            mailbox.on_ready = None
+        elif self._intake is not None:
+            self._intake.cancel(queue)
+
+    def basic_get(self, queue: str, no_ack: bool = False, **kwargs: Any) -> Message | None:
+        mailbox = self._mailbox(queue)
+        if mailbox is None:
+            raise Refused(f"queue {queue!r} cannot be polled with get(), since a share group must be joined first; consume it")
+        return self._from_mailbox(queue, mailbox, no_ack)
+
+    def deliver_one(self) -> bool:
+        """Give the next message to its consumer, remote control before tasks. Whether there was one."""
+        for queue, (no_ack, callback) in list(self._receivers.items()):
+            if (mailbox := self._mailbox(queue)) and (message := self._from_mailbox(queue, mailbox, no_ack)):
+                callback(message)
+                return True
+        while self._intake is not None and (delivery := self._intake.next()):
+            try:
+                message = self._message(delivery.lane.queue, delivery.value, delivery.count)
+            except Exception as error:  # noqa: BLE001 - anybody may have written the record
+                self._intake.bury(delivery, f"it cannot be parsed: {error!r}")
+                continue
+            message.delivery = delivery
+            no_ack, callback = self._receivers[delivery.lane.queue]
+            self._unsettled[message.delivery_tag] = message
+            if no_ack:
+                self.basic_ack(message.delivery_tag)
+            try:
+                callback(message)
+            except Exception:
+                # It counts as a delivery, or a message that breaks its consumer would do so for ever.
+                self.basic_reject(message.delivery_tag, requeue=True)
+                raise
+            return True
+        return False
+
+    def _from_mailbox(self, queue: str, mailbox: Mailbox, no_ack: bool) -> Message | None:
+        while (value := mailbox.take()) is not None:
+            try:
+                message = self._message(queue, value, None)
+            except Exception as error:  # noqa: BLE001 - anybody may have written the record
+                log.warning("Skipped a message for %s that cannot be parsed: %r", queue, error)
+                continue
+            if not no_ack:
+                message.mailbox = mailbox
+                self._unsettled[message.delivery_tag] = message
+            return message
+        return None
+
+    def _message(self, queue: str, value: bytes, deliveries: int | None) -> Message:
+        envelope = loads(value)
+        properties = envelope["properties"]
+        properties["delivery_tag"] = str(next(self._tags))
+        route = properties.setdefault("delivery_info", {"exchange": "", "routing_key": queue})
+        if deliveries is not None:
+            route["redelivered"] = deliveries > 1
+            envelope["headers"] = {**(envelope.get("headers") or {}), "x-delivery-count": deliveries}
+        return Message(envelope, channel=self)
+
+    def basic_ack(self, delivery_tag: str, multiple: bool = False) -> None:
+        if multiple:
+            for earlier in [tag for tag in self._unsettled if int(tag) < int(delivery_tag)]:
+                self.basic_ack(earlier)
+        message = self._unsettled.pop(delivery_tag, None)
+        if message is None or message.delivery is None or self._intake is None:
+            return
+        if message.flaw or message.errors:
+            self._intake.bury(message.delivery, f"it cannot be parsed: {message.flaw or repr(message.errors[0][1])}")
+        else:
+            self._intake.finish(message.delivery)
+
+    def basic_reject(self, delivery_tag: str, requeue: bool = False) -> None:
+        message = self._unsettled.pop(delivery_tag, None)
+        if message is None:
+            return
+        if message.delivery is None or self._intake is None:
+            if requeue and message.mailbox is not None:
+                message.mailbox.put(dumps(message._raw).encode())
+        elif requeue:
+            self._intake.requeue(message.delivery)
+        else:
+            self._intake.bury(message.delivery, "the worker rejected it, or does not know such a task")
+
+    def basic_recover(self, requeue: bool = False) -> None:
+        for delivery_tag in list(self._unsettled):
+            self.basic_reject(delivery_tag, requeue=True)
+
+    def close(self) -> None:
+        """In a forked child it leaves alone what is the parent's."""
+        if not self.closed and self._process == os.getpid():
+            for consumer_tag in list(self._tag_to_queue):
+                self.basic_cancel(consumer_tag)
+            if self._intake is not None:
+                self._intake.close()
+            for queue in self._bound_mailboxes & self.connection.passing_queues:
+                self.queue_delete(queue)
+        self._intake = None
+        self._unsettled.clear()
+        super().close()

@@ -1,0 +1,196 @@
+"""A cluster as all threads of a process see it: which broker to ask, connections to lend, and topics made on first use.
+
+What it knows of leaders and coordinators is forgotten whenever something was unavailable. It takes no lock, so a fork at any
+moment leaves it usable. Leaves out: what is asked.
+"""
+
+import time
+from collections import deque
+from collections.abc import Callable
+from contextlib import suppress
+from typing import NamedTuple, TypeVar
+
+from tinykraft_wire.client.security import ClientSecurity, SecurityError
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.message import Request
+from tinykraft_wire.protocol.messages.create_topics import (
+    CreatableTopic,
+    CreatableTopicConfig,
+    CreateTopicsRequest,
+    CreateTopicsResponse,
+)
+from tinykraft_wire.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
+from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
+from tinykraft_wire.protocol.types import UUID
+
+from tinykraft_celery.errors import BadOption, NotAllowed, Refused, Unavailable, check
+from tinykraft_celery.link import REQUEST_TIMEOUT_S, Link, R, time_left, within
+from tinykraft_celery.options import Address, Options
+from tinykraft_celery.topics import Topic
+
+IDLE_LINKS_MAX = 16
+# Partitions that were added to a topic are used after this time.
+METADATA_AGE_MAX_S = 300
+BACKOFF_S = (0.02, 0.5)
+T = TypeVar("T")
+
+
+class Placement(NamedTuple):
+    """Where a topic is."""
+
+    name: str
+    id: UUID
+    # By partition; None while one has no leader.
+    leaders: tuple[Address | None, ...]
+    known_since: float
+
+    def leader(self, partition: int = 0) -> Address:
+        address = self.leaders[partition]
+        if address is None:
+            raise Unavailable(f"partition {partition} of topic {self.name} has no leader")
+        return address
+
+
+class Cluster:
+    """See the module. Methods make one attempt; `persist` repeats them."""
+
+    def __init__(self, options: Options) -> None:
+        self.options = options
+        try:
+            self._security = ClientSecurity.of(dict(options.security))
+        except SecurityError as error:
+            raise BadOption(str(error)) from None
+        # The one that answered last is the first.
+        self._addresses = list(options.servers)
+        self._broker_count = 0
+        self._idle: dict[Address, deque[Link]] = {}
+        self._placements: dict[str, Placement] = {}
+        self._coordinators: dict[str, Address] = {}
+
+    def link(self, address: Address) -> Link:
+        """A connection of the caller's own, for requests that wait."""
+        return Link(address, self._security)
+
+    def ask(self, address: Address, request: Request, response: type[R]) -> R:
+        idle = self._idle.setdefault(address, deque())
+        try:
+            link = idle.pop()
+        except IndexError:
+            link = self.link(address)
+        try:
+            answer = link.ask(request, response)
+        except Unavailable:
+            _close(idle)  # they are as old as this one
+            raise
+        if len(idle) < IDLE_LINKS_MAX:
+            idle.append(link)
+        else:
+            link.close()
+        return answer
+
+    def ask_any(self, request: Request, response: type[R]) -> R:
+        failures = []
+        for address in self._addresses:
+            others = [other for other in self._addresses if other != address]
+            try:
+                answer = self.ask(address, request, response)
+            except Unavailable as error:
+                failures.append(str(error))
+                self._addresses = [*others, address]
+                if time_left() <= 0:
+                    break
+            else:
+                self._addresses = [address, *others]
+                return answer
+        raise Unavailable("; ".join(failures))
+
+    def persist(self, attempt: Callable[[], T], seconds: float | None = None) -> T:
+        """Repeat while the cluster is unavailable, for `send_timeout` unless a time is given."""
+        pause_s = BACKOFF_S[0]
+        with within(self.options.send_timeout if seconds is None else seconds):
+            while True:
+                try:
+                    return attempt()
+                except Unavailable:
+                    self.forget()
+                    if time_left() <= 2 * pause_s:
+                        raise
+                time.sleep(pause_s)
+                pause_s = min(2 * pause_s, BACKOFF_S[1])
+
+    def forget(self) -> None:
+        self._placements, self._coordinators = {}, {}
+
+    def close(self) -> None:
+        """Close the idle connections. The next request opens one again."""
+        for idle in list(self._idle.values()):
+            _close(idle)
+
+    def metadata(self, *names: str) -> MetadataResponse:
+        request = MetadataRequest(topics=[MetadataRequestTopic(name=name) for name in names], allow_auto_topic_creation=False)
+        answer = self.ask_any(request, MetadataResponse)
+        current = [*((broker.host, broker.port) for broker in answer.brokers), *self.options.servers]
+        self._addresses = list(dict.fromkeys([*(known for known in self._addresses if known in current), *current]))
+        self._broker_count = max(self._broker_count, len(answer.brokers))
+        return answer
+
+    def find(self, topic: Topic) -> Placement | None:
+        """None if there is no such topic."""
+        known = self._placements.get(topic.name)
+        if known is not None and time.monotonic() - known.known_since < METADATA_AGE_MAX_S:
+            return known
+        answer = self.metadata(topic.name)
+        if not answer.brokers or not answer.topics:
+            raise Unavailable("the cluster is starting")
+        found = answer.topics[0]
+        if found.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            return None
+        check(found.error_code, "Describe", f"topic {topic.name}")
+        brokers = {broker.node_id: (broker.host, broker.port) for broker in answer.brokers}
+        leaders = tuple(brokers.get(one.leader_id) for one in sorted(found.partitions, key=lambda one: one.partition_index))
+        known = self._placements[topic.name] = Placement(topic.name, found.topic_id, leaders, time.monotonic())
+        return known
+
+    def place(self, topic: Topic) -> Placement:
+        """As `find`, but a missing topic is created."""
+        found = self.find(topic)
+        if found is None:
+            self._create(topic)
+            found = self.find(topic)
+        if found is None:
+            raise Unavailable(f"topic {topic.name} is being created")
+        return found
+
+    def _create(self, topic: Topic) -> None:
+        fix = "create it with `tinykraft-celery URL create QUEUE` as a user who may"
+        if not self.options.create:
+            raise Refused(f"topic {topic.name} does not exist, and the option create is false; {fix}")
+        replicas = self.options.replication_factor or min(3, self._broker_count)
+        configs = [*topic.configs, ("min.insync.replicas", "2" if replicas > 2 else "1")]
+        wanted = CreatableTopic(
+            name=topic.name,
+            num_partitions=1,
+            replication_factor=replicas,
+            configs=[CreatableTopicConfig(name=name, value=value) for name, value in configs],
+        )
+        request = CreateTopicsRequest(topics=[wanted], timeout_ms=int(REQUEST_TIMEOUT_S * 1000))
+        result = self.ask_any(request, CreateTopicsResponse).topics[0]
+        if result.error_code != ErrorCode.TOPIC_ALREADY_EXISTS:
+            try:
+                check(result.error_code, "Create", f"topic {topic.name}", result.error_message)
+            except NotAllowed as error:
+                raise NotAllowed(f"{error}, or {fix}") from None
+
+    def coordinator(self, group: str) -> Address:
+        address = self._coordinators.get(group)
+        if address is None:
+            found = self.ask_any(FindCoordinatorRequest(coordinator_keys=[group]), FindCoordinatorResponse).coordinators[0]
+            check(found.error_code, "Read", f"group {group}", found.error_message)
+            address = self._coordinators[group] = (found.host, found.port)
+        return address
+
+
+def _close(idle: deque[Link]) -> None:
+    with suppress(IndexError):
+        while True:
+            idle.pop().close()

@@ -1,0 +1,74 @@
+"""The command `tinykraft-celery`: `admin` for people."""
+
+import argparse
+import sys
+from collections.abc import Sequence
+from functools import partial
+
+from tinykraft_celery.admin import Counts, Queue
+from tinykraft_celery.cluster import Cluster
+from tinykraft_celery.errors import Refused, TransportError
+from tinykraft_celery.options import Options
+from tinykraft_celery.topics import exchange_topic
+
+# Of remote control, its replies, events, and the results of `rpc://`.
+CELERY_EXCHANGES = ("celery.pidbox", "reply.celery.pidbox", "celeryev", "")
+
+
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(prog="tinykraft-celery", description="Looks after the queues of Celery on Kafka.")
+    parser.add_argument("url", help="Celery's broker URL, such as tinykraft://localhost:9092")
+    commands = parser.add_subparsers(dest="command", required=True)
+    create = commands.add_parser("create", help="make the topics and group settings, for workers that may not")
+    create.add_argument("--priorities", action="store_true", help="also those for tasks with a priority")
+    status = commands.add_parser("status", help="count the waiting, held, delayed, retried and dead tasks")
+    dead = commands.add_parser("dead", help="list the dead tasks")
+    for command in (create, status, dead):
+        command.add_argument("queues", nargs="*", default=["celery"], metavar="QUEUE", help="default: celery")
+    for name, text in (("requeue", "put dead tasks back in their queue"), ("discard", "delete dead tasks")):
+        command = commands.add_parser(name, help=text)
+        command.add_argument("queues", nargs=1, metavar="QUEUE")
+        command.add_argument("ids", nargs="*", metavar="ID", help="as `dead` lists them")
+        command.add_argument("--all", action="store_true", help="every dead task of the queue")
+    return parser
+
+
+def main(arguments: Sequence[str] | None = None) -> int:
+    parser = _parser()
+    given = parser.parse_args(arguments)
+    if given.command in ("requeue", "discard") and given.all == bool(given.ids):
+        parser.error("name the ids of tasks, or --all")
+    try:
+        cluster = Cluster(Options.parse(given.url))
+        try:
+            cluster.metadata()  # a wrong address is refused at once
+            _run(cluster, given)
+        finally:
+            cluster.close()
+    except TransportError as error:
+        print(f"tinykraft-celery: {error}", file=sys.stderr)
+        return 1
+    return 0
+
+
+def _run(cluster: Cluster, given: argparse.Namespace) -> None:
+    if given.command == "create":
+        for exchange in CELERY_EXCHANGES:
+            cluster.persist(partial(cluster.place, exchange_topic(cluster.options, exchange)))
+    for queue in (Queue(cluster, name) for name in given.queues):
+        if given.command == "create":
+            queue.create(priorities=given.priorities)
+            print(f"{queue.name}: ready, in topic and group {queue.topics.waiting[0].name}")
+        elif not queue.exists():
+            raise Refused(f"there is no queue {queue.name!r} in namespace {cluster.options.namespace}")
+        elif given.command == "status":
+            print(f"{queue.name}: " + ", ".join(f"{n} {name}" for name, n in zip(Counts._fields, queue.counts(), strict=True)))
+        elif given.command == "dead":
+            for task in queue.dead():
+                columns = (task.id, f"{task.died_at:%Y-%m-%d %H:%M:%S} UTC", task.task or "-", task.reason)
+                print("  ".join(text if text.isprintable() else repr(text) for text in columns))
+        else:
+            if unknown := set(given.ids) - {task.id for task in queue.dead()}:
+                raise Refused(f"queue {queue.name!r} has no dead task {', '.join(sorted(unknown))}; nothing was changed")
+            count = (queue.requeue if given.command == "requeue" else queue.discard)(given.ids or None)
+            print(f"{queue.name}: {count} {'requeued' if given.command == 'requeue' else 'discarded'}")

@@ -1,0 +1,132 @@
+"""A share group from outside: whether the cluster has such groups, its settings, and how far it has come."""
+
+from contextlib import suppress
+from typing import NamedTuple
+
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
+from tinykraft_wire.protocol.messages.describe_configs import (
+    DescribeConfigsRequest,
+    DescribeConfigsResource,
+    DescribeConfigsResponse,
+)
+from tinykraft_wire.protocol.messages.describe_share_group_offsets import (
+    DescribeShareGroupOffsetsRequest,
+    DescribeShareGroupOffsetsRequestGroup,
+    DescribeShareGroupOffsetsRequestTopic,
+    DescribeShareGroupOffsetsResponse,
+)
+from tinykraft_wire.protocol.messages.incremental_alter_configs import (
+    AlterableConfig,
+    AlterConfigsResource,
+    IncrementalAlterConfigsRequest,
+    IncrementalAlterConfigsResponse,
+)
+from tinykraft_wire.protocol.messages.share_fetch import ShareFetchRequest
+
+from tinykraft_celery.cluster import Cluster, Placement
+from tinykraft_celery.errors import NoShareGroups, NotAllowed, Refused, Unavailable, check
+from tinykraft_celery.options import Address
+from tinykraft_celery.reader import EARLIEST, LATEST, offset_of
+from tinykraft_celery.topics import Topic
+
+GROUP_RESOURCE = 32
+RESET, DELIVERIES, WINDOW = "share.auto.offset.reset", "share.delivery.count.limit", "share.partition.max.record.locks"
+# A broker drops a record silently at this limit. It allows 10 unless told otherwise, and never more than 25.
+DELIVERY_LIMITS = (25, 10)
+
+
+class Limits(NamedTuple):
+    """Of a share group. The defaults are Kafka's."""
+
+    deliveries: int = 5
+    # How far beyond its oldest unfinished record a partition gives out records.
+    window: int = 2000
+
+
+class Progress(NamedTuple):
+    """Of a share group in one partition."""
+
+    # The oldest record that is not finished, and the end of the log.
+    start: int
+    end: int
+    # Waiting or held.
+    unfinished: int
+
+
+def require_share_groups(cluster: Cluster) -> None:
+    """NoShareGroups unless workers can run on this cluster."""
+    request = ApiVersionsRequest(client_software_name="tinykraft-celery", client_software_version="0")
+    answer = cluster.ask_any(request, ApiVersionsResponse)
+    if not any(api.api_key == ShareFetchRequest.API_KEY and api.max_version >= 2 for api in answer.api_keys):
+        raise NoShareGroups("the brokers have no share groups that renew locks; use tinykraft, or Apache Kafka 4.2 or later")
+    if answer.finalized_features_epoch < 0:
+        raise Unavailable("the cluster is starting")
+    if not any(feature.name == "share.version" and feature.max_version_level >= 1 for feature in answer.finalized_features):
+        raise NoShareGroups(
+            "share groups are turned off in this cluster; run `tinykraft features` or `kafka-features.sh` with "
+            "`--bootstrap-server HOST:PORT upgrade --feature share.version=1`"
+        )
+
+
+def prepare_group(cluster: Cluster, topic: Topic) -> Limits:
+    """Make the topic's group begin with the oldest task. By default it would skip all that were sent before its first fetch."""
+    group, placement = topic.name, cluster.place(topic)
+    leaders = sorted({placement.leader(partition) for partition in range(len(placement.leaders))})
+    try:
+        settings = _settings(cluster, leaders[0], group)
+    except NotAllowed:
+        if cluster.options.create:
+            raise
+        return Limits()
+    if settings.get(RESET) != "earliest":
+        if not cluster.options.create:
+            raise Refused(f"group {group} would skip tasks; set its {RESET} to earliest: `tinykraft-celery URL create QUEUE`")
+        for limit in DELIVERY_LIMITS:
+            with suppress(Refused):
+                _set(cluster, group, {RESET: "earliest", DELIVERIES: str(limit)})
+                break
+        else:
+            _set(cluster, group, {RESET: "earliest"})
+    # Brokers learn of a setting one by one, and a partition's leader is the one that applies it.
+    for leader in leaders:
+        settings = _settings(cluster, leader, group)
+        if settings.get(RESET) != "earliest":
+            raise Unavailable(f"the settings of group {group} have not reached all brokers")
+    return Limits(int(settings.get(DELIVERIES) or Limits().deliveries), int(settings.get(WINDOW) or Limits().window))
+
+
+def _settings(cluster: Cluster, broker: Address, group: str) -> dict[str, str | None]:
+    keys = [RESET, DELIVERIES, WINDOW]
+    resource = DescribeConfigsResource(resource_type=GROUP_RESOURCE, resource_name=group, configuration_keys=keys)
+    result = cluster.ask(broker, DescribeConfigsRequest(resources=[resource]), DescribeConfigsResponse).results[0]
+    check(result.error_code, "DescribeConfigs", f"group {group}")
+    return {config.name: config.value for config in result.configs}
+
+
+def _set(cluster: Cluster, group: str, settings: dict[str, str]) -> None:
+    configs = [AlterableConfig(name=name, config_operation=0, value=value) for name, value in settings.items()]
+    resource = AlterConfigsResource(resource_type=GROUP_RESOURCE, resource_name=group, configs=configs)
+    result = cluster.ask_any(IncrementalAlterConfigsRequest(resources=[resource]), IncrementalAlterConfigsResponse).responses[0]
+    check(result.error_code, "AlterConfigs", f"group {group}", result.error_message)
+
+
+def progress_of(cluster: Cluster, placement: Placement) -> list[Progress]:
+    """By partition. A group that has not fetched yet stands at the beginning."""
+    group, partitions = placement.name, range(len(placement.leaders))
+    # Before the group's lag, so that a record that arrives between the two does not look finished.
+    ends = [offset_of(cluster, placement, LATEST, partition) for partition in partitions]
+    topics = [DescribeShareGroupOffsetsRequestTopic(topic_name=placement.name, partitions=list(partitions))]
+    request = DescribeShareGroupOffsetsRequest(groups=[DescribeShareGroupOffsetsRequestGroup(group_id=group, topics=topics)])
+    answer = cluster.ask(cluster.coordinator(group), request, DescribeShareGroupOffsetsResponse).groups[0]
+    if answer.error_code != ErrorCode.GROUP_ID_NOT_FOUND:
+        check(answer.error_code, "Describe", f"group {group}", answer.error_message)
+    states = {state.partition_index: state for topic in answer.topics for state in topic.partitions}
+    found = []
+    for partition, end in enumerate(ends):
+        start, lag = offset_of(cluster, placement, EARLIEST, partition), end
+        if state := states.get(partition):
+            check(state.error_code, "Describe", f"group {group}", state.error_message)
+            start, lag = max(start, state.start_offset), (state.lag if state.lag >= 0 else end)
+        found.append(Progress(start, end, max(0, min(lag, end - start))))
+    return found

@@ -1,0 +1,255 @@
+"""Takes tasks from the queues of one channel: as many as its prefetch count allows, the most urgent first.
+
+A task that kills its worker costs its neighbours a delivery, too, and a broker cannot tell them apart. So a task that was
+delivered three times is written again as a suspect. While a worker has a suspect it takes nothing else, and only deliveries
+that failed in this way lead to the dead-letter topic.
+"""
+
+import threading
+import time
+from collections import deque
+from collections.abc import Callable, Iterator
+
+from tinykraft_celery import records
+from tinykraft_celery.custody import Custody, Delivery, Lane
+from tinykraft_celery.groups import require_share_groups
+from tinykraft_celery.link import time_left, within
+from tinykraft_celery.loop import NEVER, log
+from tinykraft_celery.member import Member
+from tinykraft_celery.producer import Producer
+from tinykraft_celery.scheduler import Scheduler
+from tinykraft_celery.session import HOLDING_WAIT_S, Acquired, Credit, Session
+from tinykraft_celery.topics import LEVELS, QueueTopics
+
+# In place of a prefetch count of 0, which means no limit.
+UNLIMITED = 1000
+ORDINARY_DELIVERIES = 3
+# A new cluster makes its internal topics when the first worker joins.
+JOIN_TIMEOUT_S = 60.0
+CLOSE_TIMEOUT_S = 5.0
+# How long a fetch waits when other sessions wait for its credit.
+GLANCE_S = 0.01
+# A worker with plenty to do lets credit gather for this long, and then fetches many tasks at once.
+GATHER_S = 0.02
+# How long a task that came beyond the prefetch count waits for room, before it is given back.
+SURPLUS_S = 1.0
+
+
+class Intake:
+    """For any thread. `on_ready` is called, in any thread, when `next` may have something."""
+
+    def __init__(self, producer: Producer, on_ready: Callable[[], None]) -> None:
+        self._producer, self._cluster, self._on_ready = producer, producer.cluster, on_ready
+        self._mutex = threading.Condition()
+        self._custody = Custody(producer, self._mutex)
+        self._custody.loop.start()
+        # By group.
+        self._lanes: dict[str, Lane] = {}
+        self._schedulers: dict[str, Scheduler] = {}
+        self._consumed: set[str] = set()
+        self._inbox: dict[int, deque[Delivery]] = {level: deque() for level in reversed(LEVELS)}
+        self._limit = UNLIMITED
+        self._suspect: Delivery | None = None
+        # Suspects come in a row, and all but one of a fetch would have to be given back.
+        self._one_by_one = False
+        self._closing = False
+
+    # What the channel calls.
+
+    def consume(self, queue: str) -> None:
+        if queue not in self._schedulers:
+            topics = QueueTopics.of(self._cluster.options, queue)
+            self._cluster.persist(lambda: self._prepare(queue, topics), JOIN_TIMEOUT_S)
+            self._schedulers[queue] = Scheduler(self._producer, topics, lambda level: self._add_lane(queue, level, topics))
+            self._schedulers[queue].loop.start()
+        with self._mutex:
+            self._consumed.add(queue)
+            self._wake_sessions()
+
+    def _prepare(self, queue: str, topics: QueueTopics) -> None:
+        require_share_groups(self._cluster)
+        for topic in topics.always:
+            self._cluster.place(topic)
+        for level, topic in topics.waiting.items():
+            if level == 0 or self._cluster.find(topic) is not None:
+                self._add_lane(queue, level, topics)
+
+    def _add_lane(self, queue: str, level: int, topics: QueueTopics) -> None:
+        topic = topics.waiting[level]
+        if topic.name not in self._lanes:
+            member = Member(self._cluster, topic, self, self._mutex)
+            member.join()
+            with self._mutex:
+                if not self._closing:
+                    self._lanes[topic.name] = Lane(queue, level, topics, member)
+                    member.start()
+
+    def cancel(self, queue: str) -> None:
+        """Take no more from it. What `next` has given out can still be settled."""
+        with self._mutex:
+            self._consumed.discard(queue)
+            for delivery in [
+                delivery for waiting in self._inbox.values() for delivery in waiting if delivery.lane.queue == queue
+            ]:
+                self._inbox[delivery.lane.level].remove(delivery)
+                self._custody.give_back(delivery)
+            self._wake_sessions()
+
+    def limit_to(self, prefetch_count: int) -> None:
+        with self._mutex:
+            self._limit = prefetch_count or UNLIMITED
+            self._made_room()
+
+    def next(self) -> Delivery | None:
+        with self._mutex:
+            if len(self._custody.deliveries) - sum(map(len, self._inbox.values())) < self._limit:
+                for waiting in self._inbox.values():
+                    if waiting:
+                        return waiting.popleft()
+            return None
+
+    def finish(self, delivery: Delivery) -> None:
+        self._settle(delivery, self._custody.finish)
+
+    def requeue(self, delivery: Delivery) -> None:
+        self._settle(delivery, self._custody.requeue)
+
+    def bury(self, delivery: Delivery, reason: str) -> None:
+        self._settle(delivery, lambda dead: self._custody.bury(dead, reason))
+
+    def _settle(self, delivery: Delivery, how: Callable[[Delivery], None]) -> None:
+        with self._mutex:
+            if delivery in self._custody.deliveries:
+                how(delivery)
+                self._made_room()
+
+    def _made_room(self) -> None:
+        self._wake_sessions(GATHER_S if self._has_plenty() else 0)
+        if any(self._inbox.values()):
+            self._on_ready()
+
+    def close(self) -> None:
+        """Give back all tasks and leave the groups. If the brokers do not answer in time, they release the tasks themselves."""
+        with within(CLOSE_TIMEOUT_S):
+            for scheduler in self._schedulers.values():
+                scheduler.stop()
+            with self._mutex:
+                self._closing = True
+                self._consumed.clear()
+                # A fetch of ours that still waits would acquire what we release.
+                self._mutex.wait_for(lambda: not any(map(_ends_soon, self._sessions())), time_left())
+                for waiting in self._inbox.values():
+                    waiting.clear()
+                for delivery in list(self._custody.deliveries):
+                    self._custody.give_back(delivery)
+                if not self._mutex.wait_for(self._is_settled, time_left()):
+                    log.warning("Stopping before the brokers have confirmed every task; some may run twice")
+            self._custody.loop.stop()
+            for lane in self._lanes.values():
+                lane.member.close()
+            for loop in (self._custody.loop, *(scheduler.loop for scheduler in self._schedulers.values())):
+                loop.join(time_left())
+
+    def _is_settled(self) -> bool:
+        return not self._custody.moves and not any(lane.member.locks.settled for lane in self._lanes.values())
+
+    # What sessions call, with the mutex held.
+
+    def credit(self, session: Session) -> Credit:
+        lane = self._lanes[session.membership.group]
+        pause_s = self._give_back_surplus()
+        free = self._limit - len(self._custody.deliveries)
+        if lane.queue not in self._consumed or free <= 0 or self._suspect in self._custody.deliveries:
+            session.promising = True
+            return Credit(0, pause_s)
+        if self._has_plenty() and (gather_s := session.fetched_at + GATHER_S - time.monotonic()) > 0:
+            return Credit(0, gather_s)
+        if len(lane.member.sessions) == len(self._lanes) == 1:
+            return Credit(1 if self._one_by_one else free, self._cluster.options.idle_wait)
+        return self._share_of(session, lane, free)
+
+    def _share_of(self, session: Session, lane: Lane, free: int) -> Credit:
+        """Sessions that have something take turns, higher levels of a queue before its lower ones."""
+        sessions = list(self._sessions())
+        if self._is_outranked(lane):
+            session.promising = True
+            return Credit(0, HOLDING_WAIT_S)
+        if not session.promising:
+            # Every empty queue is watched at once, so this may bring one task each beyond the limit.
+            return Credit(1, self._cluster.options.idle_wait)
+        free -= sum(other.fetching.records for other in sessions if other.fetching and other.promising)
+        if free <= 0 or any(other.fetched_at < session.fetched_at and self._wants_turn(other) for other in sessions):
+            return Credit(0, HOLDING_WAIT_S)
+        return Credit(1 if self._one_by_one else free, GLANCE_S)
+
+    def _has_plenty(self) -> bool:
+        return len(self._custody.deliveries) > self._limit / 2
+
+    def _is_outranked(self, lane: Lane) -> bool:
+        above = [other.member for other in self._lanes.values() if other.queue == lane.queue and other.level > lane.level]
+        return any(member.is_starting or any(session.promising for session in member.sessions.values()) for member in above)
+
+    def _wants_turn(self, session: Session) -> bool:
+        lane = self._lanes[session.membership.group]
+        return session.promising and not session.fetching and lane.queue in self._consumed and not self._is_outranked(lane)
+
+    def _give_back_surplus(self) -> float:
+        """Another worker may be idle. The seconds until this is to be done again."""
+        for waiting in reversed(self._inbox.values()):
+            while waiting and len(self._custody.deliveries) > self._limit:
+                if (pause_s := waiting[-1].since + SURPLUS_S - time.monotonic()) > 0:
+                    return pause_s
+                self._custody.give_back(waiting.pop())
+        return NEVER
+
+    def fetched(self, session: Session, acquired: list[Acquired]) -> None:
+        lane = self._lanes[session.membership.group]
+        fit = [delivery for one in acquired if (delivery := self._examine(lane, one))]
+        if fit and self._suspect not in self._custody.deliveries:
+            self._suspect = next(filter(self._is_suspect, fit), None)
+            self._one_by_one = self._suspect is not None
+        for delivery in fit:
+            if lane.queue in self._consumed and self._suspect in (None, delivery):
+                self._custody.take(delivery)
+                self._inbox[lane.level].append(delivery)
+            else:
+                self._custody.give_back(delivery)
+        if fit:
+            self._on_ready()
+        for other in self._sessions():
+            if other is not session and other.promising:
+                other.loop.wake()
+        self._mutex.notify_all()
+
+    def _examine(self, lane: Lane, acquired: Acquired) -> Delivery | None:
+        """None for a task that was delivered too often to be run as it is."""
+        before = records.number(acquired.record, "deliveries")
+        delivery = Delivery(lane, acquired.position, acquired.record.value or b"", before, before + acquired.delivery_count)
+        # After this delivery the broker would drop the record.
+        is_last = acquired.delivery_count >= lane.member.limits.deliveries
+        if not self._is_suspect(delivery) and (is_last or delivery.count > self._ordinary_deliveries):
+            self._custody.write_again(delivery, self._ordinary_deliveries)
+        elif is_last or delivery.count > self._cluster.options.max_deliveries:
+            self._custody.bury(delivery, f"it was delivered {delivery.count - 1} times and never finished")
+        else:
+            return delivery
+        return None
+
+    @property
+    def _ordinary_deliveries(self) -> int:
+        return min(ORDINARY_DELIVERIES, self._cluster.options.max_deliveries - 2)
+
+    def _is_suspect(self, delivery: Delivery) -> bool:
+        return delivery.before >= self._ordinary_deliveries
+
+    def _sessions(self) -> Iterator[Session]:
+        return (session for lane in self._lanes.values() for session in lane.member.sessions.values())
+
+    def _wake_sessions(self, within_s: float = 0) -> None:
+        for session in self._sessions():
+            session.loop.wake(within_s)
+
+
+def _ends_soon(session: Session) -> bool:
+    """A longer fetch belongs to a session that holds nothing, and is cut off."""
+    return session.fetching is not None and session.fetching.wait_s <= 2 * HOLDING_WAIT_S

@@ -1,0 +1,106 @@
+"""One connection to one broker, opened when it is needed, and the deadline that bounds all waiting of a thread.
+
+Invariant: a forked child keeps no socket of its parent. A broker gives a dead worker's tasks to others when its connection
+closes, and a copy in a child would keep it open.
+"""
+
+import os
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import ClassVar, TypeVar
+from weakref import WeakSet
+
+from tinykraft_wire.client.blocking import BlockingConnection
+from tinykraft_wire.client.exchange import LoginFailed, RequestFailed, RequestUnsupported
+from tinykraft_wire.client.security import ClientSecurity
+from tinykraft_wire.protocol.message import Request, Response
+
+from tinykraft_celery.errors import Refused, Unavailable
+from tinykraft_celery.options import Address
+
+CLIENT_ID = "tinykraft-celery"
+REQUEST_TIMEOUT_S = 5.0
+RECEIVE_BYTES = 32 << 10
+R = TypeVar("R", bound=Response)
+_deadline: ContextVar[float] = ContextVar("deadline", default=float("inf"))
+
+
+@contextmanager
+def within(seconds: float) -> Iterator[None]:
+    """No request in this block waits beyond that time."""
+    token = _deadline.set(min(_deadline.get(), time.monotonic() + seconds))
+    try:
+        yield
+    finally:
+        _deadline.reset(token)
+
+
+def time_left() -> float:
+    return _deadline.get() - time.monotonic()
+
+
+class Link:
+    """For one thread at a time; only `interrupt` may come from another."""
+
+    _all: ClassVar["WeakSet[Link]"] = WeakSet()
+    _forks = 0
+
+    def __init__(self, address: Address, security: ClientSecurity) -> None:
+        self.address = address
+        self._security = security
+        self._connection: BlockingConnection | None = None
+        self._interrupted = False
+        self._all.add(self)
+
+    def ask(self, request: Request, response: type[R], *, wait_s: float = 0) -> R:
+        """`wait_s`: how long the request lets the broker wait. Unavailable, Refused."""
+        where = f"broker {self.address[0]}:{self.address[1]}"
+        timeout_s = min(wait_s + REQUEST_TIMEOUT_S, time_left())
+        if timeout_s <= 0:
+            raise Unavailable(f"{where}: no response in time")
+        try:
+            return (self._connection or self._connect(timeout_s)).ask(request, response, timeout_s=timeout_s)
+        except BaseException as error:
+            # Also after a signal's exception, such as a task's time limit: half a request may be on its way.
+            self.close()
+            if isinstance(error, LoginFailed | RequestUnsupported):
+                raise Refused(f"{where}: {error}") from None
+            if isinstance(error, RequestFailed | OSError):
+                raise Unavailable(f"{where}: {error}") from None
+            raise
+
+    def _connect(self, timeout_s: float) -> BlockingConnection:
+        forks = Link._forks
+        patience_s = min(max(timeout_s, 1), REQUEST_TIMEOUT_S)
+        self._connection = BlockingConnection(*self.address, CLIENT_ID, patience_s, self._security, receive_bytes=RECEIVE_BYTES)
+        if self._interrupted or forks != Link._forks:
+            # A child that was forked meanwhile could not know of the socket.
+            self._connection.interrupt()
+            raise Unavailable("the process forked or stopped while it connected")
+        return self._connection
+
+    def interrupt(self) -> None:
+        """End the request that is waiting, and refuse all later ones."""
+        self._interrupted = True
+        if connection := self._connection:
+            connection.interrupt()
+
+    def close(self) -> None:
+        connection, self._connection = self._connection, None
+        if connection is not None:
+            connection.close()
+
+    @classmethod
+    def _count_fork(cls) -> None:
+        cls._forks += 1
+
+    @classmethod
+    def _close_all(cls) -> None:
+        for link in list(cls._all):
+            link.close()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_parent=Link._count_fork, after_in_child=Link._close_all)

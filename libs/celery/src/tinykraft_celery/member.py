@@ -1,0 +1,127 @@
+"""A member of the share group of one topic: its heartbeats, and a session at each broker that leads a partition.
+
+It fetches from all partitions, not only from those assigned to it, which brokers allow: with an assignment, the tasks in a busy
+worker's partitions would wait while others are idle. All of it runs in the background, whatever the worker's own thread does.
+"""
+
+import base64
+import os
+import threading
+import time
+from contextlib import suppress
+
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgeType
+from tinykraft_wire.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse
+from tinykraft_wire.protocol.types import UUID
+
+from tinykraft_celery.cluster import Cluster
+from tinykraft_celery.errors import TransportError, Unavailable, check
+from tinykraft_celery.groups import Limits, prepare_group
+from tinykraft_celery.link import time_left, within
+from tinykraft_celery.locks import LINGER_S, Locks, Position
+from tinykraft_celery.loop import NEVER, Loop
+from tinykraft_celery.options import Address
+from tinykraft_celery.session import Holder, Membership, Session
+from tinykraft_celery.topics import Topic
+
+JOIN, LEAVE = 0, -1
+# The first assignment says that the group's state is ready. Heartbeats come quickly until then, but not for ever.
+QUICK_BEAT_S, QUICK_FOR_S = 0.1, 5.0
+# A silent coordinator must not keep the member from following a new leader for long.
+BEAT_TIMEOUT_S = 3.0
+
+
+class Member:
+    """`join`, `start`, and at last `close`."""
+
+    def __init__(self, cluster: Cluster, topic: Topic, holder: Holder, mutex: threading.Condition) -> None:
+        self.topic, self._cluster = topic, cluster
+        self.locks, self.limits = Locks(), Limits()
+        member_id = base64.urlsafe_b64encode(os.urandom(16)).decode().rstrip("=")
+        self.membership = Membership(cluster, topic.name, member_id, self.locks, holder, mutex)
+        self.sessions: dict[tuple[Address, UUID, tuple[int, ...]], Session] = {}
+        self._epoch, self._is_assigned = JOIN, False
+        self._joined_at = self._beat_at = 0.0
+        self._keeper = Loop(f"{topic.name} (member)", cluster, self._beat, self._follow_leaders)
+
+    def join(self) -> None:
+        """One attempt, in the caller's thread, so that a refusal reaches it."""
+        self.limits = prepare_group(self._cluster, self.topic)
+        self._joined_at = time.monotonic()
+        self._beat()
+
+    def start(self) -> None:
+        self._keeper.start()
+
+    @property
+    def is_starting(self) -> bool:
+        return not self.sessions and time.monotonic() < self._joined_at + QUICK_FOR_S
+
+    def settle(self, position: Position, kind: AcknowledgeType) -> None:
+        """With the mutex held."""
+        self.locks.settle(position, kind, time.monotonic())
+        for session in self.sessions.values():
+            session.loop.wake(LINGER_S)
+
+    def close(self) -> None:
+        """What is still held, the brokers release."""
+        self._keeper.stop()
+        with self.membership.mutex:
+            sessions = list(self.sessions.values())
+        for session in sessions:
+            session.stop()
+        for loop in (self._keeper, *(session.loop for session in sessions)):
+            loop.join(time_left())
+        with suppress(TransportError):
+            self._heartbeat(LEAVE)
+
+    def _heartbeat(self, epoch: int) -> ShareGroupHeartbeatResponse:
+        request = ShareGroupHeartbeatRequest(
+            group_id=self.topic.name,
+            member_id=self.membership.member_id,
+            member_epoch=epoch,
+            subscribed_topic_names=[self.topic.name] if epoch == JOIN else None,
+        )
+        with within(BEAT_TIMEOUT_S):
+            return self._cluster.ask(self._cluster.coordinator(self.topic.name), request, ShareGroupHeartbeatResponse)
+
+    def _beat(self) -> float:
+        if time.monotonic() >= self._beat_at:
+            answer = self._heartbeat(self._epoch)
+            forgotten = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.GROUP_ID_NOT_FOUND)
+            if self._epoch != JOIN and answer.error_code in forgotten:
+                self._epoch = JOIN
+                return 0
+            check(answer.error_code, "Read", f"group {self.topic.name}", answer.error_message)
+            self._epoch = answer.member_epoch
+            self._is_assigned |= bool(answer.assignment and answer.assignment.topic_partitions)
+            is_quick = not self._is_assigned and self.is_starting
+            self._beat_at = time.monotonic() + (QUICK_BEAT_S if is_quick else answer.heartbeat_interval_ms / 1000)
+        return self._beat_at - time.monotonic()
+
+    def _follow_leaders(self) -> float:
+        """It asks the cluster only after somebody has met an error."""
+        if not self._is_assigned:
+            return NEVER
+        placement = self._cluster.place(self.topic)
+        wanted = [
+            (leader, placement.id, tuple(partition for partition, its in enumerate(placement.leaders) if its == leader))
+            for leader in dict.fromkeys(placement.leaders)
+            if leader is not None
+        ]
+        with self.membership.mutex:
+            if set(wanted) != set(self.sessions) and not self._keeper.stopping:
+                self.locks.keep_only(placement.id)
+                for key in set(self.sessions) - set(wanted):
+                    self.sessions.pop(key).stop()
+                for key in set(wanted) - set(self.sessions):
+                    self.sessions[key] = Session(self.membership, self._look_again, *key)
+                    self.sessions[key].loop.start()
+        if None in placement.leaders:
+            raise Unavailable(f"a partition of topic {self.topic.name} has no leader")
+        return NEVER
+
+    def _look_again(self) -> None:
+        self._cluster.forget()
+        self._keeper.wake()

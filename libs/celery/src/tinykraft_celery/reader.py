@@ -1,0 +1,143 @@
+"""Reading a topic without a group: its first and last offsets, its records in order, and the last record of each key."""
+
+from collections.abc import Callable, Iterator
+from typing import Generic, TypeVar
+
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData
+from tinykraft_wire.protocol.messages.list_offsets import (
+    ListOffsetsPartition,
+    ListOffsetsRequest,
+    ListOffsetsResponse,
+    ListOffsetsTopic,
+)
+from tinykraft_wire.protocol.types import UUID, Records
+from tinykraft_wire.record.batch import BatchHeader, iter_batches
+from tinykraft_wire.record.records import Record, iter_records
+
+from tinykraft_celery.cluster import Cluster, Placement
+from tinykraft_celery.errors import Unavailable, check
+from tinykraft_celery.link import Link
+from tinykraft_celery.topics import Topic
+
+EARLIEST, LATEST = -2, -1
+# A larger batch comes all the same, alone.
+FETCH_BYTES = 256 << 10
+LOOKUP_BYTES = 16 << 10
+T = TypeVar("T")
+
+
+def offset_of(cluster: Cluster, placement: Placement, which: int, partition: int = 0) -> int:
+    """`which` is EARLIEST or LATEST."""
+    asked = ListOffsetsTopic(name=placement.name, partitions=[ListOffsetsPartition(partition_index=partition, timestamp=which)])
+    request = ListOffsetsRequest(replica_id=-1, topics=[asked])
+    found = cluster.ask(placement.leader(partition), request, ListOffsetsResponse).topics[0].partitions[0]
+    check(found.error_code, "Describe", f"topic {placement.name}")
+    return found.offset
+
+
+def batches_in(records: Records | None) -> Iterator[tuple[BatchHeader, memoryview]]:
+    assert records is None or isinstance(records, bytes | bytearray | memoryview), "a response is read into one buffer"
+    return iter_batches(records or b"")
+
+
+class Reader:
+    """Partition 0 of a topic, from its beginning, for one thread. It has a connection of its own only if it waits."""
+
+    def __init__(self, cluster: Cluster, topic: Topic) -> None:
+        self._cluster = cluster
+        self.topic = topic
+        self._topic_id: UUID | None = None
+        self._link: Link | None = None
+        self._interrupted = False
+        self.position = 0
+        # Whether the last `read` came to the end.
+        self.at_end = False
+
+    def skip_to_end(self) -> None:
+        placement = self._cluster.place(self.topic)
+        self._topic_id, self.position = placement.id, offset_of(self._cluster, placement, LATEST)
+
+    def read(self, wait_s: float = 0) -> list[Record]:
+        """The next records."""
+        self.at_end = False
+        placement = self._cluster.place(self.topic)
+        found = self._fetch(placement, self.position, FETCH_BYTES, wait_s) if placement.id == self._topic_id else None
+        if found is None or found.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
+            self._topic_id, self.position = placement.id, offset_of(self._cluster, placement, EARLIEST)
+            self.begin_again()
+            return []
+        check(found.error_code, "Read", f"topic {placement.name}")
+        records = []
+        for header, batch in batches_in(found.records):
+            if not header.is_control:
+                records += [record for record in iter_records(batch, header) if record.offset >= self.position]
+            self.position = max(self.position, header.next_offset)
+        self.at_end = self.position >= found.high_watermark
+        return records
+
+    def begin_again(self) -> None:
+        """The topic is new, or the position was not in it."""
+
+    def look_up(self, offsets: list[int]) -> Iterator[Record]:
+        """The records at these offsets, in the order of the log, without those that it no longer has."""
+        placement = self._cluster.place(self.topic)
+        wanted, reached = set(offsets), 0
+        for offset in sorted(wanted):
+            if offset < reached:
+                continue
+            found = self._fetch(placement, offset, LOOKUP_BYTES, 0)
+            if found.error_code != ErrorCode.OFFSET_OUT_OF_RANGE:
+                check(found.error_code, "Read", f"topic {placement.name}")
+            for header, batch in batches_in(found.records):
+                yield from (record for record in iter_records(batch, header) if record.offset in wanted)
+                reached = header.next_offset
+
+    def _fetch(self, placement: Placement, offset: int, max_bytes: int, wait_s: float) -> PartitionData:
+        partitions = [FetchPartition(partition=0, fetch_offset=offset, partition_max_bytes=max_bytes)]
+        topics = [FetchTopic(topic=placement.name, topic_id=placement.id, partitions=partitions)]
+        request = FetchRequest(max_wait_ms=int(wait_s * 1000), min_bytes=1, max_bytes=max_bytes, topics=topics)
+        if wait_s <= 0:
+            answer = self._cluster.ask(placement.leader(), request, FetchResponse)
+        else:
+            if self._link is None or self._link.address != placement.leader():
+                self.close()
+                self._link = self._cluster.link(placement.leader())
+            if self._interrupted:
+                self._link.interrupt()
+            answer = self._link.ask(request, FetchResponse, wait_s=wait_s)
+        check(answer.error_code, "Read", f"topic {placement.name}")
+        if not answer.responses:
+            raise Unavailable(f"the broker throttles reading topic {placement.name}")
+        return answer.responses[0].partitions[0]
+
+    def interrupt(self) -> None:
+        """From another thread: end the waiting, for good."""
+        self._interrupted = True
+        if link := self._link:
+            link.interrupt()
+
+    def close(self) -> None:
+        if self._link is not None:
+            self._link.close()
+
+
+class Table(Reader, Generic[T]):
+    """A compacted topic as a dictionary. It keeps what `summarize` makes of a record; `look_up` gets the rest."""
+
+    def __init__(self, cluster: Cluster, topic: Topic, summarize: Callable[[Record], T]) -> None:
+        super().__init__(cluster, topic)
+        self._summarize = summarize
+        self.rows: dict[bytes, T] = {}
+
+    def read(self, wait_s: float = 0) -> list[Record]:
+        records = super().read(wait_s)
+        for record in records:
+            if record.value is None:
+                self.rows.pop(record.key or b"", None)
+            else:
+                self.rows[record.key or b""] = self._summarize(record)
+        return records
+
+    def begin_again(self) -> None:
+        self.rows.clear()

@@ -1,0 +1,55 @@
+"""Puts a task where it belongs: in its queue, at its level of priority, or in the delayed topic if its time has not come."""
+
+import time
+from collections.abc import Mapping
+from datetime import datetime
+from typing import Any
+
+from tinykraft_celery import records
+from tinykraft_celery.errors import TaskTooLarge
+from tinykraft_celery.producer import Outgoing, Producer
+from tinykraft_celery.topics import QueueTopics
+
+# A task that is due sooner waits in the worker.
+DELAY_MIN_S = 1.0
+
+
+class Sender:
+    """For any number of threads."""
+
+    def __init__(self, producer: Producer) -> None:
+        self._producer, self._options = producer, producer.cluster.options
+        self._topics: dict[str, QueueTopics] = {}
+        self._announced: set[tuple[str, int]] = set()
+
+    def send(self, queue: str, value: bytes, headers: Mapping[str, Any], priority: int) -> None:
+        """`headers` are Celery's, which are also in the envelope `value`."""
+        self.check_size(value)
+        topics = self._topics.get(queue) or self._topics.setdefault(queue, QueueTopics.of(self._options, queue))
+        level = topics.level_of(priority)
+        if level and (queue, level) not in self._announced:
+            self._producer.cluster.persist(lambda: self._producer.cluster.place(topics.waiting[level]))
+            self._producer.send(topics.delayed, [Outgoing(records.LEVEL + b"%d" % level, b"")])
+            self._announced.add((queue, level))
+        due = _time_of(headers.get("eta"))
+        if due - time.time() > DELAY_MIN_S:
+            noted = records.headers(due=int(due * 1000), level=level, retries=headers.get("retries"))
+            self._producer.send(topics.delayed, [Outgoing(records.new_key(records.TASK), value, noted)])
+        else:
+            self._producer.send(topics.waiting[level], [Outgoing(None, value)])
+
+    def check_size(self, value: bytes) -> None:
+        if len(value) > self._options.max_task_bytes:
+            raise TaskTooLarge(
+                f"the message has {len(value)} bytes when encoded, and max_task_bytes is {self._options.max_task_bytes}; "
+                "pass a reference in place of the data, or raise that option and max.message.bytes of the queue's topics"
+            )
+
+
+def _time_of(eta: object) -> float:
+    """0 also for a time without a zone: only the worker knows how to read it."""
+    try:
+        moment = eta if isinstance(eta, datetime) else datetime.fromisoformat(str(eta)) if eta else None
+        return moment.timestamp() if moment and moment.tzinfo else 0
+    except (ValueError, OverflowError):
+        return 0

@@ -1,0 +1,239 @@
+"""A share session: one member's fetches and acknowledgements at one broker, with a thread and a connection of its own.
+
+The session belongs to the connection: when that closes, the broker releases all that the member holds. Requests are numbered
+by the session's epoch and go one at a time, so an acknowledgement waits for the fetch before it. While records are held,
+fetches therefore wait only briefly. Invariant: the mutex is never held during a request.
+"""
+
+import threading
+import time
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from typing import NamedTuple, Protocol
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.share_acknowledge import (
+    INITIAL_EPOCH,
+    AcknowledgementBatch,
+    AcknowledgePartition,
+    AcknowledgeTopic,
+    AcknowledgeType,
+    ShareAcknowledgeRequest,
+    ShareAcknowledgeResponse,
+    next_epoch,
+)
+from tinykraft_wire.protocol.messages.share_fetch import (
+    FetchPartition,
+    FetchTopic,
+    PartitionData,
+    ShareAcquireMode,
+    ShareFetchRequest,
+    ShareFetchResponse,
+)
+from tinykraft_wire.protocol.types import UUID
+from tinykraft_wire.record.records import Record, iter_records
+
+from tinykraft_celery.cluster import Cluster
+from tinykraft_celery.errors import check
+from tinykraft_celery.locks import LINGER_S, Ack, Locks, Position
+from tinykraft_celery.loop import NEVER, Loop, log
+from tinykraft_celery.options import Address
+from tinykraft_celery.reader import FETCH_BYTES, batches_in
+
+# It also bounds the healing on Apache Kafka, which notices a closed connection only when it has answered the waiting fetch.
+HOLDING_WAIT_S = 0.25
+_NOT_HELD = (ErrorCode.INVALID_RECORD_STATE, ErrorCode.INVALID_REQUEST)
+
+
+class Acquired(NamedTuple):
+    """A record that the member holds."""
+
+    position: Position
+    record: Record
+    delivery_count: int
+
+
+class Credit(NamedTuple):
+    """What a session may fetch. Without records, `wait_s` says when it is to ask again."""
+
+    records: int
+    wait_s: float = NEVER
+
+
+class Holder(Protocol):
+    """Who takes the records. It is called with the mutex held."""
+
+    def credit(self, session: "Session") -> Credit: ...
+
+    def fetched(self, session: "Session", records: list[Acquired]) -> None:
+        """A request of the session has ended, well or not."""
+
+
+@dataclass(frozen=True)
+class Membership:
+    """What the sessions of one member have in common. The group has the name of the topic."""
+
+    cluster: Cluster
+    group: str
+    member_id: str
+    locks: Locks
+    holder: Holder
+    mutex: threading.Condition
+
+
+class Session:
+    """See the module. `on_failure` is called when the broker may not be the right one any more."""
+
+    def __init__(
+        self, membership: Membership, on_failure: Callable[[], None], broker: Address, topic_id: UUID, partitions: tuple[int, ...]
+    ) -> None:
+        self.membership, self._on_failure, self._topic_id, self._partitions = membership, on_failure, topic_id, partitions
+        self._locks, self._mutex = membership.locks, membership.mutex
+        self._link = membership.cluster.link(broker)
+        self._epoch = INITIAL_EPOCH
+        # The fetch that is on its way, and when the last one began.
+        self.fetching: Credit | None = None
+        self.fetched_at = 0.0
+        # Whether records may be waiting. The holder sets it, too, when it keeps the session from looking.
+        self.promising = True
+        self.loop = Loop(f"{membership.group} (session)", membership.cluster, self._step, finish=self._link.close)
+
+    def stop(self) -> None:
+        self.loop.stop()
+        self._link.interrupt()
+
+    def _step(self) -> float:
+        with self._mutex:
+            now = time.monotonic()
+            if self._epoch == INITIAL_EPOCH:
+                # The first request takes nothing, so that a session opens also when it is only needed to acknowledge.
+                acks, self.fetching = list[Ack](), Credit(0, 0)
+            elif (credit := self.membership.holder.credit(self)).records and not self._locks.is_urgent(self._partitions, now):
+                acks = self._locks.take_for_fetch(self._partitions)
+                self.fetching, self.fetched_at = Credit(credit.records, self._wait_s(credit, acks, now)), now
+            elif not credit.records and (due := self._locks.next_due(self._partitions)) > now:
+                return min(credit.wait_s, due - now)
+            else:
+                acks = self._locks.take(self._partitions, now)
+        try:
+            if self.fetching is None:
+                self._acknowledge(acks, now)
+            else:
+                self._fetch(self.fetching, acks, now)
+        except Exception:
+            with self._mutex:
+                self.fetching, self.promising = None, False
+                self.membership.holder.fetched(self, [])
+            self._on_failure()
+            raise
+        return 0
+
+    def _wait_s(self, credit: Credit, acks: list[Ack], now: float) -> float:
+        """A record that has just come may be done at once; one that has taken long will not mind waiting a little."""
+        if self._locks.held:
+            return min(credit.wait_s, HOLDING_WAIT_S, max(LINGER_S, now - self._locks.acquired_at))
+        return min(credit.wait_s, HOLDING_WAIT_S) if acks else credit.wait_s
+
+    def _fetch(self, credit: Credit, acks: list[Ack], sent_at: float) -> None:
+        epoch, self._epoch = self._epoch, INITIAL_EPOCH  # until it is known that the broker has counted this request
+        answer = self._link.ask(self._fetch_request(epoch, credit, acks), ShareFetchResponse, wait_s=credit.wait_s)
+        self._check(answer.error_code, answer.error_message)
+        self._epoch = next_epoch(epoch)
+        partitions = [partition for topic in answer.responses for partition in topic.partitions]
+        with self._mutex:
+            self._locks.lock_s = answer.acquisition_lock_timeout_ms / 1000 or self._locks.lock_s
+            self._answered(acks, {one.partition_index: one.acknowledge_error_code for one in partitions}, sent_at)
+            records = [record for partition in partitions for record in self._acquired(partition)]
+            self.fetching, self.promising = None, bool(records) or epoch == INITIAL_EPOCH
+            self.membership.holder.fetched(self, records)
+        for partition in partitions:
+            self._check(partition.error_code, partition.error_message)
+            if partition.acknowledge_error_code not in _NOT_HELD:
+                self._check(partition.acknowledge_error_code, partition.acknowledge_error_message)
+
+    def _fetch_request(self, epoch: int, credit: Credit, acks: list[Ack]) -> ShareFetchRequest:
+        batches = _batches(acks)
+        partitions = [
+            FetchPartition(partition_index=one, acknowledgement_batches=batches.get(one, [])) for one in self._partitions
+        ]
+        return ShareFetchRequest(
+            group_id=self.membership.group,
+            member_id=self.membership.member_id,
+            share_session_epoch=epoch,
+            max_wait_ms=int(credit.wait_s * 1000),
+            min_bytes=1,
+            max_bytes=FETCH_BYTES,
+            max_records=credit.records,
+            batch_size=max(1, credit.records),
+            share_acquire_mode=ShareAcquireMode.RECORD_LIMIT,
+            topics=[FetchTopic(topic_id=self._topic_id, partitions=partitions)],
+        )
+
+    def _acquired(self, partition: PartitionData) -> Iterator[Acquired]:
+        now = time.monotonic()
+        counts = {
+            offset: some.delivery_count
+            for some in partition.acquired_records
+            for offset in range(some.first_offset, some.last_offset + 1)
+        }
+        found: dict[int, Record] = {}
+        for header, batch in batches_in(partition.records if counts else None):
+            try:
+                found |= {} if header.is_control else {record.offset: record for record in iter_records(batch, header)}
+            except KafkaError as error:
+                log.error("Skipped the batch at offset %d of topic %s: %s", header.base_offset, self.membership.group, error)
+        for offset, count in counts.items():
+            position = Position(self._topic_id, partition.partition_index, offset)
+            is_new = self._locks.acquired(position, now)
+            if offset not in found:
+                self._locks.settle(position, AcknowledgeType.GAP, now)
+            elif is_new:
+                yield Acquired(position, found[offset], count)
+
+    def _acknowledge(self, acks: list[Ack], sent_at: float) -> None:
+        epoch, self._epoch = self._epoch, INITIAL_EPOCH
+        asked = [AcknowledgePartition(partition_index=one, acknowledgement_batches=its) for one, its in _batches(acks).items()]
+        request = ShareAcknowledgeRequest(
+            group_id=self.membership.group,
+            member_id=self.membership.member_id,
+            share_session_epoch=epoch,
+            is_renew_ack=any(ack.kind == AcknowledgeType.RENEW for ack in acks),
+            topics=[AcknowledgeTopic(topic_id=self._topic_id, partitions=asked)],
+        )
+        answer = self._link.ask(request, ShareAcknowledgeResponse)
+        self._check(answer.error_code, answer.error_message)
+        self._epoch = next_epoch(epoch)
+        partitions = [partition for topic in answer.responses for partition in topic.partitions]
+        with self._mutex:
+            self._answered(acks, {one.partition_index: one.error_code for one in partitions}, sent_at)
+            self._mutex.notify_all()
+        for partition in partitions:
+            if partition.error_code not in _NOT_HELD:
+                self._check(partition.error_code, partition.error_message)
+
+    def _answered(self, acks: list[Ack], codes: dict[int, int], sent_at: float) -> None:
+        for partition in {ack.position.partition for ack in acks}:
+            its = [ack for ack in acks if ack.position.partition == partition]
+            code = codes.get(partition, ErrorCode.NONE)
+            if not code:
+                self._locks.stored(its, sent_at)
+            elif code in _NOT_HELD and self._locks.refused(its):
+                log.info(
+                    "Lost the lock of offset %d of %s; its task may run twice", its[0].position.offset, self.membership.group
+                )
+
+    def _check(self, code: int, detail: str | None) -> None:
+        check(code, "Read", f"topic and group {self.membership.group}", detail)
+
+
+def _batches(acks: list[Ack]) -> dict[int, list[AcknowledgementBatch]]:
+    """By partition and in order, with neighbours of one kind as one range."""
+    found: dict[int, list[AcknowledgementBatch]] = {}
+    for ack in sorted(acks, key=lambda ack: ack.position.offset):
+        offset, kinds = ack.position.offset, [int(ack.kind)]
+        batches = found.setdefault(ack.position.partition, [])
+        first = offset
+        if batches and batches[-1].last_offset == offset - 1 and batches[-1].acknowledge_types == kinds:
+            first = batches.pop().first_offset
+        batches.append(AcknowledgementBatch(first_offset=first, last_offset=offset, acknowledge_types=kinds))
+    return found

@@ -1,0 +1,70 @@
+"""The topics of queues and exchanges: their names and settings. Each topic of waiting tasks has a share group of the same name.
+
+The kind stands before the queue's name, so no name of a queue can be mistaken for a part of another queue.
+"""
+
+import hashlib
+import re
+from dataclasses import dataclass
+
+from tinykraft_celery.options import Options
+
+# Priorities 0 to 9 fall into these levels. A higher one goes first, as with RabbitMQ.
+LEVELS = (0, 3, 6, 9)
+NAME_MAX = 160
+# What a task's record may need besides the task: its key, and the headers that it gets when it is delayed or dead.
+RECORD_ROOM_BYTES = 48_588
+_HOUR_MS = 3_600_000
+
+
+@dataclass(frozen=True)
+class Topic:
+    """A topic of one partition, as the transport would create it."""
+
+    name: str
+    configs: tuple[tuple[str, str], ...]
+
+
+@dataclass(frozen=True)
+class QueueTopics:
+    """Everything that one queue uses."""
+
+    # By level. Those above 0 exist once a task has had such a priority.
+    waiting: dict[int, Topic]
+    delayed: Topic
+    dead: Topic
+
+    @classmethod
+    def of(cls, options: Options, queue: str) -> "QueueTopics":
+        kept = {"retention.ms": int(options.retention_days * 24 * _HOUR_MS), "segment.ms": 24 * _HOUR_MS}
+        compacted = {"min.compaction.lag.ms": 60_000, "segment.bytes": 64 << 20}
+        return cls(
+            {
+                level: _topic(options, f"queue{level or ''}", queue, {"cleanup.policy": "delete", **kept})
+                for level in (LEVELS if options.priorities else LEVELS[:1])
+            },
+            _topic(options, "delayed", queue, {"cleanup.policy": "compact", "segment.ms": _HOUR_MS, **compacted}),
+            _topic(options, "dead", queue, {"cleanup.policy": "compact,delete", **kept, **compacted}),
+        )
+
+    @property
+    def always(self) -> tuple[Topic, ...]:
+        """The topics of a queue whose tasks have no priority."""
+        return self.waiting[0], self.delayed, self.dead
+
+    def level_of(self, priority: int) -> int:
+        return max(level for level in self.waiting if level <= max(priority, 0))
+
+
+def exchange_topic(options: Options, exchange: str) -> Topic:
+    """For messages that go to whoever listens at the moment: remote control, events, results."""
+    configs = {"cleanup.policy": "delete", "retention.ms": _HOUR_MS, "segment.ms": _HOUR_MS}
+    return _topic(options, "exchange", exchange or "amq.default", configs)
+
+
+def _topic(options: Options, kind: str, name: str, configs: dict[str, object]) -> Topic:
+    legal = re.sub(r"[^A-Za-z0-9._-]", "-", name)[:NAME_MAX]
+    if legal != name:
+        legal += "-" + hashlib.sha256(name.encode(errors="surrogatepass")).hexdigest()[:12]
+    configs = {**configs, "max.message.bytes": options.max_task_bytes + RECORD_ROOM_BYTES}
+    return Topic(f"{options.namespace}.{kind}.{legal}", tuple((key, str(value)) for key, value in configs.items()))

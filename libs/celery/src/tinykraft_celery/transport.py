@@ -1,0 +1,127 @@
+"""kombu's transport: one connection as Celery sees it, and the hand-over from the background threads to Celery's own.
+
+It stays connected while brokers come and go, since the threads reconnect by themselves: a worker keeps its tasks meanwhile.
+"""
+
+import os
+import socket
+import threading
+import time
+from contextlib import suppress
+from dataclasses import replace
+from functools import cached_property
+from typing import Any
+
+from kombu.transport import virtual
+from tinykraft_wire import __version__
+
+from tinykraft_celery.channel import Channel
+from tinykraft_celery.client import Client, client_for
+from tinykraft_celery.errors import BadOption, Unavailable
+from tinykraft_celery.link import within
+from tinykraft_celery.loop import log
+from tinykraft_celery.options import DEFAULT_PORT, Options, without_secrets
+
+# Celery's loop gets its turn after this time. With the solo pool, which runs a task as it gets it, that is after each task.
+TURN_S = 0.005
+
+
+class Transport(virtual.Transport):  # type: ignore[misc]
+    """See the module."""
+
+    Channel = Channel
+    driver_type = driver_name = "tinykraft"
+    default_port = DEFAULT_PORT
+    can_parse_url = True
+    connection_errors = (*virtual.Transport.connection_errors, Unavailable)
+    implements = virtual.Transport.implements.extend(asynchronous=True, exchange_type=frozenset({"direct", "topic", "fanout"}))
+
+    def __init__(self, client: Any, **kwargs: Any) -> None:
+        super().__init__(client, **kwargs)
+        self.lasting_queues: set[str] = set()
+        self.passing_queues: set[str] = set()
+        self._process = os.getpid()
+        self._rung = threading.Event()
+        # For Celery's event loop: the end that it watches, the end that `ring` writes to, and the loop.
+        self._bell: tuple[socket.socket, socket.socket, Any] | None = None
+
+    @cached_property
+    def _options(self) -> Options:
+        """kombu takes `a;b` for alternatives. Here they are brokers of one cluster."""
+        connection = self.client
+        if connection.ssl:
+            raise BadOption("broker_use_ssl is not read; put security.protocol=SSL and the ssl.* settings in the URL")
+        urls = connection.alt or [connection.hostname or ""]
+        every = [Options.parse(url if "://" in url else f"tinykraft://{url}", connection.transport_options) for url in urls]
+        return replace(every[0], servers=tuple(dict.fromkeys(server for options in every for server in options.servers)))
+
+    @property
+    def shared(self) -> Client:
+        return client_for(self._options)
+
+    def driver_version(self) -> str:
+        return __version__
+
+    def as_uri(self, uri: str, include_password: bool = False, mask: str = "**") -> str:
+        return uri if include_password else without_secrets(uri or "", mask)
+
+    def establish_connection(self) -> Any:
+        with within(self.client.connect_timeout or self._options.send_timeout):
+            self.shared.cluster.metadata()
+        self.shared.users.add(self)
+        return super().establish_connection()
+
+    def close_connection(self, connection: Any) -> None:
+        super().close_connection(connection)
+        if self._bell is not None:
+            (watched, written, loop), self._bell = self._bell, None
+            if self._process == os.getpid():  # a child shares the parent's epoll
+                loop.remove(watched)
+            watched.close()
+            written.close()
+        self.shared.leave(self)
+
+    def ring(self) -> None:
+        """From any thread: a channel may have a message."""
+        if not self._rung.is_set():
+            self._rung.set()
+            if bell := self._bell:
+                with suppress(OSError):
+                    bell[1].send(b"!")
+
+    def _deliver_one(self) -> bool:
+        return any(channel.deliver_one() for channel in list(self.channels))
+
+    def drain_events(self, connection: Any, timeout: float | None = None) -> None:
+        deadline = None if timeout is None else time.monotonic() + timeout
+        while True:
+            self._rung.clear()
+            if self._deliver_one():
+                return
+            if not self._rung.wait(None if deadline is None else max(0, deadline - time.monotonic())):
+                raise TimeoutError
+
+    def register_with_event_loop(self, connection: Any, loop: Any) -> None:
+        if self._bell is None:
+            watched, written = socket.socketpair()
+            watched.setblocking(False)
+            written.setblocking(False)
+            self._bell = watched, written, loop
+        loop.add_reader(self._bell[0], self._answer_bell, self._bell[0])
+        self._rung.clear()
+        self.ring()
+
+    def _answer_bell(self, watched: socket.socket) -> None:
+        with suppress(BlockingIOError):
+            watched.recv(4096)
+        self._rung.clear()
+        until = time.monotonic() + TURN_S
+        try:
+            while time.monotonic() < until:
+                if not self._deliver_one():
+                    return
+        except self.connection_errors:
+            raise
+        except Exception:  # noqa: BLE001 - one odd message must not end the worker
+            log.exception("The worker could not take a message")
+        self.ring()

@@ -1,0 +1,76 @@
+"""The Celery application of the tests. Its tasks write what happens to a journal, one line each, which the tests read."""
+
+import json
+import os
+import signal
+import time
+from pathlib import Path
+
+import tinykraft_celery  # noqa: F401 - it registers the URL's scheme
+from celery import Celery, Task, signals
+from celery.exceptions import Reject
+
+app = Celery("sample", broker=os.environ["SAMPLE_URL"], backend="rpc://", fixups=[])
+app.conf.update(task_acks_late=True, task_reject_on_worker_lost=True, task_ignore_result=True)
+app.conf.update(json.loads(os.environ["SAMPLE_SETTINGS"]))
+DIRECTORY = Path(os.environ["SAMPLE_DIRECTORY"])
+
+
+def note(what: str, name: object, deliveries: int = 0) -> None:
+    """A worker and its children are one process group."""
+    with (DIRECTORY / "journal").open("a") as journal:
+        journal.write(json.dumps([what, name, os.getpgrp(), deliveries, time.time()]) + "\n")
+
+
+@signals.worker_ready.connect
+def ready(**_: object) -> None:
+    note("ready", None)
+
+
+@signals.task_received.connect
+def received(request: Task, **_: object) -> None:
+    note("received", request.args[0])
+
+
+@app.task(bind=True, name="work")
+def work(self: Task, name: object, seconds: float = 0, gate: str | None = None) -> None:
+    """With a gate, it lasts until the test makes that file."""
+    note("began", name, self.request.get("x-delivery-count"))
+    time.sleep(seconds)
+    while gate and not (DIRECTORY / gate).exists():
+        time.sleep(0.02)
+    note("ended", name)
+
+
+@app.task(name="add", ignore_result=False)
+def add(first: int, second: int) -> int:
+    return first + second
+
+
+@app.task(name="fan_out")
+def fan_out(names: list[object]) -> None:
+    for name in names:
+        work.delay(name)
+
+
+@app.task(bind=True, name="flaky")
+def flaky(self: Task, name: object, countdown: float) -> None:
+    note("began", name)
+    if not self.request.retries:
+        raise self.retry(countdown=countdown)
+    note("ended", name)
+
+
+@app.task(name="refuse")
+def refuse(name: object, requeue: bool) -> None:
+    note("began", name)
+    raise Reject(requeue=requeue)
+
+
+@app.task(name="poison")
+def poison(name: object, whole_worker: bool) -> None:
+    """It is harmless once the file `cure` exists."""
+    note("began", name)
+    if not (DIRECTORY / "cure").exists():
+        os.kill(0 if whole_worker else os.getpid(), signal.SIGKILL)
+    note("ended", name)
