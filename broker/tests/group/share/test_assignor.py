@@ -1,0 +1,43 @@
+"""The assignor of share groups: its invariants after any history of joins, leaves and growing topics."""
+
+from collections import Counter
+from uuid import UUID
+
+from hypothesis import given
+from hypothesis import strategies as st
+from tinykraft.clock.slices import finish
+from tinykraft.group.assignors import Assignment, Subscriber
+from tinykraft.group.share.assignor import assign_simply
+
+A, B = UUID(int=1), UUID(int=2)
+SIZES = st.fixed_dictionaries({A: st.integers(0, 7), B: st.integers(0, 3)})
+TOPICS = st.sampled_from([frozenset({A}), frozenset({B}), frozenset({A, B}), frozenset()])
+ALIKE = st.sets(st.sampled_from("abcdefghijklm")).map(lambda ids: dict.fromkeys(ids, frozenset({A, B})))
+MEMBERS = ALIKE | st.dictionaries(st.sampled_from("abcdefghijklm"), TOPICS)
+
+
+def assign(members: dict[str, frozenset[UUID]], sizes: dict[UUID, int], old: dict[str, Assignment]) -> dict[str, Assignment]:
+    return finish(assign_simply({name: Subscriber(topics, old.get(name, {})) for name, topics in members.items()}, sizes))
+
+
+@given(st.lists(st.tuples(MEMBERS, SIZES), max_size=4))
+def test_partitions_have_as_few_members_as_leave_none_idle(history: list[tuple[dict, dict]]) -> None:
+    targets: dict[str, Assignment] = {}
+    for members, sizes in history:
+        targets = assign(members, sizes, targets)
+        assert all(targets[name].keys() <= topics for name, topics in members.items())
+        for pool in [{A, B}] if set(members.values()) == {frozenset({A, B})} else [{A}, {B}]:
+            partitions = [(topic, index) for topic in pool for index in range(sizes[topic])]
+            held = [[(t, i) for t in pool for i in targets[name].get(t, ())] for name in members if pool <= members[name]]
+            sharing = -(-len(held) // len(partitions)) if partitions else 0
+            assert Counter(one for its in held for one in its) == Counter(dict.fromkeys(partitions, sharing))
+            assert max(map(len, held), default=0) - min(map(len, held), default=0) <= 1
+        again = assign(dict(reversed(members.items())), sizes, targets)
+        assert all(again[name] is targets[name] for name in members)
+
+
+def test_a_new_member_takes_only_what_evens_the_group_out() -> None:
+    members = dict.fromkeys("abc", frozenset({A}))
+    before = assign(members, {A: 12}, {})
+    after = assign(members | {"d": frozenset({A})}, {A: 12}, before)
+    assert all(after[name][A] < before[name][A] for name in members)

@@ -1,0 +1,226 @@
+"""Share groups on a whole broker with a virtual clock: time, failures of the share coordinator, and a new group coordinator.
+
+What both brokers answer alike is in tests/conformance/test_share_groups_raw.py.
+"""
+
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+from tinykraft.group.share.heartbeat import JOIN_WAIT_MS, WAITING_INTERVAL_MS
+from tinykraft.server import share_admin
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages import alter_share_group_offsets as alter
+from tinykraft_wire.protocol.messages import describe_share_group_offsets as describe
+from tinykraft_wire.protocol.messages.delete_groups import DeleteGroupsRequest
+from tinykraft_wire.protocol.messages.delete_share_group_offsets import DeleteShareGroupOffsetsRequest
+from tinykraft_wire.protocol.messages.find_coordinator import FindCoordinatorRequest
+from tinykraft_wire.protocol.messages.share_group_describe import ShareGroupDescribeRequest
+from tinykraft_wire.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
+from tinykraft_wire.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
+
+from ...server.handlers.sharing import configure
+from ...server.world import Node, codes
+
+DELETE = DeleteGroupsRequest(groups_names=["g"])
+DESCRIBE = ShareGroupDescribeRequest(group_ids=["g"])
+OFFSETS = describe.DescribeShareGroupOffsetsRequest(
+    groups=[describe.DescribeShareGroupOffsetsRequestGroup(group_id="g", topics=None)]
+)
+
+
+def make_node(**settings: str) -> Node:
+    node = Node(offsets_topic_num_partitions="1", share_coordinator_state_topic_num_partitions="2", **settings)
+    node.topic("t", 2)
+    node.ask(FindCoordinatorRequest(coordinator_keys=["g"]))
+    node.until(lambda: bool(node.services.groups.runtime.machines))
+    return node
+
+
+@pytest.fixture
+def node() -> Node:
+    return make_node()
+
+
+def beat(member: str = "a", epoch: int = 0, topics: list[str] | None = None) -> ShareGroupHeartbeatRequest:
+    names = ["t"] if epoch == 0 else topics
+    return ShareGroupHeartbeatRequest(group_id="g", member_id=member, member_epoch=epoch, subscribed_topic_names=names)
+
+
+def move(offset: int) -> alter.AlterShareGroupOffsetsRequest:
+    partitions = [alter.AlterShareGroupOffsetsRequestPartition(partition_index=0, start_offset=offset)]
+    topic = alter.AlterShareGroupOffsetsRequestTopic(topic_name="t", partitions=partitions)
+    return alter.AlterShareGroupOffsetsRequest(group_id="g", topics=[topic])
+
+
+def assigned(answer: Any) -> list[int]:
+    assert codes([answer]) == ["NONE"], answer
+    return [index for topic in answer.assignment.topic_partitions for index in topic.partitions]
+
+
+def starts(node: Node) -> list[int]:
+    return [one.start_offset for topic in node.ask(OFFSETS).groups[0].topics for one in topic.partitions]
+
+
+def reload(node: Node) -> None:
+    node.services.groups.on_elected(0)
+    node.until(lambda: bool(node.services.groups.runtime.machines))
+
+
+def hold(node: Node, operation: str) -> Callable[..., None]:
+    """The next such call of the persister waits. The result lets it happen, or fail with a code."""
+    persister, calls = node.services.persister, []
+
+    def held(*arguments: Any) -> None:
+        delattr(persister, operation)
+        calls.append(arguments)
+
+    def release(code: ErrorCode | None = None) -> None:
+        *arguments, done = calls.pop()
+        if code is None:
+            getattr(persister, operation)(*arguments, done)
+        else:
+            done(dict.fromkeys(arguments[-1], code))
+        node.pass_time(100)
+
+    setattr(persister, operation, held)
+    return release
+
+
+def test_the_first_response_has_the_partitions(node: Node) -> None:
+    began = node.clock.now_ms
+    first, second = node.send(beat("a")), node.send(beat("b"))
+    node.until(lambda: bool(first.answers and second.answers))
+    assert node.clock.now_ms - began < 200
+    assert (assigned(first.answers[0]), assigned(second.answers[0])) == ([0], [1])
+    assert first.answers[0].heartbeat_interval_ms == 5000
+
+
+def test_a_member_that_must_wait_for_the_next_assignment_asks_again_soon(node: Node) -> None:
+    first, second = node.ask(beat("a")), node.ask(beat("b"))
+    assert (assigned(second), second.heartbeat_interval_ms) == ([], WAITING_INTERVAL_MS)
+    node.pass_time(1000)
+    second = node.ask(beat("b", second.member_epoch))
+    assert (assigned(second), second.heartbeat_interval_ms) == ([1], 5000)
+    # The response is lost, and the member asks again in its old epoch.
+    assert [assigned(node.ask(beat("a", first.member_epoch))) for _ in range(2)] == [[0], [0]]
+
+
+def test_a_topic_that_a_member_gives_up_is_not_its_own_until_the_next_assignment(node: Node) -> None:
+    epoch = node.ask(beat()).member_epoch
+    answer = node.ask(beat("a", epoch, ["other"]))
+    assert (answer.member_epoch, assigned(answer)) == (epoch, [])
+
+
+@pytest.mark.parametrize(("code", "rest_ms"), [(ErrorCode.COORDINATOR_NOT_AVAILABLE, 0), (ErrorCode.INVALID_REQUEST, 30_000)])
+def test_partitions_are_assigned_only_once_they_are_initialized(node: Node, code: ErrorCode, rest_ms: int) -> None:
+    release, began = hold(node, "initialize"), node.clock.now_ms
+    answer = node.ask(beat())
+    assert (assigned(answer), node.clock.now_ms - began) == ([], JOIN_WAIT_MS)
+    release(code)
+    began = node.clock.now_ms
+    while answer.assignment is None or not assigned(answer):
+        node.pass_time(1000)
+        answer = node.ask(beat("a", answer.member_epoch))
+    assert assigned(answer) == [0, 1]
+    assert rest_ms <= node.clock.now_ms - began <= rest_ms + 2000
+
+
+def test_a_new_coordinator_finishes_the_initialization(node: Node) -> None:
+    release = hold(node, "initialize")
+    waiting = node.send(beat())
+    reload(node)
+    assert assigned(node.ask(beat())) == [0, 1]
+    node.ask(beat("a", -1))
+    node.ask(move(5))
+    release()
+    assert codes(waiting.answers) == ["NOT_COORDINATOR"]
+    assert starts(node) == [5, -1]
+
+
+def test_a_new_coordinator_knows_the_members_and_ends_their_sessions(node: Node) -> None:
+    configure(node, session_timeout_ms=60_000, assignment_interval_ms=0)
+    node.ask(beat("a"))
+    epoch = node.ask(beat("b")).member_epoch
+    before = node.ask(DESCRIBE)
+    reload(node)
+    assert node.ask(DESCRIBE) == before
+    node.pass_time(59_000)
+    assert node.ask(beat("b", epoch)).assignment is None
+    node.pass_time(2000)
+    assert assigned(node.ask(beat("b", epoch))) == [0, 1]
+    assert codes([node.ask(beat("a", epoch))]) == ["UNKNOWN_MEMBER_ID"]
+
+
+def test_a_full_group_takes_only_its_members() -> None:
+    node = make_node(group_share_max_size="1")
+    assert codes([node.ask(beat(member)) for member in "aba"]) == ["NONE", "GROUP_MAX_SIZE_REACHED", "NONE"]
+
+
+def test_an_empty_group_never_expires() -> None:
+    node = make_node(offsets_retention_minutes="1", offsets_retention_check_interval_ms="10000")
+    node.ask(move(5))
+    node.pass_time(80_000)
+    assert starts(node) == [5]
+
+
+def test_each_alteration_has_a_higher_state_epoch(node: Node) -> None:
+    epochs = []
+    for offset in (5, 5, -1):
+        node.ask(move(offset))
+        (shard,) = (one for one in node.services.persister.coordinator.runtime.machines.values() if one.states)
+        epochs += [stored.state.state_epoch for stored in shard.states.values()]
+        assert starts(node) == [offset]
+    assert epochs == sorted(set(epochs))
+    assert codes(node.ask(move(-2)).responses[0].partitions) == ["INVALID_REQUEST"]
+
+
+def test_nothing_else_happens_to_a_group_while_it_is_altered(node: Node) -> None:
+    release = hold(node, "initialize")
+    altering = node.send(move(5))
+    answers = [node.ask(beat()), node.ask(move(6)), *node.ask(DELETE).results]
+    assert codes(answers) == ["COORDINATOR_LOAD_IN_PROGRESS"] * 3
+    release()
+    assert codes(altering.answers[0].responses[0].partitions) == ["NONE"]
+    assert (assigned(node.ask(beat())), starts(node)) == ([0, 1], [5, -1])
+
+
+def test_a_group_stays_until_its_states_are_gone(node: Node) -> None:
+    node.ask(move(5))
+    shards = node.services.persister.coordinator.runtime.machines.values()
+    release = hold(node, "delete")
+    deleting = node.send(DELETE)
+    release(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+    assert codes(deleting.answers[0].results) == ["COORDINATOR_NOT_AVAILABLE"]
+    reload(node)
+    assert any(shard.states for shard in shards)
+    assert codes(node.ask(DELETE).results) == ["NONE"]
+    assert not any(shard.states for shard in shards)
+    reload(node)
+    assert codes(node.ask(DESCRIBE).groups) == ["GROUP_ID_NOT_FOUND"]
+
+
+def test_a_group_whose_records_were_lost_goes_on_where_it_was(node: Node) -> None:
+    answered: list[object] = []
+    node.services.persister.initialize("g", 9, {(node.topic_id("t"), 0): 5}, answered.append)
+    node.until(lambda: bool(answered))
+    assert (assigned(node.ask(beat())), starts(node)) == ([0, 1], [5, -1])
+
+
+def refusals(node: Node) -> list[str]:
+    answers = [node.ask(move(0)), *node.ask(DESCRIBE).groups, *node.ask(OFFSETS).groups]
+    return codes([*answers, node.ask(DeleteShareGroupOffsetsRequest(group_id="g"))])
+
+
+def test_at_level_0_nothing_is_served_and_no_topic_is_made(node: Node) -> None:
+    lowered = FeatureUpdateKey(feature="share.version", max_version_level=0, upgrade_type=2)
+    assert codes([node.ask(UpdateFeaturesRequest(feature_updates=[lowered]))]) == ["NONE"]
+    assert [*refusals(node), *codes([node.ask(beat())])] == ["UNSUPPORTED_VERSION"] * 5
+    node.ask(FindCoordinatorRequest(key_type=2, coordinator_keys=[f"g:{'A' * 22}:0"]))
+    node.pass_time(1000)
+    assert "__share_group_state" not in node.services.metadata.image.topics
+
+
+def test_a_request_that_names_too_much_is_refused(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(share_admin, "NAMED_MAX", -1)
+    assert refusals(node) == ["INVALID_REQUEST"] * 4

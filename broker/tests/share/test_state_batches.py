@@ -1,0 +1,30 @@
+"""Merging the batches of a share partition, against a model that looks at each offset by itself."""
+
+from itertools import pairwise
+
+from hypothesis import given
+from hypothesis import strategies as st
+from tinykraft.share.ports import StoredBatch
+from tinykraft.share.state_batches import merge
+
+OFFSETS = st.integers(0, 30)
+BATCHES = st.lists(st.builds(StoredBatch, OFFSETS, OFFSETS, st.sampled_from((0, 2, 4)), st.integers(1, 3)), max_size=12)
+
+
+def by_offset(batches: list[StoredBatch], start: int) -> dict[int, tuple[int, int]]:
+    ranked = sorted(batches, key=lambda one: (one.delivery_count, one.delivery_state))
+    return {offset: one[2:] for one in ranked for offset in range(max(one.first_offset, start), one.last_offset + 1)}
+
+
+@given(BATCHES, st.integers(-1, 30))
+def test_each_offset_has_its_highest_count_and_state_in_the_fewest_batches(batches: list[StoredBatch], start: int) -> None:
+    merged = merge(batches, start)
+    assert by_offset(merged, -1) == by_offset(batches, start)
+    assert all(one.first_offset <= one.last_offset for one in merged)
+    for left, right in pairwise(merged):
+        assert right.first_offset > left.last_offset + (left[2:] == right[2:])
+
+
+def test_a_batch_costs_the_same_however_many_offsets_it_has() -> None:
+    wide, inner = StoredBatch(0, 2**62, 0, 1), StoredBatch(5, 5, 2, 1)
+    assert merge([wide, inner], 2) == [(2, 4, 0, 1), inner, (6, 2**62, 0, 1)]
