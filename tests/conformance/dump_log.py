@@ -132,6 +132,8 @@ def _decoder(path: Path) -> tuple[str, ...]:
         return ("--offsets-decoder",)
     if path.parent.name.startswith("__transaction_state-"):
         return ("--transaction-log-decoder",)
+    if path.parent.name.startswith("__share_group_state-"):
+        return ("--share-group-state-decoder",)
     return ()
 
 

@@ -34,9 +34,8 @@ def built(cls: type[Struct], values: Values, version: int) -> Any:
 
 def requests(topic_id: uuid.UUID, version: int) -> dict[ApiKey, list[Values]]:
     """Only DeleteTopics and Metadata depend on the `version`: they name a topic in one way or the other."""
-    return (
-        _of_records(topic_id, version) | _of_groups(topic_id) | _of_transactions() | _of_admins(topic_id, version) | _of_nodes()
-    )
+    groups = _of_groups(topic_id) | _of_share_groups(topic_id)
+    return _of_records(topic_id, version) | groups | _of_transactions() | _of_admins(topic_id, version) | _of_nodes()
 
 
 def _topics(field: str = "name", **values: Any) -> list[Values]:
@@ -102,10 +101,28 @@ def _of_groups(topic_id: uuid.UUID) -> dict[ApiKey, list[Values]]:
         ApiKey.DELETE_GROUPS: [{"groups_names": [GROUP, "other"]}],
         ApiKey.CONSUMER_GROUP_HEARTBEAT: [group | {"subscribed_topic_names": [TOPIC]}],
         ApiKey.CONSUMER_GROUP_DESCRIBE: [{"group_ids": [GROUP], "include_authorized_operations": True}],
-        ApiKey.SHARE_GROUP_HEARTBEAT: [group],
         ApiKey.SHARE_FETCH: [shared | {"max_records": 1}],
         ApiKey.SHARE_ACKNOWLEDGE: [shared | {"share_session_epoch": -1}],
         ApiKey.STREAMS_GROUP_HEARTBEAT: [group],
+    }
+
+
+def _of_share_groups(topic_id: uuid.UUID) -> dict[ApiKey, list[Values]]:
+    group = {"group_id": GROUP}
+    states = [group | {"topics": [{"topic_id": one, "partitions": [{"partition": 0}]} for one in (topic_id, NO_TOPIC_ID)]}]
+    return {
+        ApiKey.SHARE_GROUP_HEARTBEAT: [group | {"member_id": "m", "subscribed_topic_names": [TOPIC]}],
+        ApiKey.SHARE_GROUP_DESCRIBE: [{"group_ids": [GROUP], "include_authorized_operations": True}],
+        ApiKey.INITIALIZE_SHARE_GROUP_STATE: states,
+        ApiKey.READ_SHARE_GROUP_STATE: states,
+        ApiKey.WRITE_SHARE_GROUP_STATE: states,
+        ApiKey.DELETE_SHARE_GROUP_STATE: states,
+        ApiKey.READ_SHARE_GROUP_STATE_SUMMARY: states,
+        ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS: [
+            {"groups": [group | {"topics": topics}]} for topics in (_topics("topic_name", partitions=[0]), None)
+        ],
+        ApiKey.ALTER_SHARE_GROUP_OFFSETS: [group | {"topics": _topics("topic_name", partitions=[{"partition_index": 0}])}],
+        ApiKey.DELETE_SHARE_GROUP_OFFSETS: [group | {"topics": _topics("topic_name")}],
     }
 
 

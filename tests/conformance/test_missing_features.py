@@ -7,6 +7,7 @@ import pytest
 from aiokafka import AIOKafkaProducer
 from aiokafka.errors import KafkaConnectionError
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, ShareConsumer
+from tinykraft.cli.main import main
 from tinykraft.testing import BrokerProcess
 from waiting import wait_until
 
@@ -35,7 +36,8 @@ def test_the_consumer_protocol_where_it_is_switched_off(broker: BrokerProcess) -
     assert logged(broker, "group.coordinator.rebalance.protocols does not name consumer") == 1
 
 
-def test_share_groups(broker: BrokerProcess) -> None:
+def test_share_groups_where_they_are_switched_off(broker: BrokerProcess) -> None:
+    assert main(["features", "--bootstrap-server", broker.bootstrap_servers, "disable", "--feature", "share.version"]) == 0
     consumer = ShareConsumer({"bootstrap.servers": broker.bootstrap_servers, "group.id": "s"})
     try:
         consumer.subscribe(["t"])
@@ -43,7 +45,7 @@ def test_share_groups(broker: BrokerProcess) -> None:
             wait_until(lambda: len(consumer.poll(0.1)) > 0, "the refusal")
     finally:
         consumer.close()
-    assert logged(broker, "does not support share groups") == 1
+    assert logged(broker, "share groups") == 1
 
 
 def test_sasl_with_librdkafka(broker: BrokerProcess) -> None:

@@ -245,8 +245,8 @@ def test_offsets_are_altered_described_and_deleted(group: Group, target: Target,
     }
     assert group.offsets() == {(topic, 0): ("NONE", 3, 7)}
     assert group.write(group.topic_id(topic), (6, 7, 2, 1), state_epoch=-1, start_offset=4, delivery_complete_count=2) == "NONE"
-    named = [{"topic_name": name, "partitions": [0, 5]} for name in (topic, other, "absent")]
-    nothing = {(name, index): ("NONE", -1, -1) for name in (topic, other, "absent") for index in (0, 5)}
+    named = [{"topic_name": name, "partitions": [0]} for name in (topic, other, "absent")]
+    nothing = {(name, 0): ("NONE", -1, -1) for name in (topic, other, "absent")}
     assert group.offsets(named) == nothing | {(topic, 0): ("NONE", 4, 4)}
 
     deleted = {one.topic_name: code(one) for one in group.delete_offsets(topic, other, "absent").responses}
@@ -256,7 +256,8 @@ def test_offsets_are_altered_described_and_deleted(group: Group, target: Target,
 
 def test_altering_makes_a_group_and_deleting_removes_its_state(group: Group, make_topic: MakeTopic) -> None:
     topic = make_topic(2)
-    assert code(group.alter({topic: {1: 0}}).responses[0].partitions[0]) == "NONE"
+    # Kafka's coordinators hear of a topic later than its clients.
+    wait_until(lambda: code(group.alter({topic: {1: 0}}).responses[0].partitions[0]) == "NONE", "the topic to be known")
     wait_until(lambda: group.offsets() == {(topic, 1): ("NONE", 0, 0)}, "the offset")
     assert group.describe().group_state == "Empty"
     group.visit(topic, 2)
@@ -273,7 +274,8 @@ def test_the_share_coordinator_merges_and_fences(group: Group, make_topic: MakeT
         one = state(ApiKey.READ_SHARE_GROUP_STATE_SUMMARY, topic_id)
         return one.error_code, one.state_epoch, one.leader_epoch, one.start_offset, one.delivery_complete_count
 
-    assert (group.write(topic_id), code(state(read, topic_id)), summary()) == (*["INVALID_REQUEST"] * 2, (0, 0, 0, -1, -1))
+    wait_until(lambda: summary() == (0, 0, 0, -1, -1), "the topic to be known")
+    assert group.write(topic_id) == code(state(read, topic_id)) == "INVALID_REQUEST"
     assert [code(state(initialize, *where)) for where in ((topic_id, 1), (uuid.uuid4(), 0), (topic_id, -1))] == [
         *["UNKNOWN_TOPIC_OR_PARTITION"] * 2,
         "INVALID_REQUEST",

@@ -13,7 +13,6 @@ from tinykraft_wire.protocol.messages.delete_acls import DeleteAclsFilter, Delet
 from tinykraft_wire.protocol.messages.describe_acls import DescribeAclsRequest
 from tinykraft_wire.protocol.messages.find_coordinator import FindCoordinatorRequest
 from tinykraft_wire.protocol.messages.sasl_handshake import SaslHandshakeRequest
-from tinykraft_wire.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from tinykraft_wire.protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest
 
 from .wire import Client
@@ -35,17 +34,16 @@ def unserved(key: int, version: int) -> bytes:
 @pytest.mark.parametrize(
     ("asked", "results", "expected", "words"),
     [
-        (ShareGroupHeartbeatRequest(), None, ["UNSUPPORTED_VERSION"], "share groups"),
         (StreamsGroupHeartbeatRequest(), None, ["UNSUPPORTED_VERSION"], "streams groups"),
         (SaslHandshakeRequest(mechanism="PLAIN"), None, ["ILLEGAL_SASL_STATE"], "this listener has no SASL"),
         (DescribeAclsRequest(), None, ["SECURITY_DISABLED"], "ACLs"),
         (CreateAclsRequest(creations=[AclCreation()] * 2), "results", ["SECURITY_DISABLED"] * 2, "ACLs"),
         (DeleteAclsRequest(filters=[DeleteAclsFilter()] * 2), "filter_results", ["SECURITY_DISABLED"] * 2, "ACLs"),
         (
-            FindCoordinatorRequest(key_type=2, coordinator_keys=["a", "b"]),
+            FindCoordinatorRequest(key_type=3, coordinator_keys=["a", "b"]),
             "coordinators",
             ["INVALID_REQUEST"] * 2,
-            "share groups",
+            "key type 3",
         ),
     ],
     ids=lambda one: type(one).__name__ if isinstance(one, Request) else "",

@@ -1,4 +1,4 @@
-"""The handler of all five APIs of the share coordinator: each partition goes to its shard, and the response waits for them all.
+"""What all five APIs of the share coordinator do: each partition goes to its shard, and the response waits for them all.
 
 Only brokers send them. Source: ``ShareCoordinatorService``.
 """
@@ -16,7 +16,7 @@ from tinykraft.share.ports import SharePartitionKey, ShareState
 from tinykraft.share.state_requests import make_response, read_request
 
 
-def handle(request: Any, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
+def ask_coordinator(request: Any, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
     if not request.group_id or not all(topic.partitions for topic in request.topics):
         return response_class(type(request))()
     steps = _run_all(request, context, broker)

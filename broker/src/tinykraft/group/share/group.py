@@ -84,7 +84,7 @@ class ShareGroup(ModernGroup[ShareMember]):
         raise not_found(self.group_id, GroupType.CONSUMER)
 
     def check_fetch(self, member_id: str | None, member_epoch: int) -> None:
-        raise not_found(self.group_id, GroupType.CONSUMER)
+        """Allowed, and it finds nothing."""
 
     def check_offset_delete(self) -> None:
         raise not_found(self.group_id, GroupType.CONSUMER)

@@ -1,5 +1,13 @@
 """DeleteShareGroupState (API key 86), version 0: remove the state of share partitions."""
 
-from tinykraft.server.share_state import handle, refuse
+from tinykraft_wire.protocol.messages.delete_share_group_state import DeleteShareGroupStateRequest
+
+from tinykraft.clock.slices import Steps
+from tinykraft.server.services import BrokerServices, Reply, RequestContext
+from tinykraft.server.share_state import ask_coordinator, refuse
 
 __all__ = ["handle", "refuse"]
+
+
+def handle(request: DeleteShareGroupStateRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
+    return ask_coordinator(request, context, broker)

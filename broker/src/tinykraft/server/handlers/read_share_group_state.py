@@ -1,5 +1,13 @@
 """ReadShareGroupState (API key 84), version 0: the state of share partitions, for their leader."""
 
-from tinykraft.server.share_state import handle, refuse
+from tinykraft_wire.protocol.messages.read_share_group_state import ReadShareGroupStateRequest
+
+from tinykraft.clock.slices import Steps
+from tinykraft.server.services import BrokerServices, Reply, RequestContext
+from tinykraft.server.share_state import ask_coordinator, refuse
 
 __all__ = ["handle", "refuse"]
+
+
+def handle(request: ReadShareGroupStateRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
+    return ask_coordinator(request, context, broker)

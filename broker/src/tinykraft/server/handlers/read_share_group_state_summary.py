@@ -1,5 +1,13 @@
 """ReadShareGroupStateSummary (API key 87), versions 0-1: how far share partitions have come."""
 
-from tinykraft.server.share_state import handle, refuse
+from tinykraft_wire.protocol.messages.read_share_group_state_summary import ReadShareGroupStateSummaryRequest
+
+from tinykraft.clock.slices import Steps
+from tinykraft.server.services import BrokerServices, Reply, RequestContext
+from tinykraft.server.share_state import ask_coordinator, refuse
 
 __all__ = ["handle", "refuse"]
+
+
+def handle(request: ReadShareGroupStateSummaryRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
+    return ask_coordinator(request, context, broker)

@@ -1,5 +1,13 @@
 """WriteShareGroupState (API key 85), versions 0-1: store what has changed in share partitions."""
 
-from tinykraft.server.share_state import handle, refuse
+from tinykraft_wire.protocol.messages.write_share_group_state import WriteShareGroupStateRequest
+
+from tinykraft.clock.slices import Steps
+from tinykraft.server.services import BrokerServices, Reply, RequestContext
+from tinykraft.server.share_state import ask_coordinator, refuse
 
 __all__ = ["handle", "refuse"]
+
+
+def handle(request: WriteShareGroupStateRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
+    return ask_coordinator(request, context, broker)
