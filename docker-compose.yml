@@ -151,6 +151,8 @@ x-broker-environment: &broker-environment
   KAFKA_GROUP_CONSUMER_HEARTBEAT_INTERVAL_MS: "2000"
   KAFKA_GROUP_CONSUMER_MIN_HEARTBEAT_INTERVAL_MS: "2000"
   KAFKA_GROUP_CONSUMER_ASSIGNMENT_INTERVAL_MS: "0"
+  # Enough for a few queues; Kafka's default is 50.
+  KAFKA_SHARE_COORDINATOR_STATE_TOPIC_NUM_PARTITIONS: "3"
   # Apache Kafka deletes the segments before a cut only at this check, and a purge waits for that.
   KAFKA_LOG_RETENTION_CHECK_INTERVAL_MS: "10000"
   TINYKRAFT_METRICS: ":9404"
@@ -304,9 +306,6 @@ services:
             create --topic $$topic.$$group.dlt --partitions 3 --config retention.ms=-1
           done
         done
-        for topic in popular-jobs read-view-jobs; do
-          create --topic $$topic --partitions 1 --config retention.ms=86400000
-        done
         features() {
           tinykraft features $$cluster "$$@"
         }
@@ -316,6 +315,9 @@ services:
             features upgrade --feature $$wanted && break
             sleep 1
           done
+        done
+        features describe | grep --quiet "^Feature: share.version .* FinalizedVersionLevel: [1-9]" || for topic in popular-jobs read-view-jobs; do
+          create --topic $$topic --partitions 1 --config retention.ms=86400000
         done
 
   databases:
@@ -377,7 +379,8 @@ services:
   web-worker:
     <<: *worker
     image: board/web
-    environment: *web-environment
+    environment:
+      <<: [*web-environment, *mail]
     volumes: [public-keys:/keys/public, private-keys:/keys/private, web-client:/secrets:ro, web-password:/passwords/web:ro, data:/data]
     depends_on: { web-keys: *completed, topics: *completed, valkey: *healthy, web-migrate: *completed }
 

@@ -181,6 +181,7 @@ class Visitor:
             "rules": "/rules",
             "forgot": "/forgot",
             "e-mail": "/settings/email",
+            "export": "/settings/export",
             "leave": "/settings/delete",
         }
 

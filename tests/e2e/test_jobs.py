@@ -9,13 +9,15 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from demo.groups import group_positions
+from confluent_kafka.admin import AdminClient
 from demo.services import SERVICES
 from redis import Redis
 from repeats import soak_after
 from running_board import EmbeddedBoard
 from servicekit.outbox import changes
 from waiting import wait_until
+
+from demo import queues
 
 COMMANDS = Path(__file__).resolve().parents[2] / "docs" / "commands.md"
 FALSIFIES = re.compile(r"python -c '(import json, redis.*?)' ID$", re.DOTALL | re.MULTILINE)
@@ -49,10 +51,10 @@ def test_a_falsified_count_is_right_after_the_next_comparison(kind: str, request
     status = board.must("status")
     assert "read-view and its origins: compared " in status
     assert "popular and its origins: compared " in status
-    rows = {row.group: row for row in group_positions(board.bootstrap_servers)}
-    for topic in [service.jobs_topic for service in SERVICES.values() if service.jobs]:
-        row = rows[topic]
-        assert (row.topic, row.partition, row.member is not None) == (topic, 0, True)
+    assert "without share groups" not in status
+    topics = AdminClient({"bootstrap.servers": board.bootstrap_servers}).list_topics(timeout=30).topics
+    for queue in [service.jobs_topic for service in SERVICES.values() if service.has_queue]:
+        assert queues.group(queue) in topics and queue not in topics
 
 
 def falsify_as_documented(board: EmbeddedBoard, article_id: str) -> None:

@@ -48,6 +48,7 @@ SECURING = """
 """
 # Docker Compose replaces $$ by a $ for the shell. A listening broker may not have joined the cluster yet, and then there are too
 # few for three replicas: hence the retries. Then the feature levels rise, as in `demo.feature_levels`.
+# With share groups a Celery worker makes its own topics; without them periodic jobs need one each.
 TOPICS_ONCE = """
   topics:
     <<: *ours
@@ -84,9 +85,6 @@ TOPICS_ONCE = """
             create --topic $$topic.$$group.dlt --partitions 3 --config retention.ms=-1
           done
         done
-        for topic in QUEUES; do
-          create --topic $$topic --partitions 1 --config retention.ms=86400000
-        done
         features() {
           tinykraft features $$cluster "$$@"
         }
@@ -96,6 +94,9 @@ TOPICS_ONCE = """
             features upgrade --feature $$wanted && break
             sleep 1
           done
+        done
+        features describe | grep --quiet "^Feature: share.version .* FinalizedVersionLevel: [1-9]" || for topic in QUEUES; do
+          create --topic $$topic --partitions 1 --config retention.ms=86400000
         done
 """
 # Gives each service a database, a role that owns it and can open no other, and a random password in a volume that only that
@@ -275,7 +276,7 @@ def _container(service: Service, kind: str, needs: dict[str, str], *, first: boo
         shared = "[*service-environment, *private-keys]" if service.keys else "*service-environment"
         lines += [f"    environment: &{name}-environment", f"      <<: {shared}"]
         lines += [f"      {variable}: {value}" for variable, value in database_env(service).items()]
-    elif service.keys and kind == "web":
+    elif service.keys and kind in ("web", "worker"):
         lines += ["    environment:", f"      <<: [*{name}-environment, *mail]"]
     else:
         lines += [f"    environment: *{name}-environment"]

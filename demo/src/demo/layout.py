@@ -46,6 +46,8 @@ CONSUMER_GROUP_SETTINGS = {
     "group.consumer.min.heartbeat.interval.ms": "2000",
     "group.consumer.assignment.interval.ms": "0",
 }
+# Enough for a few queues. Kafka's 50 would cost memory, and time at each start.
+SHARE_STATE_PARTITIONS = 3
 # Relative to the data directory, in which brokers run: KAFKA_OPTS cannot hold every path.
 JAAS_OPTION = Secrets(Path(DIRECTORY)).jaas_option
 
@@ -315,6 +317,9 @@ class Layout:
             "log.dir": str(self.data / name),
             "group.initial.rebalance.delay.ms": "0",
             **CONSUMER_GROUP_SETTINGS,
+            "share.coordinator.state.topic.num.partitions": str(SHARE_STATE_PARTITIONS),
+            "share.coordinator.state.topic.replication.factor": str(self.brokers),
+            "share.coordinator.state.topic.min.isr": str(max(1, self.brokers - 1)),
             # Apache Kafka deletes the segments before a cut only at this check, and a purge waits for that.
             "log.retention.check.interval.ms": "10000",
         }

@@ -4,7 +4,7 @@ import base64
 import tempfile
 import time
 import uuid
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from concurrent.futures import Future, wait
 from typing import TypeVar
 
@@ -22,7 +22,7 @@ PARTITIONS = 3
 REPLICAS = 3
 # Settings of event topics: projections are rebuilt from the whole log, so only a purge may delete events.
 KEPT = {"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
-# Settings of the queues for periodic jobs. A job that has waited for more than a day is obsolete.
+# Settings of the classic queues for periodic jobs. A job that has waited for more than a day is obsolete.
 JOBS_RETENTION_MS = 24 * 3600 * 1000
 MANAGE_TIMEOUT_SECONDS = 120
 REQUEST_TIMEOUT_SECONDS = 10
@@ -49,17 +49,20 @@ def name_cluster(layout: Layout) -> None:
         layout.cluster_id_file.write_text(cluster_id + "\n")
 
 
-def create_topics(bootstrap_servers: str, check: Check, warn: Callable[[str], None] = print) -> None:
+def create_topics(
+    bootstrap_servers: str, check: Check, warn: Callable[[str], None] = print, classic_queues: Sequence[str] | None = None
+) -> None:
     """Create missing topics, and check the others. DemoError when that fails, or when a topic does not fit the board.
 
     Kafka checks the right to create a topic before it looks whether the topic exists, so the topics are described first.
+    `classic_queues`: the topics for periodic jobs without share groups, if not all. With them a worker makes its own topics.
     """
     admin = AdminClient(clients.for_producer(bootstrap_servers))
     deadline = time.monotonic() + CREATE_TIMEOUT_SECONDS
     while True:
         try:
             brokers = len(_wait(admin.describe_cluster(request_timeout=REQUEST_TIMEOUT_SECONDS), check).nodes)
-            wanted = _wanted_topics(brokers)
+            wanted = _wanted_topics(brokers, classic_queues)
             found = _describe(admin, [topic.topic for topic in wanted], check)
             if missing := [topic for topic in wanted if topic.topic not in found]:
                 _create(admin, missing, check)
@@ -82,11 +85,12 @@ def create_topics(bootstrap_servers: str, check: Check, warn: Callable[[str], No
         )
 
 
-def _wanted_topics(brokers: int) -> list[NewTopic]:
+def _wanted_topics(brokers: int, queues: Sequence[str] | None = None) -> list[NewTopic]:
     """Apache Kafka's default is one replica on any cluster. With few brokers the default holds, since more may be starting."""
     replicas = REPLICAS if brokers >= REPLICAS else -1
     events = [NewTopic(name, PARTITIONS, replicas, config=dict(KEPT)) for name in (*TOPICS, *dead_letter_topics())]
-    queues = [service.jobs_topic for service in SERVICES.values() if service.jobs]
+    if queues is None:
+        queues = [service.jobs_topic for service in SERVICES.values() if service.jobs]
     return events + [NewTopic(name, 1, replicas, config={"retention.ms": str(JOBS_RETENTION_MS)}) for name in queues]
 
 

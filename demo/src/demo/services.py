@@ -54,6 +54,8 @@ class Service:
     reads: tuple[str, ...] | None = None
     # Topics of other services to which it publishes too.
     writes: tuple[str, ...] = ()
+    # Whether its worker runs Celery tasks.
+    tasks: bool = False
 
     @property
     def consumed(self) -> tuple[str, ...]:
@@ -62,8 +64,12 @@ class Service:
 
     @property
     def jobs_topic(self) -> str:
-        """The queue of its periodic jobs."""
+        """The name of its Celery queue; on a cluster without share groups also that of the queue's topic and group."""
         return f"{self.name}-jobs"
+
+    @property
+    def has_queue(self) -> bool:
+        return self.jobs or self.tasks
 
     @property
     def variable(self) -> str:
@@ -95,7 +101,7 @@ def read(path: Path) -> Service:
     """The service of one pyproject.toml, or of its copy in a wheel, which also names the package."""
     manifest = tomllib.loads(path.read_text("utf-8"))
     table: dict[str, Any] = manifest.get("tool", {}).get("board", {})
-    types = {"port": int, "database": bool, "jobs": bool, "keys": bool, "group": str}
+    types = {"port": int, "database": bool, "jobs": bool, "tasks": bool, "keys": bool, "group": str}
     types |= dict.fromkeys(("topics", "reads", "writes"), list)
     for key, value in table.items():
         if type(value) is not types.get(key):

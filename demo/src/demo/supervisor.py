@@ -14,7 +14,7 @@ import socket
 import time
 from collections.abc import Callable, Iterator
 
-from demo import feature_levels, lock, origin, prepare, republishing
+from demo import feature_levels, lock, origin, prepare, queues, republishing
 from demo.child import Child
 from demo.control import Control
 from demo.drills import journal, turn
@@ -31,7 +31,7 @@ from demo.state import State
 
 POLL_SECONDS = 0.05
 # Between two turns while all children are ready and no drill runs. A signal, such as that of a child's end, begins one at once.
-IDLE_SECONDS = 1.0
+IDLE_SECONDS = 3.0
 READY_TIMEOUT_SECONDS = 120.0
 # A child that dies this many times in a row before it is ready cannot start: `up` gives up with the end of its log;
 # a board that was ready reports it once and continues to retry.
@@ -139,9 +139,7 @@ class Supervisor:
             self._wait_ready()
             if stage == 0:
                 self._security.admit(self.raise_if_stopped)
-                self.say(f"creating topics on {self.layout.bootstrap_servers}")
-                prepare.create_topics(self.layout.bootstrap_servers, self.raise_if_stopped, self.say)
-                self._security.admit(self.raise_if_stopped)  # rights on topics that are new could not be asked for
+                self._create_topics()
                 prepare.check_cluster(self.layout)
                 feature_levels.raise_levels(self.layout, self.raise_if_stopped, self.say)
         self._forks.settle()
@@ -150,6 +148,16 @@ class Supervisor:
             # With `_tick`, a worker that dies meanwhile is started again.
             republishing.repair(self.layout, self.say, check=self._tick)
             self.layout.republish_marker.unlink(missing_ok=True)
+
+    def _create_topics(self) -> None:
+        """The board's own brokers have share groups once their levels are raised."""
+        servers = self.layout.bootstrap_servers
+        self.say(f"creating topics on {servers}")
+        classic = queues.classic_topics(servers) if self.layout.external_broker else []
+        prepare.create_topics(servers, self.raise_if_stopped, self.say, classic)
+        self._security.admit(self.raise_if_stopped)  # rights on topics that are new could not be asked for
+        if classic:
+            self.say("tasks run without share groups: the cluster has none, or grants the board no queue; see docs/operating.md")
 
     def _wait_ready(self) -> None:
         """Wait until all started children are ready; DemoError with the end of a log when one fails."""

@@ -13,7 +13,10 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from peers.valkey import ValkeyServer, valkey
 from service_suite import NOBODY, ServiceProcess
 from servicekit import jobs as servicekit_jobs
+from tinykraft.cli.main import main
 from tinykraft.testing import Cluster
+from tinykraft_wire.client.offers import offers_share_groups
+from tinykraft_wire.client.security import PLAINTEXT
 from waiting import wait_until
 
 pytestmark = pytest.mark.full
@@ -23,7 +26,15 @@ QUEUE = "sample-service-jobs"
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Cluster]:
-    with Cluster(3, {"group.initial.rebalance.delay.ms": "0", "auto.create.topics.enable": "false"}) as cluster:
+    with Cluster(3, {"share.coordinator.state.topic.num.partitions": "3", "auto.create.topics.enable": "false"}) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def without_share_groups() -> Iterator[Cluster]:
+    with Cluster(1, {"group.initial.rebalance.delay.ms": "0", "auto.create.topics.enable": "false"}) as cluster:
+        assert main(["features", "--bootstrap-server", cluster.bootstrap_servers, "disable", "--feature", "share.version"]) == 0
+        wait_until(lambda: offers_share_groups(cluster.bootstrap_servers, PLAINTEXT, 30) is False, "the level on the broker")
         admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers})
         admin.create_topics([NewTopic(QUEUE, num_partitions=1)])[QUEUE].result(30)
         yield cluster
@@ -74,8 +85,11 @@ def test_a_broker_that_dies_delays_a_job_at_most(cluster: Cluster, valkey_server
     assert list(Path.cwd().glob("celerybeat*")) == []
 
 
-def test_records_that_are_no_jobs_are_skipped(cluster: Cluster, jobs: Jobs) -> None:
+def test_without_share_groups_jobs_run_and_records_that_are_none_are_skipped(
+    without_share_groups: Cluster, valkey_server: ValkeyServer, tmp_path: Path
+) -> None:
     """Before its start and while it runs; some fail in kombu, and others only in Celery."""
+    cluster, jobs = without_share_groups, Jobs(without_share_groups, valkey_server, tmp_path)
     job = {"body": "W10=", "content-type": "application/json", "properties": {"delivery_tag": "1", "body_encoding": "base64"}}
     task = {"task": "sample_service.tasks.note", "id": "1"}
     shapes = [
@@ -97,7 +111,7 @@ def test_records_that_are_no_jobs_are_skipped(cluster: Cluster, jobs: Jobs) -> N
         stray()
         wait_until(lambda: jobs.log_text().count("not a job and is skipped: RecursionError") == 2, "the second ones to be read")
         jobs.wait_for_another()
-        assert jobs.ready().ok
+        assert jobs.ready().ok and "tasks run without share groups" in jobs.log_text()
 
 
 def test_it_starts_while_the_first_address_is_dead(cluster: Cluster, jobs: Jobs) -> None:

@@ -20,6 +20,8 @@ from demo.preconditions import check_restore_finished
 from demo.services import SERVICES, Service
 from demo.terminal import Terminal
 
+# Members' downloads, which are kept for a day, and which no purge could erase from a backup.
+EXPORTS = f"{archive.UPLOADS}/exports/"
 Members = Iterator[tuple[str, Iterator[bytes]]]
 
 
@@ -75,7 +77,8 @@ def _members(layout: Layout, readers: list[databases.Database], progress: Progre
         yield archive.database_member(reader.name), reader.dump(partial(_report, progress, tasks[reader]))
     for directory in dict.fromkeys(places.key_directories(layout)):
         yield from _files(archive.KEYS, directory, progress)
-    yield from _files(archive.UPLOADS, layout.data / archive.UPLOADS, progress)
+    uploads = _files(archive.UPLOADS, layout.data / archive.UPLOADS, progress)
+    yield from ((name, content) for name, content in uploads if not name.startswith(EXPORTS))
 
 
 def _report(progress: Progress, task: TaskID, done: int, total: int) -> None:

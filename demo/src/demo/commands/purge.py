@@ -18,7 +18,7 @@ from demo import lock
 from demo.drills import turn
 from demo.errors import DemoError
 from demo.layout import Layout
-from demo.purging import cluster, reading
+from demo.purging import cluster, reading, task
 from demo.purging.record import RETRY_SECONDS, History, Record, interval_seconds
 from demo.purging.steps import Purge
 from demo.services import TOPICS
@@ -87,7 +87,8 @@ def _attempt(layout: Layout, record: Record, terminal: Terminal, *, is_job: bool
         return
     record.note(replace(history, is_needed=True))
     purge = Purge(layout, terminal)
-    purge.run()
+    with task.held(layout):
+        purge.run()
     record.note(History(erased_until=history.tried_at, is_needed=purge.has_left_some))
     terminal.say(f"purged in {time.time() - history.tried_at:.0f} s: what was deleted or edited away before is erased")
     for line in purge.remains:

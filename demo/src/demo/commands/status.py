@@ -24,6 +24,8 @@ from demo.terminal import Terminal, plain_table
 PROBE_TIMEOUT_SECONDS = 3.0
 # The component of a worker that compares its database with the log, and the health of one that has found a fault.
 LOG_WATCH, NEEDS_REPAIR = "log watch", "needs repair"
+# The components whose warnings are shown although the worker is well, and how such a health begins.
+OF_TASKS, NOTED = ("tasks", "errands"), "ok, but "
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -65,6 +67,9 @@ def _show_processes(terminal: Terminal, state: State, specs: dict[str, ProcessSp
         if health.startswith(NEEDS_REPAIR):
             faults.append(f"{process.name.removesuffix(' worker')} {health}")
             health = NEEDS_REPAIR
+        if health.startswith(NOTED):
+            faults.append(f"{process.name}: {health.removeprefix(NOTED)}")
+            health = "ok"
         healthy &= health == "ok"
         name = f"{process.name} ({spec.kind})" if spec.kind else process.name
         table.add_row(name, str(process.pid or "-"), str(spec.port), process.status, str(process.restarts), health)
@@ -98,6 +103,9 @@ def _readiness(url: str) -> str:
         return f"no answer ({type(error).__name__})"
     with contextlib.suppress(ValueError, LookupError, TypeError):
         return f"{NEEDS_REPAIR}: {republishing.with_program(answer.json()['warnings'][LOG_WATCH])}"
+    with contextlib.suppress(ValueError, LookupError, TypeError):
+        if answer.ok and (notes := [text for name, text in answer.json()["warnings"].items() if name in OF_TASKS]):
+            return NOTED + "; ".join(notes)
     return "ok" if answer.ok else f"not ready: {answer.text[:120]}"
 
 

@@ -14,7 +14,7 @@ from tinykraft_wire.protocol.messages.create_acls import AclCreation, CreateAcls
 from tinykraft_wire.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest, DeleteAclsResponse
 from tinykraft_wire.protocol.messages.describe_acls import DescribeAclsRequest, DescribeAclsResponse
 
-from demo import clients
+from demo import clients, queues
 from demo.errors import DemoError
 from demo.services import SERVICES, Service
 
@@ -27,7 +27,7 @@ PAUSE_SECONDS = 0.2
 
 
 def needed_by(service: Service) -> Iterator[Right]:
-    """Without those of the console. A publisher reads its topic, to compare it with its database."""
+    """Without those of the console and of share groups. A publisher reads its topic, to compare it with its database."""
     for topic in (*service.topics, *service.writes, *[service.jobs_topic] * service.jobs):
         yield from (Right(WRITE, TOPIC, topic), Right(READ, TOPIC, topic))
     if service.jobs:
@@ -48,13 +48,18 @@ def needed() -> list[Right]:
 def wanted() -> set[Acl]:
     """The service with the keys has the console, which describes everything and shows the records of the board's topics."""
     found = {_allow(service, right) for service in SERVICES.values() for right in needed_by(service)}
+    for service in SERVICES.values():
+        if service.has_queue:
+            rights = (*queues.rights_to_use(service.jobs_topic), *queues.rights_to_create(service.jobs_topic))
+            found |= {_allow(service, right) for right in rights}
     looks = [Right(READ, TOPIC, right.name) for right in needed() if right.resource_type == TOPIC]
     looks += [Right(DESCRIBE, kind, WILDCARD) for kind in (TOPIC, GROUP, ResourceType.TRANSACTIONAL_ID)]
     looks += [Right(AclOperation.DESCRIBE_CONFIGS, TOPIC, WILDCARD), Right(DESCRIBE, ResourceType.CLUSTER, CLUSTER_NAME)]
     for service in SERVICES.values():
         if service.keys:
             found |= {_allow(service, right) for right in looks}
-            found.add(_allow(service, Right(READ, TOPIC, PLAYGROUND), PatternType.PREFIXED))
+            prefixes = (PLAYGROUND, f"{queues.NAMESPACE}.")
+            found |= {_allow(service, Right(READ, TOPIC, prefix), PatternType.PREFIXED) for prefix in prefixes}
     return found
 
 
@@ -150,5 +155,6 @@ def require(bootstrap_servers: str, check: Callable[[], None]) -> None:
                 raise DemoError(f"{error}; check {file.path}") from None
         check()
         time.sleep(PAUSE_SECONDS)
-    if missing:
+    unused = {service.jobs_topic for service in SERVICES.values()} - set(queues.classic_topics(bootstrap_servers))
+    if missing := [right for right in missing if right.name not in unused]:
         raise DemoError("\n    ".join([f"ACLs are missing; grant the user of {file.path}", *map(str, missing)]))

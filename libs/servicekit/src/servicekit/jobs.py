@@ -1,48 +1,104 @@
-"""Celery for a service's periodic jobs, on the Kafka cluster that carries its events.
+"""Celery for a service's tasks, on the share groups of the Kafka cluster that carries its events (ADR 0068).
 
-Owns the configuration of Celery and kombu's `confluentkafka` transport; a service defines its tasks (`tasks.py`) and their
-schedule (`JOBS`). Celery's worker and its beat share one process. The limits of the transport restrict jobs: losing one or
-running it twice must be harmless, it has no ETA, and there is one queue per service. Events never use this path.
+Owns the configuration of Celery; a service defines its tasks (`tasks.py`) and the schedule of the periodic ones (`JOBS`). A task
+is acknowledged when it has ended, so running it twice must be harmless. Without share groups, periodic jobs go through a
+topic with a classic group (`job_transport`), and the tasks of a service without any through the memory of its worker. Events
+never use this path.
 """
 
+import logging
 import os
 import signal
 import threading
+from collections.abc import Sequence
 from datetime import timedelta
+from functools import cache
 from typing import Any
 
+import tinykraft_celery  # noqa: F401 - it registers the scheme tinykraft://
 from celery import Celery, signals
 from celery.beat import EmbeddedService, Scheduler
 from celery.exceptions import WorkerShutdown
+from celery.worker import state
+from confluent_kafka import KafkaException
 from django.conf import settings
+from kombu.exceptions import OperationalError
+from tinykraft_celery.errors import TransportError
 
-from servicekit import kafka_config
+from servicekit import kafka_config, queues
 from servicekit.health import HealthServer, Problems, check_valkey
 from servicekit.processes import Component, access_to, bound
-from servicekit.project import fetch_wait_ms, kafka_options
+from servicekit.project import bootstrap_servers, fetch_wait_ms, kafka_options
+from servicekit.queues import queue
 
-# After SIGTERM. librdkafka may wait longer for a broker that is gone; a job that is cut off does no harm.
+log = logging.getLogger(__name__)
+# After SIGTERM. A client may wait longer for a broker that is gone; a task that is cut off is delivered again.
 STOP_TIMEOUT_SECONDS = 3.0
-# How long the worker waits for a message at a time, and for the answer of a broker when it connects.
+# Between two questions to a cluster that does not answer.
+RETRY_SECONDS = 1.0
+# Of a `TaskRunner`: a mail does not wait for a long export.
+THREADS = 4
+NOT_SENT = (OperationalError, TransportError, KafkaException)
+NO_BROKER = "it has not reached a broker yet"
+NO_SHARE_GROUPS = (
+    "tasks run without share groups. For those, the cluster needs Kafka 4.2 with share.version=1, and the board the ACLs "
+    "in docs/security.md; then restart the board"
+)
+IN_MEMORY = "memory://"
+# A worker that exchanges no messages with other workers.
+ALONE = {"without_gossip": True, "without_mingle": True, "without_heartbeat": True}
+# Without share groups: how long the worker waits for a message at a time, and for the answer of a broker when it connects.
 WAIT_SECONDS = 2.0
 SESSION_TIMEOUT_MS = 6000
-# How long the client keeps a job while there is no broker for it. The next job follows anyway.
+# And how long the client keeps a job while there is no broker for it.
 DELIVERY_TIMEOUT_MS = 60_000
-
-
-def queue() -> str:
-    """The name of the service's queue, of the queue's topic, and of its consumer group."""
-    return f"{settings.SERVICE.replace('_', '-')}-jobs"
+_fitting = threading.Lock()
 
 
 def make_app() -> Celery:
-    """The service's Celery application."""
+    """The service's Celery application. See `fit_to_cluster`."""
+    # Django's system checks would load the whole web side.
+    os.environ["CELERY_SKIP_CHECKS"] = "true"
     app = Celery(settings.SERVICE, include=[f"{settings.SERVICE}.tasks"])
     app.conf.update(
+        broker_url=queues.url(),
+        broker_transport_options=queues.options(),
+        broker_connection_retry_on_startup=True,
+        broker_connection_max_retries=None,
+        task_default_queue=queue(),
+        task_acks_late=True,
+        task_reject_on_worker_lost=True,
+        # Results are rows. Remote control would cost every idle worker another connection.
+        task_ignore_result=True,
+        worker_enable_remote_control=False,
+        worker_prefetch_multiplier=1,
+        worker_hijack_root_logger=False,
+        worker_redirect_stdouts=False,
+        beat_schedule={name: _entry(name, seconds) for name, seconds in settings.JOBS.items()},
+    )
+    app.set_default()
+    return app
+
+
+def fit_to_cluster(app: Celery) -> None:
+    """Before its first connection: choose another transport without share groups. OperationalError when no broker answers."""
+    has_share_groups = queues.has_share_groups()
+    if has_share_groups is None:
+        raise OperationalError(f"no broker answers at {bootstrap_servers()}")
+    if not has_share_groups:
+        app.conf.update(_classic_settings() if settings.JOBS else {"broker_url": IN_MEMORY, "broker_transport_options": {}})
+
+
+def _uses_share_groups(app: Celery) -> bool:
+    return bool(app.conf.broker_url == queues.url())
+
+
+def _classic_settings() -> dict[str, Any]:
+    return {
         # The addresses are those below: the transport would take one alone from here, and that broker may be down.
-        broker_url="confluentkafka://cluster:9092",
-        broker_transport="servicekit.job_transport:Transport",
-        broker_transport_options={
+        "broker_url": "confluentkafka://cluster:9092",
+        "broker_transport": "servicekit.job_transport:Transport",
+        "broker_transport_options": {
             "wait_time_seconds": WAIT_SECONDS,
             # The wait is in the client; kombu would sleep in addition.
             "polling_interval": 0,
@@ -63,19 +119,9 @@ def make_app() -> Celery:
                 **kafka_config.for_consumer(),
             },
         },
-        broker_connection_retry_on_startup=True,
-        broker_connection_max_retries=None,
-        task_default_queue=queue(),
-        # There is no place for results, and the transport has no broadcast for remote control.
-        task_ignore_result=True,
-        worker_enable_remote_control=False,
-        worker_prefetch_multiplier=1,
-        worker_hijack_root_logger=False,
-        worker_redirect_stdouts=False,
-        beat_schedule={name: _entry(name, seconds) for name, seconds in settings.JOBS.items()},
-    )
-    app.set_default()
-    return app
+        # Nothing counts deliveries: a task that kills its worker would do so for ever.
+        "task_acks_late": False,
+    }
 
 
 def _entry(task: str, seconds: int) -> dict[str, Any]:
@@ -85,10 +131,41 @@ def _entry(task: str, seconds: int) -> dict[str, Any]:
 
 def send_all() -> list[str]:
     """Queue all jobs of the service now; returns their names. kombu's OperationalError when no broker answers."""
-    app = make_app()
     for name, seconds in settings.JOBS.items():
-        app.send_task(name, expires=seconds)
+        _fitted_app().send_task(name, expires=seconds)
     return list(settings.JOBS)
+
+
+def send(task: str, arguments: Sequence[object], task_id: str) -> None:
+    """For the relay, which tries again itself; services call `outbox.tasks.enqueue`. One of NOT_SENT."""
+    _fitted_app().send_task(task, arguments, task_id=task_id, retry=False)
+
+
+def _fitted_app() -> Celery:
+    """One for the whole process, so that the relay and a `TaskRunner` agree on the transport. OperationalError."""
+    with _fitting:
+        return _fit_once()
+
+
+@cache
+def _fit_once() -> Celery:
+    app = make_app()
+    fit_to_cluster(app)
+    return app
+
+
+def _wait_for_cluster(stop: threading.Event) -> Celery | None:
+    """None when it is stopped before a broker answers."""
+    while not stop.is_set():
+        try:
+            app = _fitted_app()
+        except OperationalError:
+            stop.wait(RETRY_SECONDS)
+        else:
+            if not _uses_share_groups(app):
+                log.warning(NO_SHARE_GROUPS)
+            return app
+    return None
 
 
 def _keep_logging(**_: Any) -> None:
@@ -117,7 +194,7 @@ class JobWorker:
         self._app = make_app()
         self._is_ready = False
         self._beat: threading.Thread | None = None
-        self._access: Component | None = access_to([(queue(), [queue()])], [queue()])
+        self._access: Component | None = None
 
     def run(self, host: str, port: int) -> int:
         """Until SIGTERM or SIGINT; the exit status. CannotListen."""
@@ -127,21 +204,28 @@ class JobWorker:
         with bound(host, port):
             health = HealthServer(host, port, self.problems)
         health.start()
-        if self._access is not None:
-            threading.Thread(target=self._access.run, args=(threading.Event(),), daemon=True).start()
+        # Only the login at first: which rights are needed depends on the cluster.
+        end_check = self._check_access(access_to([]))
+        self._app = _wait_for_cluster(threading.Event())
+        end_check.set()
+        group, topics = (queues.group(), queues.topics()) if _uses_share_groups(self._app) else (queue(), [queue()])
+        self._check_access(access_to([(group, topics)], topics))
         signals.setup_logging.connect(_keep_logging)
         signals.worker_ready.connect(self._ready)
         signals.worker_shutting_down.connect(_end_now)
         self.start_beat()
-        # Django's system checks would load the whole web side.
-        os.environ["CELERY_SKIP_CHECKS"] = "true"
         # One job at a time in this very process: nothing is forked, so no Kafka client is either.
-        worker = self._app.Worker(
-            pool="solo", quiet=True, without_gossip=True, without_mingle=True, without_heartbeat=True, loglevel=None
-        )
+        worker = self._app.Worker(pool="solo", quiet=True, loglevel=None, **ALONE)
         worker.start()
         health.stop()
         return int(worker.exitcode or 0)
+
+    def _check_access(self, access: Component | None) -> threading.Event:
+        """Until the event is set."""
+        self._access, end = access, threading.Event()
+        if access is not None:
+            threading.Thread(target=access.run, args=(end,), daemon=True).start()
+        return end
 
     def start_beat(self) -> None:
         """A thread, not a process of its own as with `celery worker --beat`: it cannot outlive a worker that is killed."""
@@ -155,9 +239,59 @@ class JobWorker:
 
     def problems(self) -> Problems:
         """The reasons why jobs cannot run, by component."""
-        problems = {} if self._is_ready else {"celery": "it has not reached a broker yet"}
+        problems = {} if self._is_ready else {"celery": NO_BROKER}
         if self._beat is not None and not self._beat.is_alive():
             problems["beat"] = "it has stopped and sends no jobs; see the log, and restart this process"
         if self._access is not None and (refusal := self._access.problem()):
             problems[self._access.name] = refusal
         return problems | check_valkey()
+
+
+class TaskRunner:
+    """Celery's worker as a component of `manage.py worker`, for a service without a process for jobs.
+
+    Its trouble is a warning: tasks wait, and events flow all the same.
+    """
+
+    name = "tasks"
+
+    def __init__(self) -> None:
+        self._warning: str | None = NO_BROKER
+        self._has_failed = False
+
+    def problem(self) -> str | None:
+        return None
+
+    def warning(self) -> str | None:
+        return self._warning
+
+    def run(self, stop: threading.Event) -> None:
+        # In a thread of its own, since it may wait for brokers that hang.
+        thread = threading.Thread(target=self._work, args=(stop,), name="celery", daemon=True)
+        thread.start()
+        stop.wait()
+        # What Celery's own handler of SIGTERM does.
+        state.should_stop = 0
+        thread.join(STOP_TIMEOUT_SECONDS / 2)
+        if self._has_failed:
+            raise RuntimeError("Celery's worker has ended; see the lines before")
+
+    def _work(self, stop: threading.Event) -> None:
+        from servicekit.outbox.tasks import renew_lost  # noqa: PLC0415 - a service with periodic jobs alone has no outbox
+
+        def ready(_: object) -> None:
+            self._warning = None if _uses_share_groups(app) else NO_SHARE_GROUPS
+
+        try:
+            if (app := _wait_for_cluster(stop)) is not None:
+                if app.conf.broker_url == IN_MEMORY:
+                    renew_lost()
+                app.WorkController(pool_cls="threads", concurrency=THREADS, ready_callback=ready, **ALONE).start()
+        finally:
+            self._has_failed = not stop.is_set()
+            stop.set()
+
+
+def make_task_runner() -> TaskRunner:
+    """For the worker. ImproperlyConfigured."""
+    return TaskRunner()

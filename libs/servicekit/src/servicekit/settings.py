@@ -9,7 +9,7 @@ from typing import Any
 
 from servicekit import environment, public_url
 
-# The name of the service's package. Its paths are in `<SERVICE>.urls`, its periodic jobs in `<SERVICE>.tasks`.
+# The name of the service's package. Its paths are in `<SERVICE>.urls`, its Celery tasks in `<SERVICE>.tasks`.
 SERVICE = ""
 
 SECRET_KEY = environment.text("DJANGO_SECRET_KEY", secrets.token_urlsafe(50))
@@ -85,3 +85,5 @@ GROUP = ""
 REBUILD: str | None = None
 # Periodic jobs: name of a Celery task -> seconds between two runs.
 JOBS: dict[str, int] = {}
+# The name of its Celery queue, if not SERVICE-jobs.
+QUEUE = ""

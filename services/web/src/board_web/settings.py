@@ -62,6 +62,7 @@ DATABASES = {"default": environment.database()}
 # A topic that the broker creates by itself has too few partitions, and deletes old events.
 OUTBOX_CREATES_TOPICS = False
 REPUBLISH = "board_web.republishing.PUBLISHER"
+QUEUE = "web-jobs"
 
 ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")
 COMMENT_URL = environment.url("COMMENT_URL", ("http", "https"), "http://127.0.0.1:8002")

@@ -7,8 +7,9 @@ import re
 import socket
 import ssl
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from io import StringIO
 from ipaddress import ip_address
 from pathlib import Path
@@ -20,16 +21,21 @@ from aiosmtpd.smtp import AuthResult
 from board_web import smtp
 from board_web.accounts import limits, standing
 from board_web.accounts.models import Revocation, User
-from board_web.personal import mail, resetting
+from board_web.personal import errands, leaving, mail, resetting, tending
+from board_web.personal.models import ResetMail
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from django.core.management import CommandError, call_command
+from django.db import connection
 from page_visitor import PASSWORD, Page, Visitor
 from servicekit.decisions.models import Decision
+from servicekit.outbox import tasks
 from servicekit.outbox.models import OutboxEvent
+from servicekit.outbox.publishing import now
 from tinykraft.testing.ports import free_ports
+from web_tasks import run_tasks
 
 Join = Callable[..., Visitor]
 SITE = "https://board.example.org"
@@ -91,8 +97,8 @@ def test_a_link_expires_and_cannot_be_altered(join: Join, monkeypatch: pytest.Mo
     for wrong in (link[:-1], link.replace(minji.id, jun.id), "/reset?key=", "/reset?key=1-%00-한", f"/reset?key={'9' * 30}-a-b"):
         assert use(wrong).location == "/reset/ended"
     assert Visitor().get("/reset").location == "/reset/ended"
-    now = resetting.Tokens()._now()
-    monkeypatch.setattr(resetting.Tokens, "_now", lambda _: now + timedelta(hours=24, seconds=2))
+    began = resetting.Tokens()._now()
+    monkeypatch.setattr(resetting.Tokens, "_now", lambda _: began + timedelta(hours=24, seconds=2))
     assert use(link).location == "/reset/ended"
     with pytest.raises(CommandError, match="nobody has signed up as 'minjy'"):
         link_of("minjy")
@@ -130,13 +136,19 @@ class Mailbox:
 
     def __init__(self) -> None:
         self.received: list[Any] = []
+        # Address -> the answer to it, if that is a refusal.
+        self.refusals: dict[str, str] = {}
+
+    async def handle_RCPT(self, server: Any, session: Any, envelope: Any, address: str, options: Any) -> str:
+        envelope.rcpt_tos.append(address)
+        return self.refusals.get(address, "250 OK")
 
     async def handle_DATA(self, server: Any, session: Any, envelope: Any) -> str:
         self.received.append(email.message_from_bytes(envelope.content, policy=email.policy.default))
         return "250 OK"
 
     def take(self) -> list[Any]:
-        mail.sender.waiting.join()
+        run_tasks()
         found, self.received = self.received, []
         return found
 
@@ -144,8 +156,7 @@ class Mailbox:
 def certified(path: Path) -> ssl.SSLContext:
     """A server's context, whose certificate for 127.0.0.1 is in this file."""
     key, name = ec.generate_private_key(ec.SECP256R1()), x509.Name.from_rfc4514_string("CN=mail")
-    now = datetime.now(UTC)
-    builder = x509.CertificateBuilder(name, name, key.public_key(), 1, now - timedelta(days=1), now + timedelta(days=1))
+    builder = x509.CertificateBuilder(name, name, key.public_key(), 1, now() - timedelta(days=1), now() + timedelta(days=1))
     builder = builder.add_extension(x509.SubjectAlternativeName([x509.IPAddress(ip_address("127.0.0.1"))]), critical=False)
     pem = builder.sign(key, hashes.SHA256()).public_bytes(Encoding.PEM)
     path.write_bytes(pem + key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
@@ -211,7 +222,7 @@ def test_changing_the_address_needs_the_password_and_ends_links(join: Join, mail
     (message,) = mailbox.take()
     assert minji.post("/settings/email", email="", password=PASSWORD).status == 303
     ask("minji")
-    events = [bytes(row.value) for row in OutboxEvent.objects.order_by("id")]
+    events = [bytes(row.value) for row in OutboxEvent.objects.exclude(topic=tasks.QUEUE).order_by("id")]
     assert b"user.updated" in events[-1] and not any(b"example.org" in event for event in events)
     assert mailbox.take() == [] and use(path_in(message.get_content())).location == "/reset/ended"
 
@@ -234,10 +245,78 @@ def test_no_answer_waits_for_a_silent_server(
     with socket.create_server(("127.0.0.1", 0)) as silent:
         configure(f"smtp://127.0.0.1:{silent.getsockname()[1]}")
         assert ask("minji").location == "/forgot/sent"
-        with silent.accept()[0]:
-            assert ask("nobody").location == "/forgot/sent" and "not sent" not in caplog.text
-    mail.sender.waiting.join()
+        with ThreadPoolExecutor(1) as worker:
+            attempts = worker.submit(lambda: (run_tasks(), connection.close())[0])
+            with silent.accept()[0]:
+                assert ask("nobody").location == "/forgot/sent" and "not sent" not in caplog.text
+    assert attempts.result()[0] is not None
     assert "was not sent through BOARD_SMTP_URL" in caplog.text and "minji" not in caplog.text
+
+
+def give_address(visitor: Visitor, address: str) -> None:
+    User.objects.filter(id=visitor.id).update(email=address)
+
+
+def test_every_request_enqueues_the_same_and_keeps_nothing_that_was_typed(join: Join, mailbox: Mailbox) -> None:
+    give_address(join("minji"), "minji@example.org")
+    OutboxEvent.objects.all().delete()
+    for typed in ("minji", "minji@example.org", "nobody", "nobody@example.org"):
+        ask(typed)
+    values = [bytes(row.value) for row in OutboxEvent.objects.all()]
+    assert values == [b'{"task": "board_web.tasks.send_reset_mail", "arguments": []}'] * 4
+    assert not re.search("minji|nobody", str(list(ResetMail.objects.values())))
+    assert len(mailbox.take()) == 2 and not ResetMail.objects.exists()
+
+
+def test_a_mail_is_retried_ever_later_counts_once_and_is_sent_once(join: Join, mailbox: Mailbox) -> None:
+    give_address(join("minji"), "minji@example.org")
+    mailbox.refusals["minji@example.org"] = "451 try again later"
+    ask("minji")
+    pauses = []
+    for minutes in (0, 1, 2, 4, 8, 16, 600):
+        ResetMail.objects.update(created_at=now() - timedelta(minutes=minutes))
+        pauses += run_tasks(again=True)
+    assert len(pauses) > limits.MAILS_PER_ADDRESS and pauses == sorted(set(pauses)) and pauses[-1] == errands.PAUSE_MAX
+    mailbox.refusals.clear()
+    assert run_tasks(again=True) == run_tasks(again=True) == [None]
+    (message,) = mailbox.take()
+    assert use(path_in(message.get_content())).location == "/reset/done"
+
+
+def test_a_mail_ends_with_a_final_refusal_its_account_or_a_day(join: Join, mailbox: Mailbox) -> None:
+    for name, answer in (("refused", "550 no such person"), ("leaver", "451 later"), ("late", "451 later")):
+        give_address(join(name), f"{name}@example.org")
+        mailbox.refusals[f"{name}@example.org"] = answer
+        ask(name)
+    assert [pause is not None for pause in run_tasks()] == [False, True, True]
+    mailbox.refusals.clear()
+    leaving.account_delete(User.objects.get(name="leaver"), by=None)
+    ResetMail.objects.filter(id=ResetMail.objects.latest("id").id).update(created_at=now() - mail.PATIENCE)
+    assert run_tasks(again=True) == [None] * 3 and mailbox.take() == []
+    tending.Tender().tend()
+    assert not ResetMail.objects.exists()
+
+
+def test_a_task_that_was_lost_is_replaced_and_does_nothing_if_it_comes(join: Join, mailbox: Mailbox) -> None:
+    give_address(join("minji"), "minji@example.org")
+    ask("minji")
+    tender, enqueued = tending.Tender(), OutboxEvent.objects.filter(topic=tasks.QUEUE)
+    ResetMail.objects.update(created_at=now() - tending.OVERDUE, due_at=now() - tending.OVERDUE)
+    OutboxEvent.objects.update(created_at=now() - tending.OVERDUE)
+    tender.tend()
+    assert enqueued.count() == 1 and "1 reset mails are late" in str(tender.warning())
+    OutboxEvent.objects.update(sent_at=now())
+    tender.tend()
+    assert enqueued.count() == 2
+    tasks.renew_lost()
+    assert run_tasks(again=True) == [None] * 3 and len(mailbox.take()) == 1
+
+
+@pytest.mark.usefixtures("guest")
+def test_waiting_mails_are_bounded(mailbox: Mailbox, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(mail, "WAITING_MAX", 2)
+    assert {ask("nobody").location for _ in range(3)} == {"/forgot/sent"}
+    assert len(run_tasks()) == 2
 
 
 @pytest.mark.parametrize("scheme", ["smtp+starttls", "smtps"])

@@ -21,6 +21,7 @@ EVENT_RETRY_SECONDS = 60.0
 SUMMARY_MAX = 20
 _MISSING = "the topic does not exist; create it"
 _TOO_LARGE = "the event is too large; raise the topic's max.message.bytes, or message.max.bytes in KAFKA_OPTIONS"
+TASK_NOT_SENT = "TASK_NOT_SENT"
 # By librdkafka's names of errors. Any other error is an outage, which passes by itself.
 OF_TOPIC = {
     "UNKNOWN_TOPIC_OR_PART": _MISSING,
@@ -28,6 +29,7 @@ OF_TOPIC = {
     "_UNKNOWN_TOPIC": _MISSING,
     "_UNKNOWN_PARTITION": _MISSING,
     "TOPIC_AUTHORIZATION_FAILED": "this client may not write to the topic; grant it WRITE",
+    TASK_NOT_SENT: "no broker has taken the task; see the worker's log",
 }
 OF_EVENT = {
     "MSG_SIZE_TOO_LARGE": _TOO_LARGE,

@@ -4,7 +4,7 @@ Invariants: it reads *unsent* rows, never "newer than the last" (an id is taken 
 later); one relay per service, by lease; a row is marked only after the acknowledgement of acks=all, and sent only when all older
 rows of its topic and key are acknowledged. A row that Kafka refuses holds back no others than those (`refusals`). After any
 other error the producer is discarded with its queue, and the relay starts again at the oldest unsent row: an event can be sent
-twice, but is never lost.
+twice, but is never lost. Rows that are Celery tasks go to the service's queue (`tasks`).
 """
 
 import logging
@@ -22,7 +22,7 @@ from django.utils import timezone
 
 from servicekit import crash_points, kafka_config, plain_sql
 from servicekit.gathering import Gathering
-from servicekit.outbox import ledger, refusals
+from servicekit.outbox import ledger, refusals, tasks
 from servicekit.outbox.delivery import Delivery
 from servicekit.outbox.lease import RENEW_AFTER_MS, hold, release
 from servicekit.outbox.models import IdempotencyKey, OutboxEvent
@@ -147,7 +147,9 @@ class Relay:
             return 0
         crash_points.reach("outbox.before-send")
         sending = ledger.Sending() if ledger.is_kept() else None
-        delivery = self._send(rows, sending)
+        delivery = self._send([row for row in rows if row.topic != tasks.QUEUE], sending)
+        if not delivery.errors and (enqueued := [row for row in rows if row.topic == tasks.QUEUE]):
+            tasks.send(enqueued, delivery)
         if delivery.acknowledged:
             crash_points.reach("outbox.after-send-before-mark")
         with turn(), transaction.atomic():
@@ -163,7 +165,7 @@ class Relay:
 
     def _send(self, rows: Sequence[OutboxEvent], sending: ledger.Sending | None) -> Delivery:
         """Until each row is acknowledged, has failed, or is behind one that has."""
-        if self._producer is None:
+        if self._producer is None and rows:
             self._producer = self._producer_factory()
         delivery = Delivery(self._producer, rows, sending.headers) if sending is not None else Delivery(self._producer, rows)
         heard_at, stop_at = time.monotonic(), math.inf

@@ -47,6 +47,8 @@ class Examiner:
         self._confirmed: dict[Partition, tuple[int, int]] = {}
         # The id of each partition's topic at the last examination.
         self.topic_ids: dict[Partition, str] = {}
+        # And its offsets.
+        self.ranges: dict[Partition, range] = {}
 
     def close(self) -> None:
         self._consumer.close()
@@ -56,7 +58,7 @@ class Examiner:
         # Read before the log, which then has all that the positions say.
         standing, positions = ledger.standing(), ledger.positions()
         try:
-            ranges = self._ranges()
+            self.ranges = ranges = self._ranges()
             for partition in ranges:
                 known = positions.setdefault(partition, LogPosition(topic=partition[0], partition=partition[1]))
                 self._check_topic(standing, known, self.topic_ids[partition])

@@ -5,6 +5,7 @@ A fault is a warning: the worker stays ready, and writes go on. It is logged, an
 
 import logging
 import threading
+import time
 from contextlib import closing
 
 from confluent_kafka import KafkaException
@@ -20,6 +21,8 @@ from servicekit.republishing.tables import Publisher, configured_publisher
 
 log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 5.0
+# While the log stays as it is and nobody asks for the worker's health. An examination costs two requests for each partition.
+IDLE_INTERVAL_SECONDS = 30.0
 # Of one examination, so that a worker stops in time.
 READING_SECONDS = 1.0
 
@@ -34,12 +37,14 @@ class LogWatch:
         self._warning: str | None = None
         # The fault and the topics that this process has written marks for.
         self._marked: object = None
+        self._is_asked = False
 
     def problem(self) -> str | None:
         """Always None: the relay reports outages."""
         return None
 
     def warning(self) -> str | None:
+        self._is_asked = True
         return self._warning
 
     def run(self, stop: threading.Event) -> None:
@@ -49,11 +54,18 @@ class LogWatch:
                 with closing(Examiner(self._publisher)) as examiner:
                     while not stop.is_set():
                         close_old_connections()
+                        before = examiner.ranges
                         if self.check(examiner):
-                            stop.wait(INTERVAL_SECONDS)
+                            self._rest(stop, is_idle=examiner.ranges == before and self._warning is None)
             except (KafkaException, TopicMissing, Error) as error:
                 log.debug("the log was not compared with the database: %s", error)
                 stop.wait(INTERVAL_SECONDS)
+
+    def _rest(self, stop: threading.Event, *, is_idle: bool) -> None:
+        until = time.monotonic() + IDLE_INTERVAL_SECONDS
+        while not stop.wait(INTERVAL_SECONDS) and is_idle and not self._is_asked and time.monotonic() < until:
+            pass
+        self._is_asked = False
 
     def check(self, examiner: Examiner) -> bool:
         """Whether the whole log is examined. TopicMissing, KafkaException, DatabaseError."""

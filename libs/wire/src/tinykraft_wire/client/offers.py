@@ -1,4 +1,4 @@
-"""Whether a cluster offers consumer groups of KIP-848, for clients that cannot find out themselves.
+"""Whether a cluster offers consumer groups of KIP-848 or share groups, for clients that cannot find out themselves.
 
 With `group.protocol=consumer`, librdkafka waits for ever and without an error at a broker that lacks the API.
 """
@@ -6,6 +6,7 @@ With `group.protocol=consumer`, librdkafka waits for ever and without an error a
 import queue
 import threading
 import time
+from collections.abc import Callable
 from contextlib import closing
 
 from tinykraft_wire.client.blocking import BlockingConnection
@@ -19,18 +20,29 @@ DEFAULT_PORT = "9092"
 FEATURE = "group.version"
 # Version 0 was the early access of Kafka 3.7 to 3.9, which librdkafka does not speak.
 HEARTBEAT_VERSION = 1
+SHARE_FEATURE = "share.version"
+# Kafka 4.2's, which can renew a lock.
+SHARE_FETCH_VERSION = 2
 _REQUEST = ApiVersionsRequest(client_software_name="tinykraft-wire", client_software_version="0")
+Question = Callable[[ApiVersionsResponse], bool]
 
 
 def offers_consumer_groups(bootstrap_servers: str, security: ClientSecurity, timeout_s: float) -> bool | None:
-    """What the first broker that answers says; None when none does in time, or lets this client in.
+    """What the first broker that answers says; None when none does in time, or lets this client in."""
+    return _first_answer(has_consumer_groups, bootstrap_servers, security, timeout_s)
 
-    All are asked at once, so that one that hangs delays nothing.
-    """
+
+def offers_share_groups(bootstrap_servers: str, security: ClientSecurity, timeout_s: float) -> bool | None:
+    """As `offers_consumer_groups`."""
+    return _first_answer(has_share_groups, bootstrap_servers, security, timeout_s)
+
+
+def _first_answer(has: Question, bootstrap_servers: str, security: ClientSecurity, timeout_s: float) -> bool | None:
+    """All are asked at once, so that one that hangs delays nothing."""
     servers = bootstrap_servers.replace(",", " ").split()
     answers: queue.SimpleQueue[bool | None] = queue.SimpleQueue()
     for server in servers:
-        threading.Thread(target=lambda at: answers.put(_ask(at, security, timeout_s)), args=(server,), daemon=True).start()
+        threading.Thread(target=lambda at: answers.put(_ask(has, at, security, timeout_s)), args=(server,), daemon=True).start()
     deadline = time.monotonic() + timeout_s
     for _ in servers:
         try:
@@ -43,17 +55,25 @@ def offers_consumer_groups(bootstrap_servers: str, security: ClientSecurity, tim
 
 
 def has_consumer_groups(versions: ApiVersionsResponse) -> bool:
+    return _has(versions, ApiKey.CONSUMER_GROUP_HEARTBEAT, HEARTBEAT_VERSION, FEATURE)
+
+
+def has_share_groups(versions: ApiVersionsResponse) -> bool:
+    return _has(versions, ApiKey.SHARE_FETCH, SHARE_FETCH_VERSION, SHARE_FEATURE)
+
+
+def _has(versions: ApiVersionsResponse, api: int, version: int, feature: str) -> bool:
     """The broker has the API, and the cluster has turned it on."""
     apis = {one.api_key: one.max_version for one in versions.api_keys}
     levels = {one.name: one.max_version_level for one in versions.finalized_features}
-    return apis.get(ApiKey.CONSUMER_GROUP_HEARTBEAT, -1) >= HEARTBEAT_VERSION and levels.get(FEATURE, 0) >= 1
+    return apis.get(api, -1) >= version and levels.get(feature, 0) >= 1
 
 
-def _ask(server: str, security: ClientSecurity, timeout_s: float) -> bool | None:
+def _ask(has: Question, server: str, security: ClientSecurity, timeout_s: float) -> bool | None:
     address = server.rpartition("://")[2]
     host, _, port = (address if ":" in address.rpartition("]")[2] else f"{address}:{DEFAULT_PORT}").rpartition(":")
     try:
         with closing(BlockingConnection(host.strip("[]"), int(port), CLIENT_ID, timeout_s, security)) as connection:
-            return has_consumer_groups(connection.ask(_REQUEST, ApiVersionsResponse))
+            return has(connection.ask(_REQUEST, ApiVersionsResponse))
     except (OSError, ValueError, OverflowError, RequestFailed):
         return None

@@ -6,4 +6,10 @@ from django.apps import AppConfig
 class PersonalConfig(AppConfig):
     name = "board_web.personal"
     label = "personal"
-    worker_components = ("board_web.personal.clearing.make_clearer",)
+    worker_components = (
+        "board_web.personal.clearing.make_clearer",
+        "board_web.personal.tending.make_tender",
+        "servicekit.jobs.make_task_runner",
+    )
+    after_purge = ("board_web.personal.kept_exports.erase",)
+    after_lost_tasks = ("board_web.personal.tending.renew_all",)

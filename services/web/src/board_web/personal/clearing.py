@@ -23,7 +23,7 @@ from board_web.accounts import revoking
 from board_web.accounts.models import Departure, User
 from board_web.pages.board import Json
 from board_web.pages.upstream import Refused, ask
-from board_web.personal import writings
+from board_web.personal import kept_exports, writings
 from board_web.pictures.removing import remove_files_of
 
 log = logging.getLogger(__name__)
@@ -83,6 +83,7 @@ class Clearer:
 def _round(departure: Departure) -> Iterator[None]:
     """Yields after each step. Refused, Unavailable, OSError."""
     remove_files_of(departure.user_id)
+    kept_exports.remove_strays()
     user = User(id=departure.user_id, name="-", token_generation=revoking.generation_of(departure.user_id))
     # First: a post that has comments afterwards has those of others.
     yield from _remove_all(user, f"{settings.COMMENT_URL}/v1/writers/{user.id}/comments")

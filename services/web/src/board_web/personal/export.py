@@ -6,6 +6,7 @@ straight from their storage: a copy for each download would take more of the dis
 
 import base64
 import json
+import math
 import tempfile
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack
@@ -40,18 +41,35 @@ NOTIFICATION = ("kind", "created_at", "article_id", "comment_id", "actor_id", "a
 PIECE_BYTES = 1 << 16
 
 
+class TooLarge(Exception):
+    """The file has reached the bound that it was given."""
+
+
 def download(user: User) -> FileResponse:
-    """Unavailable, limits.TooMany."""
+    """Written while the request waits. Unavailable, limits.TooMany."""
     limits.count_download(user)
-    pictures = list(Picture.objects.filter(owner=user).order_by("created_at"))
     with ExitStack() as until_complete:
         file = until_complete.enter_context(tempfile.TemporaryFile())
-        try:
-            _write(user, file)
-        except Refused as refusal:
-            raise Unavailable(f"a service refused a part of the download: {refusal}") from refusal
-        file.seek(0)
+        write(user, file)
         until_complete.pop_all()
+    return response_with(user, file)
+
+
+def write(user: User, file: IO[bytes], bytes_max: float = math.inf) -> None:
+    """All that comes before the pictures; the file is then at its beginning. Unavailable, TooLarge."""
+    try:
+        for piece in _pieces(user):
+            file.write(piece)
+            if file.tell() > bytes_max:
+                raise TooLarge
+    except Refused as refusal:
+        raise Unavailable(f"a service refused a part of the download: {refusal}") from refusal
+    file.seek(0)
+
+
+def response_with(user: User, file: IO[bytes]) -> FileResponse:
+    """What `write` has written, and the person's pictures. It closes the file."""
+    pictures = list(Picture.objects.filter(owner=user).order_by("created_at"))
     name = f"{user.name}-{timezone.localdate()}.json"
     response = FileResponse(file, as_attachment=True, filename=name, headers={"Cache-Control": "no-store"})
     response.block_size = PIECE_BYTES
@@ -60,8 +78,7 @@ def download(user: User) -> FileResponse:
     return response
 
 
-def _write(user: User, file: IO[bytes]) -> None:
-    """All that comes before the pictures."""
+def _pieces(user: User) -> Iterator[bytes]:
     lists = {
         "posts": (post | {"board": _slug(post["board_id"])} for post in _fields(writings.articles(user), POST)),
         "comments": _fields(writings.comments(user), COMMENT),
@@ -72,14 +89,14 @@ def _write(user: User, file: IO[bytes]) -> None:
         "visits": _visits(user),
         **_of_notifications(user),
     }
-    file.write(f'{{\n  "exported_at": "{format_time(now())}",\n  "account": {_json(_account(user), depth=1)}'.encode())
+    yield f'{{\n  "exported_at": "{format_time(now())}",\n  "account": {_json(_account(user), depth=1)}'.encode()
     for name, items in lists.items():
-        file.write(f',\n  "{name}": ['.encode())
+        yield f',\n  "{name}": ['.encode()
         comma = ""
         for item in items:
-            file.write(f"{comma}\n    {_json(item, depth=2)}".encode())
+            yield f"{comma}\n    {_json(item, depth=2)}".encode()
             comma = ","
-        file.write(b"\n  ]" if comma else b"]")
+        yield b"\n  ]" if comma else b"]"
 
 
 def _with_pictures(beginning: Any, pictures: list[Picture]) -> Iterator[bytes]:

@@ -1,33 +1,38 @@
 """Sending reset links by e-mail.
 
-A request only joins a queue. One thread looks the account up and talks to the server, so neither the answer nor its time tells
-whether a name or an address exists. A mail that fails is logged without its address, and not sent again: the person asks again.
+Every request writes one row and enqueues one task, so neither the answer nor its time tells whether a name or an address exists.
+The task makes link and mail, and tries for a day. A mail arrives twice if its worker dies just after the server has taken it.
 """
 
 import logging
 import smtplib
-import threading
-from contextlib import closing, suppress
+from contextlib import suppress
 from dataclasses import dataclass
-from queue import Full, Queue
+from datetime import timedelta
+from email.errors import MessageError
 
 from django.conf import settings
 from django.core.mail import EmailMessage
 from django.core.mail.backends.smtp import EmailBackend
-from django.db import connection
 from django.utils import translation
 from django.utils.translation import gettext as _
+from servicekit.outbox.publishing import unit_of_work
 
 from board_web import deployment
-from board_web.accounts import limits, selectors
+from board_web.accounts import limits
 from board_web.accounts.models import User
-from board_web.personal import resetting
+from board_web.accounts.names import SHAPE, fold
+from board_web.personal import errands, resetting
+from board_web.personal.models import ResetMail
 from board_web.smtp import URL_VARIABLE
 
 log = logging.getLogger(__name__)
-WAITING_MAX = 50
+WAITING_MAX = 1000
 # A family may share an address. Each account gets a mail of its own.
 ACCOUNTS_MAX = 5
+PATIENCE = timedelta(days=1)
+# Answers from here on say that trying again will not help (RFC 5321, 4.2.1).
+PERMANENT = 500
 
 
 @dataclass(frozen=True)
@@ -39,48 +44,92 @@ class Wish:
 
 
 class Sender:
-    """The queue and its thread, which starts with the first wish."""
-
-    def __init__(self) -> None:
-        self.waiting: Queue[Wish] = Queue(WAITING_MAX)
-        self._unstarted = threading.Lock()
+    """The pages' side."""
 
     def add(self, wish: Wish) -> None:
-        """Never waits."""
-        if self._unstarted.acquire(blocking=False):
-            threading.Thread(target=self._run, name="mail", daemon=True).start()
-        try:
-            self.waiting.put_nowait(wish)
-        except Full:
-            log.warning("a request for a reset link was dropped: %d are waiting for the mail server", WAITING_MAX)
-
-    def _run(self) -> None:
-        while True:
-            wish = self.waiting.get()
-            try:
-                with translation.override(wish.language):
-                    for user in _recipients(wish.name_or_email):
-                        with suppress(limits.TooMany):
-                            limits.count_mail(user)
-                            _send(user)
-            except Exception as error:  # noqa: BLE001 - the thread has to live; a trace could have the address
-                log.error("a reset link was not sent: %s", type(error).__name__)
-            finally:
-                connection.close()
-                self.waiting.task_done()
+        """Waits for neither broker nor mail server."""
+        request = ResetMail(user_ids=_recipients(wish.name_or_email), language=wish.language)
+        with unit_of_work():
+            if ResetMail.objects.filter(due_at__isnull=False).count() < WAITING_MAX:
+                RESET_MAILS.begin(request)
+            else:
+                log.warning("a request for a reset link was dropped: %d are waiting for the mail server", WAITING_MAX)
 
 
 sender = Sender()
 
 
-def _recipients(name_or_email: str) -> list[User]:
+def _recipients(name_or_email: str) -> list[int]:
+    """One query, whatever it finds."""
     if "@" in name_or_email:
-        return list(User.objects.filter(email__iexact=name_or_email).order_by("id")[:ACCOUNTS_MAX])
-    user = selectors.user_by_name(name_or_email)
-    return [user] if user is not None and user.email else []
+        found = User.objects.filter(email__iexact=name_or_email)
+    elif SHAPE.fullmatch(name := fold(name_or_email)):
+        found = User.objects.filter(folded_name=name)
+    else:
+        return []
+    return list(found.order_by("id").values_list("id", flat=True)[:ACCOUNTS_MAX])
+
+
+def deliver(request: ResetMail) -> None:
+    """To the addresses that the accounts have by now. errands.TryAgain."""
+    row, failure = ResetMail.objects.filter(task_id=request.task_id), None
+    users = list(User.objects.filter(id__in=request.user_ids).exclude(email="").order_by("id"))
+    if not request.is_counted:
+        with unit_of_work():
+            users = [user for user in users if _is_within_limit(user)]
+            row.update(user_ids=[user.id for user in users], is_counted=True)
+    left = [user.id for user in users]
+    for user in users:
+        try:
+            with translation.override(request.language):
+                _send(user)
+        except errands.TryAgain as error:
+            failure = error
+        else:
+            left.remove(user.id)
+            with unit_of_work():
+                row.update(user_ids=left)
+    if failure is not None:
+        raise failure
+    with unit_of_work():
+        row.delete()
+
+
+RESET_MAILS = errands.Kind("board_web.tasks.send_reset_mail", ResetMail, deliver, PATIENCE)
+
+
+def _is_within_limit(user: User) -> bool:
+    try:
+        limits.count_mail(user)
+    except limits.TooMany:
+        return False
+    return True
 
 
 def _send(user: User) -> None:
+    """Returns also when the server will never take this mail. errands.TryAgain."""
+    failed = f"the reset link for user {user.id} was not sent through {URL_VARIABLE}"
+    if settings.SMTP is None:
+        raise errands.TryAgain(f"{failed}: the worker lacks that variable")
+    backend = EmailBackend(**settings.SMTP)
+    try:
+        backend.open()
+        backend.send_messages([_message(user)])
+    except OSError as error:
+        if not _is_final(error):
+            raise errands.TryAgain(f"{failed}: {_cause(error)}") from None
+        log.error("%s: %s", failed, _cause(error))
+    except (ValueError, MessageError):
+        log.error("%s: the address cannot be written in a mail", failed)
+    else:
+        log.info("sent a reset link to user %d", user.id)
+    finally:
+        # A mail that the server has taken is sent, however the connection ends.
+        with suppress(OSError):
+            backend.close()
+
+
+def _message(user: User) -> EmailMessage:
     subject = _("A new password for %(name)s") % {"name": user.name}
     paragraphs = (
         _("Somebody has asked for a new password for %(name)s at %(site)s")
@@ -89,16 +138,14 @@ def _send(user: User) -> None:
         resetting.link_for(user),
         _("If that was not you, ignore this message. Your password stays as it is."),
     )
-    assert settings.SMTP is not None, "no page asks for mail without a server"
-    message = EmailMessage(subject, "\n\n".join(paragraphs) + "\n", to=[user.email], headers={"Auto-Submitted": "auto-generated"})
-    try:
-        # Django leaves a connection open whose log-in has failed.
-        with closing(EmailBackend(**settings.SMTP)) as backend:
-            backend.send_messages([message])
-    except OSError as error:
-        log.error("the reset link for user %d was not sent through %s: %s", user.id, URL_VARIABLE, _cause(error))
-    else:
-        log.info("sent a reset link to user %d", user.id)
+    return EmailMessage(subject, "\n\n".join(paragraphs) + "\n", to=[user.email], headers={"Auto-Submitted": "auto-generated"})
+
+
+def _is_final(error: OSError) -> bool:
+    """Only a refusal of this recipient or this message: a wrong password, sender or certificate is mended by the operator."""
+    if isinstance(error, smtplib.SMTPRecipientsRefused):
+        return all(code >= PERMANENT for code, _ in error.recipients.values())
+    return isinstance(error, smtplib.SMTPDataError) and error.smtp_code >= PERMANENT
 
 
 def _cause(error: OSError) -> str:

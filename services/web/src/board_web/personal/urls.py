@@ -3,7 +3,7 @@
 from django.urls import path
 
 from board_web.personal import api
-from board_web.personal.views import data, passwords
+from board_web.personal.views import data, exports, passwords
 
 urlpatterns = [
     path("forgot", passwords.forgot),
@@ -14,6 +14,8 @@ urlpatterns = [
     path("mod/reset/<str:name>", passwords.hand_out),
     path("settings/email", data.change_email),
     path("settings/data", data.download),
+    path("settings/export", exports.export),
+    path("settings/export/file", exports.file),
     path("settings/delete", data.delete),
     path("mod/delete/<str:name>", data.delete_for),
     path("deleted", data.deleted),

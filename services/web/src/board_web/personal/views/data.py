@@ -38,16 +38,23 @@ def change_email(request: HttpRequest, user: User) -> HttpResponse:
 def download(request: HttpRequest, user: User) -> HttpResponse:
     if request.method != "POST":
         return see_other("/settings#account")
-    title, back = _("Your data cannot be downloaded right now."), ("/settings#account", _("Settings"))
     try:
         return export.download(user)  # type: ignore[return-value]  # `signed_in` only passes it on
     except Unavailable:
         text = _("A part of the board is not responding, so the file would be incomplete. Please try again in a moment.")
-        return notice(request, title, text, back, HTTPStatus.SERVICE_UNAVAILABLE)
+        return _no_download(request, text, HTTPStatus.SERVICE_UNAVAILABLE)
     except limits.TooMany as error:
-        response = notice(request, title, _("You have asked too often. Please try again in an hour."), back, 429)
-        response["Retry-After"] = str(error.seconds)
-        return response
+        return too_many_downloads(request, error)
+
+
+def too_many_downloads(request: HttpRequest, error: limits.TooMany) -> HttpResponse:
+    response = _no_download(request, _("You have asked too often. Please try again in an hour."), HTTPStatus.TOO_MANY_REQUESTS)
+    response["Retry-After"] = str(error.seconds)
+    return response
+
+
+def _no_download(request: HttpRequest, text: str, status: int) -> HttpResponse:
+    return notice(request, _("Your data cannot be downloaded right now."), text, ("/settings#account", _("Settings")), status)
 
 
 @sensitive_post_parameters("password")

@@ -11,7 +11,7 @@ from django.core.management.base import BaseCommand, CommandError
 from servicekit.consuming.log_ends import TopicMissing
 from servicekit.envelope import format_time
 from servicekit.management.progress import ProgressLines
-from servicekit.outbox import ledger
+from servicekit.outbox import ledger, tasks
 from servicekit.project import service_name
 from servicekit.republishing.examining import Examiner
 from servicekit.republishing.run import RepublishFailed, Result, republish
@@ -39,6 +39,9 @@ class Command(BaseCommand):
             result = republish(routine=options["routine"], accept_loss=options["accept_loss"], progress=progress)
         except RepublishFailed as error:
             raise CommandError(str(error)) from error
+        if not options["routine"]:
+            # They may have been lost with the log, and a backup has none.
+            tasks.renew_lost()
         text = f"republished {result.events} events; corrected {result.raised} rows, deleted {result.deleted}"
         self.stdout.write(_as_json(result) if options["json"] else text)
 

@@ -1,0 +1,60 @@
+"""A task is enqueued if and only if its transaction commits."""
+
+from typing import Any
+
+import pytest
+from django.db import transaction
+from django.db.transaction import TransactionManagementError
+from fake_broker import FakeBroker
+from kombu.exceptions import OperationalError
+from servicekit import jobs
+from servicekit.outbox import tasks
+from servicekit.outbox.models import OutboxEvent
+from servicekit.outbox.publishing import now
+from servicekit.outbox.relay import Relay
+
+pytestmark = pytest.mark.usefixtures("database")
+
+
+@pytest.fixture
+def sent(monkeypatch: pytest.MonkeyPatch) -> list[tuple[Any, ...]]:
+    found: list[tuple[Any, ...]] = []
+    monkeypatch.setattr(jobs, "send", lambda *message: found.append(message))
+    return found
+
+
+def test_only_a_committed_task_is_sent(sent: list[tuple[Any, ...]]) -> None:
+    broker = FakeBroker()
+    with pytest.raises(TransactionManagementError, match="in the transaction"):
+        tasks.enqueue("outside")
+    with transaction.atomic():
+        tasks.enqueue("rolled back")
+        transaction.set_rollback(True)
+    with transaction.atomic():
+        task_id = tasks.enqueue("kept", 7, "한")
+        with pytest.raises(ValueError, match="pass the id of a row"):
+            tasks.enqueue("large", "x" * tasks.MESSAGE_BYTES_MAX)
+    relay = Relay(broker.make_producer)
+    assert (relay.drain_once(), relay.drain_once()) == (1, 0)
+    assert sent == [("kept", [7, "한"], str(task_id))] and broker.log == []
+
+
+def test_a_task_that_no_broker_takes_waits_and_holds_back_no_event(
+    sent: list[tuple[Any, ...]], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fail(*message: Any) -> None:
+        raise OperationalError("no leader")
+
+    broker = FakeBroker()
+    relay = Relay(broker.make_producer)
+    with transaction.atomic():
+        tasks.enqueue("first")
+        tasks.enqueue("second")
+    OutboxEvent.objects.create(topic="article-topic", key="a", value=b"event")
+    with monkeypatch.context() as patch:
+        patch.setattr(jobs, "send", fail)
+        assert relay.drain_once() == 3
+    assert broker.values("a") == ["event"] and "2 refused by (task queue)" in str(relay.problem())
+    OutboxEvent.objects.filter(retry_at__isnull=False).update(retry_at=now())
+    assert relay.drain_once() == 2
+    assert [name for name, *_ in sent] == ["first", "second"] and relay.problem() is None

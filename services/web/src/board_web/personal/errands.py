@@ -1,0 +1,80 @@
+"""Tasks that must not be lost: each has a row, written in the transaction that enqueues it (ADR 0068).
+
+Invariants: a task works only while an unfinished row has its id, so one that comes twice, late, or from before a restore does
+nothing. A row whose task is lost, with the log or to the dead letters, gets a new task.
+"""
+
+import logging
+import uuid
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Generic, TypeVar
+
+from django.db import DatabaseError, InterfaceError
+from servicekit.outbox.publishing import now, unit_of_work
+from servicekit.outbox.tasks import enqueue
+from servicekit.sqlite_turns import turn
+
+from board_web.personal.models import Errand
+
+log = logging.getLogger(__name__)
+# The pause before a retry is a quarter of the time since the request, within these bounds: an exponential back-off.
+PAUSE_MIN, PAUSE_MAX = timedelta(seconds=2), timedelta(minutes=10)
+E = TypeVar("E", bound=Errand)
+
+
+class TryAgain(Exception):
+    """The work has failed, and may succeed later. The message is logged, and has nobody's data."""
+
+
+@dataclass(frozen=True)
+class Kind(Generic[E]):
+    """`work` ends the row, or raises an exception. After `patience` it is not tried again."""
+
+    task: str
+    model: type[E]
+    work: Callable[[E], None]
+    patience: timedelta
+
+    def begin(self, errand: E) -> None:
+        """Save a new row and enqueue its task. Call it in a transaction."""
+        errand.created_at = errand.due_at = now()
+        errand.task_id = enqueue(self.task)
+        errand.save(force_insert=True)
+
+    def attempt(self, task_id: uuid.UUID) -> timedelta | None:
+        """Do the work; the pause before the next attempt, if one is needed."""
+        unfinished = self.model._default_manager.filter(task_id=task_id, due_at__isnull=False)
+        try:
+            errand = unfinished.first()
+            if errand is None:
+                return None
+            pause = self._work(errand)
+            with turn():
+                unfinished.update(due_at=now() + pause if pause else None)
+        except (DatabaseError, InterfaceError) as error:
+            log.warning("%s cannot use the database, will retry: %s", self.task, type(error).__name__)
+            return PAUSE_MIN
+        return pause
+
+    def _work(self, errand: E) -> timedelta | None:
+        age = now() - errand.created_at
+        if age > self.patience:
+            log.error("%s is given up: it has not succeeded within %s", self.task, self.patience)
+            return None
+        try:
+            self.work(errand)
+        except Exception as error:  # noqa: BLE001 - Celery would log a trace, which could have an address or a text
+            log.error("%s, will retry", error if isinstance(error, TryAgain) else f"{self.task} raised {type(error).__name__}")
+            return min(max(age / 4, PAUSE_MIN), PAUSE_MAX)
+        return None
+
+    def renew(self, **conditions: datetime) -> int:
+        """Replace the tasks of the unfinished rows that meet these conditions; how many."""
+        rows = self.model._default_manager.filter(due_at__isnull=False, **conditions)
+        keys = list(rows.values_list("pk", flat=True))
+        for key in keys:
+            with unit_of_work():
+                rows.filter(pk=key).update(task_id=enqueue(self.task), due_at=now())
+        return len(keys)

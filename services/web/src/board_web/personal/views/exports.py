@@ -1,0 +1,43 @@
+"""Pages for the file with a person's data: asking for it, waiting, and fetching it. No address names a file."""
+
+from django.http import HttpRequest, HttpResponse
+from django.shortcuts import render
+from django.views.decorators.cache import never_cache
+from django.views.decorators.http import require_http_methods, require_safe
+from servicekit.outbox.publishing import now
+
+from board_web.accounts import limits
+from board_web.accounts.models import User
+from board_web.pages.views.answers import see_other
+from board_web.pages.views.signed_in import signed_in
+from board_web.personal import kept_exports
+from board_web.personal.export import response_with
+from board_web.personal.views.data import too_many_downloads
+
+PATH = "/settings/export"
+# The page loads itself again only at first, when most files are done: it would interrupt a screen reader.
+REFRESH_SECONDS, REFRESHING_SECONDS = 2, 10
+
+
+@never_cache
+@require_http_methods(["GET", "HEAD", "POST"])
+@signed_in
+def export(request: HttpRequest, user: User) -> HttpResponse:
+    if request.method == "POST":
+        try:
+            kept_exports.request(user)
+        except limits.TooMany as error:
+            return too_many_downloads(request, error)
+        return see_other(PATH)
+    found = kept_exports.latest(user)
+    response = render(request, "personal/export.html", {"export": found})
+    if found is not None and found.due_at and (now() - found.created_at).total_seconds() < REFRESHING_SECONDS:
+        response["Refresh"] = str(REFRESH_SECONDS)
+    return response
+
+
+@require_safe
+@signed_in
+def file(request: HttpRequest, user: User) -> HttpResponse:
+    stored = kept_exports.open_file(user)
+    return see_other(PATH) if stored is None else response_with(user, stored)  # type: ignore[return-value]  # as in `data`

@@ -1,0 +1,27 @@
+"""The tasks of web, run by Celery in its worker. They take no arguments: the id of a task names its row (`personal.errands`)."""
+
+import uuid
+from typing import Any
+
+from celery import Task, shared_task
+
+from board_web.personal.errands import Kind
+from board_web.personal.kept_exports import EXPORTS
+from board_web.personal.mail import RESET_MAILS
+
+
+@shared_task(bind=True, max_retries=None)
+def send_reset_mail(task: Task) -> None:
+    """Send the links that somebody has asked for."""
+    _attempt(task, RESET_MAILS)
+
+
+@shared_task(bind=True, max_retries=None)
+def export_data(task: Task) -> None:
+    """Write the file with a person's data."""
+    _attempt(task, EXPORTS)
+
+
+def _attempt(task: Task, kind: Kind[Any]) -> None:
+    if (pause := kind.attempt(uuid.UUID(task.request.id))) is not None:
+        raise task.retry(countdown=pause.total_seconds())

@@ -1,0 +1,107 @@
+"""The file that a task writes: whose it is, and when it goes. `test_writings` has its contents."""
+
+import json
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+from board_web.accounts import limits
+from board_web.accounts.models import User
+from board_web.personal import export, kept_exports, leaving, tending, writings
+from board_web.personal.models import Export
+from page_visitor import Visitor
+from servicekit.outbox.publishing import now
+from servicekit.problems import Unavailable
+from web_tasks import run_tasks
+
+Join = Callable[..., Visitor]
+PAGE, FILE = "/settings/export", "/settings/export/file"
+
+
+@pytest.fixture(autouse=True)
+def directory(settings: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Of the files. Nobody has written anything."""
+    settings.MEDIA_ROOT = tmp_path
+    for name in ("articles", "comments", "likes"):
+        monkeypatch.setattr(writings, name, lambda user: iter(()))
+    monkeypatch.setattr(export, "_of_notifications", lambda user: {})
+    return tmp_path / kept_exports.DIRECTORY
+
+
+def prepared(visitor: Visitor) -> Visitor:
+    assert visitor.post(PAGE).location == PAGE
+    assert run_tasks() == [None]
+    return visitor
+
+
+def name_in_file(visitor: Visitor) -> str | None:
+    response = visitor.client.get(FILE)
+    return json.loads(response.getvalue())["account"]["name"] if response.status_code == 200 else None
+
+
+def test_a_file_is_written_once_and_is_only_its_owners(join: Join, guest: Visitor, directory: Path) -> None:
+    minji, jun = join("민지"), join("jun")
+    assert f'action="{PAGE}"' in minji.get("/settings").html
+    assert minji.post(PAGE).location == minji.post(PAGE).location == PAGE
+    assert "준비하고 있습니다" in minji.get(PAGE).text and name_in_file(minji) is None
+    assert run_tasks() == run_tasks(again=True) == [None]
+    assert FILE in minji.get(PAGE).html and FILE not in jun.get(PAGE).html
+    assert [name_in_file(one) for one in (minji, jun, guest)] == ["민지", None, None]
+    assert [path.stat().st_mode & 0o777 for path in directory.iterdir()] == [0o600]
+
+
+def test_a_person_has_one_file_and_may_not_ask_for_ever(join: Join, directory: Path) -> None:
+    minji = join("minji")
+    for _ in range(limits.DOWNLOADS_PER_ACCOUNT):
+        prepared(minji)
+    assert minji.post(PAGE).status == 429 and name_in_file(minji) == "minji"
+    assert len(list(directory.iterdir())) == 1
+
+
+def test_a_file_goes_after_a_day_with_a_purge_and_with_its_account(join: Join, directory: Path) -> None:
+    minji = prepared(join("minji"))
+    Export.objects.update(created_at=now() - kept_exports.KEPT)
+    assert name_in_file(minji) is None
+    tending.Tender().tend()
+    assert not Export.objects.exists() and not list(directory.iterdir())
+
+    prepared(minji)
+    kept_exports.erase(now() + kept_exports.KEPT)
+    assert name_in_file(minji) is None and not list(directory.iterdir())
+
+    prepared(minji)
+    leaving.account_delete(User.objects.get(), by=None)
+    kept_exports.remove_strays()
+    assert not list(directory.iterdir())
+
+
+def test_a_file_that_a_purge_overtakes_is_written_again(join: Join, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    minji = join("minji")
+    minji.post(PAGE)
+    with monkeypatch.context() as patch:
+        patch.setattr(export, "_of_notifications", lambda user: kept_exports.erase(now() + kept_exports.KEPT) or {})
+        assert run_tasks() == [None]
+    assert name_in_file(minji) is None and not list(directory.iterdir())
+    assert run_tasks() == [None] and name_in_file(minji) == "minji"
+
+
+def test_an_outage_is_waited_out_and_a_file_is_bounded(join: Join, monkeypatch: pytest.MonkeyPatch) -> None:
+    def down(user: User) -> Iterator[Any]:
+        raise Unavailable("comment does not answer")
+
+    minji = join("minji")
+    minji.post(PAGE)
+    with monkeypatch.context() as patch:
+        patch.setattr(writings, "comments", down)
+        assert run_tasks()[0] is not None
+    assert run_tasks(again=True) == [None] and name_in_file(minji) == "minji"
+    monkeypatch.setattr(kept_exports, "BYTES_MAX", 100)
+    assert name_in_file(prepared(minji)) is None and 'action="/settings/data"' in minji.get(PAGE).html
+
+
+def test_after_a_restore_the_page_offers_a_new_file(join: Join, directory: Path) -> None:
+    minji = prepared(join("minji"))
+    next(directory.iterdir()).unlink()
+    assert FILE not in minji.get(PAGE).html and name_in_file(minji) is None
+    assert name_in_file(prepared(minji)) == "minji"

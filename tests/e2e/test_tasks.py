@@ -1,0 +1,130 @@
+"""Work that must not be lost, on a real board with a mail server of its own."""
+
+import email
+import email.policy
+import re
+import subprocess
+import zipfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+import pytest
+import requests
+from aiosmtpd.controller import Controller
+from demo.installation import tinykraft
+from running_board import EmbeddedBoard, embedded_board, given_board
+from tinykraft.testing import Cluster
+from tinykraft.testing.ports import free_ports
+from waiting import TIMEOUT_SECONDS, wait_until
+
+pytestmark = [
+    pytest.mark.skipif(given_board() is not None, reason="the board that runs is not the launcher's"),
+    pytest.mark.timeout(600),
+]
+NAME, ADDRESS, PASSWORD = "forgetful", "forgetful@example.org", "outbox before broker"
+
+
+class MailServer:
+    """Down, except inside of `up`."""
+
+    def __init__(self) -> None:
+        (self._port,) = free_ports(1)
+        self.environment = {"BOARD_SMTP_URL": f"smtp://127.0.0.1:{self._port}", "BOARD_MAIL_FROM": "board@example.org"}
+        self.texts: list[str] = []
+
+    async def handle_DATA(self, server: Any, session: Any, envelope: Any) -> str:
+        self.texts.append(email.message_from_bytes(envelope.content, policy=email.policy.default).get_content())
+        return "250 OK"
+
+    @contextmanager
+    def up(self) -> Iterator[None]:
+        controller = Controller(self, hostname="127.0.0.1", port=self._port, server_hostname="mail")
+        controller.start()
+        try:
+            yield
+        finally:
+            controller.stop()
+
+
+class Member:
+    """A browser without JavaScript."""
+
+    def __init__(self, board: EmbeddedBoard) -> None:
+        self._url, self._browser = board.urls["web"], requests.Session()
+        self._browser.trust_env = False
+        self._browser.headers["Connection"] = "close"
+
+    def get(self, path: str) -> requests.Response:
+        return self._browser.get(self._url + path, timeout=TIMEOUT_SECONDS)
+
+    def send(self, path: str, **fields: str) -> None:
+        token = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', self.get(path).text)[0]
+        answer = self._browser.post(self._url + path, {"csrfmiddlewaretoken": token, **fields}, timeout=TIMEOUT_SECONDS)
+        assert answer.ok, answer.text
+
+
+def ask_in_vain(board: EmbeddedBoard) -> Member:
+    """For a mail, while the server is down."""
+    member, log = Member(board), board.layout.log_directory / "web-worker.log"
+    member.send("/signup", name=NAME, password=PASSWORD, email=ADDRESS)
+    member.send("/forgot", name_or_email=ADDRESS)
+    wait_until(lambda: "Retry in" in log.read_text(), "an attempt that fails")
+    return member
+
+
+def kill_and_receive(board: EmbeddedBoard, server: MailServer) -> str:
+    """The key of the link that arrives."""
+    board.kill("web worker")
+    with server.up():
+        wait_until(lambda: bool(server.texts), "the mail", 180)
+    (key,) = re.findall(r"/reset\?key=([\w-]+)", server.texts[0])
+    assert NAME in Member(board).get(f"/reset?key={key}").text
+    return str(key)
+
+
+def test_a_mail_outlives_its_server_and_its_worker_and_an_export_is_fetched(tmp_path: Path) -> None:
+    server = MailServer()
+    with embedded_board(tmp_path / "board", brokers=1, environment=server.environment) as board:
+        member = ask_in_vain(board)
+        key = kill_and_receive(board, server)
+        member.send("/settings/export")
+        wait_until(lambda: "/settings/export/file" in member.get("/settings/export").text, "the export")
+        assert member.get("/settings/export/file").json()["account"]["email"] == ADDRESS
+        assert "without share groups" not in board.must("status")
+        board.must("backup", str(tmp_path / "board.zip"))
+    with zipfile.ZipFile(tmp_path / "board.zip") as backup:
+        assert not [name for name in backup.namelist() if "exports" in name]
+    written = b"".join(path.read_bytes() for name in ("broker", "log") for path in (board.layout.data / name).rglob("*.log"))
+    assert b"send_reset_mail" in written and key.encode() not in written and ADDRESS.encode() not in written
+
+
+@pytest.mark.soak
+def test_a_mail_outlives_a_restore(tmp_path: Path) -> None:
+    server = MailServer()
+    with embedded_board(tmp_path / "board", brokers=1, environment=server.environment) as board:
+        ask_in_vain(board)
+        board.must("backup", str(tmp_path / "board.zip"))
+    EmbeddedBoard(tmp_path / "restored").must("restore", str(tmp_path / "board.zip"))
+    with server.up(), embedded_board(tmp_path / "restored", brokers=1, environment=server.environment):
+        wait_until(lambda: bool(server.texts), "the mail")
+
+
+@pytest.mark.soak
+def test_mail_jobs_and_purge_work_on_a_cluster_without_share_groups(tmp_path: Path) -> None:
+    server = MailServer()
+    with Cluster(1, {"log.retention.check.interval.ms": "1000"}) as cluster:
+        turn_off_share_groups(cluster)
+        with embedded_board(tmp_path, external_broker=cluster.bootstrap_servers, environment=server.environment) as board:
+            ask_in_vain(board)
+            kill_and_receive(board, server)
+            board.must("jobs")
+            wait_until(lambda: "not compared yet" not in board.run("status").stdout, "the comparisons")
+            assert "web worker: tasks run without share groups" in board.run("status").stdout
+            assert "purged in" in board.must("purge")
+
+
+def turn_off_share_groups(cluster: Cluster) -> None:
+    command = [tinykraft(), "features", "--bootstrap-server", cluster.bootstrap_servers, "disable", "--feature", "share.version"]
+    subprocess.run(command, check=True, capture_output=True)
