@@ -96,6 +96,8 @@ class ClassicGroup:
     new_member_added: bool = False
     join_timer: Timer | None = None
     sync_timer: Timer | None = None
+    # Its record names no leader: a downgrade has left it with partitions that nobody owns.
+    was_loaded_unbalanced: bool = False
 
     # Rules.
 
@@ -209,8 +211,7 @@ class ClassicGroup:
         self.generation = 1 if self.generation == 2**31 - 1 else self.generation + 1
         self.pending_sync.clear()
         if self.members:
-            self.protocol_name = self.select_protocol()
-            self.subscribed_topics = self._subscribed()
+            self.choose_protocol()
             self.move_to(GroupState.COMPLETING_REBALANCE, now_ms)
         else:
             self.protocol_name = None
@@ -218,6 +219,10 @@ class ClassicGroup:
             self.move_to(GroupState.EMPTY, now_ms)
 
     # Subscriptions.
+
+    def choose_protocol(self) -> None:
+        self.protocol_name = self.select_protocol()
+        self.subscribed_topics = self._subscribed()
 
     def _subscribed(self) -> frozenset[str] | None:
         if self.protocol_type != CONSUMER_PROTOCOL:
@@ -322,6 +327,7 @@ class ClassicGroup:
             )
             member.assignment = bytes(one.assignment)
             group.add(member)
+        group.was_loaded_unbalanced = bool(value.members) and value.leader is None
         group.leader_id = value.leader if value.leader in group.members else group.leader_id
         group.subscribed_topics = group._subscribed()
         return group

@@ -43,6 +43,7 @@ from tinykraft.group.shard import Shard, log
 from tinykraft.metadata.image import MetadataImage
 
 if TYPE_CHECKING:
+    from tinykraft.group.consumer.classic_members import ClassicMembers
     from tinykraft.group.consumer.heartbeat import Heartbeats
     from tinykraft.group.consumer.membership import ConsumerMembership
     from tinykraft.group.modern.membership import ModernMembership
@@ -87,13 +88,25 @@ class Coordinator:
     def consumers(self) -> "ConsumerMembership":
         from tinykraft.group.consumer.membership import ConsumerMembership  # noqa: PLC0415 - see the class
 
-        return ConsumerMembership(self.shard, self.node)
+        return ConsumerMembership(self.shard, self.node, self.membership)
 
     @cached_property
     def heartbeats(self) -> "Heartbeats":
         from tinykraft.group.consumer.heartbeat import Heartbeats  # noqa: PLC0415 - see the class
 
-        return Heartbeats(self.consumers, self.membership)
+        return Heartbeats(self.consumers)
+
+    @cached_property
+    def classic_members(self) -> "ClassicMembers":
+        from tinykraft.group.consumer.classic_members import ClassicMembers  # noqa: PLC0415 - see the class
+
+        return ClassicMembers(self.consumers, self.membership)
+
+    def for_classic_request(self, group_id: str) -> "Membership | ClassicMembers":
+        """The part that answers JoinGroup, SyncGroup, Heartbeat and LeaveGroup."""
+        group = self.shard.groups.get(group_id)
+        is_consumer_group = group is not None and group.type is GroupType.CONSUMER and not group.is_empty
+        return self.classic_members if is_consumer_group else self.membership
 
     @cached_property
     def shares(self) -> "ShareMembership":
@@ -117,9 +130,7 @@ class Coordinator:
         yield from self.shard.finish_loading()
         for number, group in enumerate(list(self.shard.groups.values()), start=1):
             if isinstance(group, ClassicGroup):
-                for member in group.members.values():
-                    self.membership.heard(group, member)
-                self.membership.shrink(group)
+                self.membership.take_over(group, unbalanced=group.was_loaded_unbalanced)
             else:
                 self.membership_of(group).on_loaded(group)
             if number % RECORDS_PER_STEP == 0:
@@ -207,31 +218,32 @@ class GroupManager:
 
     # Members.
 
+    def _members(self, group_id: str) -> "Membership | ClassicMembers":
+        return self._find(group_id).for_classic_request(group_id)
+
     def join_group(self, request: JoinGroupRequest, version: int, client: Client, reply: Reply) -> None:
         try:
-            self._find(request.group_id).membership.join(request, version, client, reply)
+            self._members(request.group_id).join(request, version, client, reply)
         except KafkaError as error:
             reply(join_error(error.code, request.member_id))
 
     def sync_group(self, request: SyncGroupRequest, reply: Reply) -> None:
         try:
-            self._find(request.group_id).membership.sync(request, reply)
+            self._members(request.group_id).sync(request, reply)
         except KafkaError as error:
             reply(SyncGroupResponse(error_code=error.code))
 
     def heartbeat(self, request: HeartbeatRequest, reply: Reply) -> None:
         try:
-            self._find(request.group_id).membership.heartbeat(request, reply)
+            self._members(request.group_id).heartbeat(request, reply)
         except KafkaError as error:
             reply(HeartbeatResponse(error_code=error.code))
 
     def leave_group(self, request: LeaveGroupRequest, version: int, reply: Reply) -> None:
         try:
-            coordinator = self._find(request.group_id)
+            self._members(request.group_id).leave(request, version, reply)
         except KafkaError as error:
             reply(LeaveGroupResponse(error_code=error.code))
-            return
-        coordinator.membership.leave(request, version, reply)
 
     # Offsets.
 

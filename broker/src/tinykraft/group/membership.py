@@ -47,8 +47,7 @@ class Membership:
     # Joining.
 
     def join(self, request: JoinGroupRequest, version: int, client: Client, reply: Reply) -> None:
-        low, high = self._session_bounds_ms
-        if not low <= request.session_timeout_ms <= high:
+        if not self.allows_session(request.session_timeout_ms):
             reply(join_error(ErrorCode.INVALID_SESSION_TIMEOUT, request.member_id))
             return
         if (code := self._make_way(request)) is not ErrorCode.NONE:
@@ -71,6 +70,10 @@ class Membership:
                 self._join_known(group, request, client, reply)
         except KafkaError as error:
             reply(join_error(error.code, request.member_id))
+
+    def allows_session(self, timeout_ms: int) -> bool:
+        low, high = self._session_bounds_ms
+        return low <= timeout_ms <= high
 
     def _make_way(self, request: JoinGroupRequest) -> ErrorCode:
         """An empty consumer group leaves its id and its offsets to a classic one."""
@@ -98,6 +101,21 @@ class Membership:
             self.rebalance.remove(group, known, "the group exceeds group.max.size")
         else:
             self._expire_pending(group, member_id)
+
+    def take_over(self, group: ClassicGroup, *, unbalanced: bool) -> None:
+        """A group with members was loaded or downgraded: their sessions begin."""
+        for member in group.members.values():
+            self.heard(group, member)
+        if unbalanced:
+            self.rebalance.prepare_or_complete(group, "it was a consumer group")
+        self.shrink(group)
+
+    def give_up(self, group: ClassicGroup) -> None:
+        """A consumer group has taken its id and its members. Those that wait for a phase to end join that one."""
+        for member in group.members.values():
+            self.rebalance.answer_join(group, member, join_error(ErrorCode.REBALANCE_IN_PROGRESS, member.member_id))
+            self.rebalance.answer_sync(group, member, ErrorCode.REBALANCE_IN_PROGRESS)
+        self._timers.stop_all(group)
 
     def shrink(self, group: ClassicGroup) -> None:
         """group.max.size may be smaller than when the group was written: the last members to rejoin are removed."""
@@ -133,17 +151,8 @@ class Membership:
             pending.cancel()
         if not group.members:
             group.protocol_type = request.protocol_type
-        member = Member(
-            member_id,
-            request.group_instance_id,
-            client.client_id,
-            client.client_host,
-            _rebalance_timeout(request),
-            request.session_timeout_ms,
-            _protocols(request),
-            is_new=True,
-            join_reply=reply,
-        )
+        member = joining_member(member_id, request, client)
+        member.is_new, member.join_reply = True, reply
         if group.state is GroupState.PREPARING_REBALANCE and group.previous_state is GroupState.EMPTY:
             group.new_member_added = True
         group.add(member)
@@ -316,6 +325,12 @@ class Membership:
             self.rebalance.prepare_or_complete(group, "members left")
         else:
             self.rebalance.complete_join_if_all_joined(group)
+
+
+def joining_member(member_id: str, request: JoinGroupRequest, client: Client) -> Member:
+    """As it describes itself."""
+    timeouts = _rebalance_timeout(request), request.session_timeout_ms
+    return Member(member_id, request.group_instance_id, client.client_id, client.client_host, *timeouts, _protocols(request))
 
 
 def _succeed(group: ClassicGroup, member: Member, new_id: str, request: JoinGroupRequest) -> None:

@@ -66,6 +66,9 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
         self.resolved_regexes: dict[str, ResolvedRegex] = {}
         self._owners: dict[UUID, dict[int, str]] = {}
         self._has_legacy_topics = False
+        # Not stored: at which offset of the metadata and monotonic time its patterns were last matched, and whether that goes on.
+        self.matched_at: tuple[int, int] | None = None
+        self.is_matching = False
 
     @property
     def state(self) -> ConsumerGroupState:
@@ -88,6 +91,10 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
         """The one that most members name; among equals, and when none is named, the first of those `offered`."""
         votes = Counter(member.server_assignor for member in self.members.values())
         return max(offered, key=lambda name: votes[name])
+
+    @property
+    def regexes(self) -> list[str]:
+        return sorted({subscription.regex for subscription in self.subscriptions if subscription.regex})
 
     def topics_of(self, subscription: Subscription) -> frozenset[str]:
         resolved = self.resolved_regexes.get(subscription.regex)

@@ -23,8 +23,9 @@ from tinykraft.group.consumer.group import ConsumerGroup
 from tinykraft.group.consumer.member import AWAY_EPOCH, ConsumerMember
 from tinykraft.group.consumer.membership import ConsumerMembership
 from tinykraft.group.consumer.reconciliation import MUST_REJOIN, Owned
+from tinykraft.group.consumer.regexes import Visible, check_regex
 from tinykraft.group.group import SHOWN_CHARACTERS, GroupType, not_found
-from tinykraft.group.membership import Client, Membership
+from tinykraft.group.membership import Client
 from tinykraft.group.modern.group import JOIN_EPOCH, LEAVE_EPOCH, MemberState
 
 # From this version on a member makes its own id.
@@ -47,6 +48,8 @@ def check_heartbeat(request: ConsumerGroupHeartbeatRequest, version: int, assign
     if request.server_assignor is not None and request.server_assignor not in assignors:
         why = f"ServerAssignor {request.server_assignor} is not supported. Supported assignors: {', '.join(assignors)}."
         raise KafkaError(ErrorCode.UNSUPPORTED_ASSIGNOR, why)
+    if request.subscribed_topic_regex and epoch >= JOIN_EPOCH:
+        check_regex(request.subscribed_topic_regex)
 
 
 def _why_not_in_this_epoch(request: ConsumerGroupHeartbeatRequest) -> str | None:
@@ -67,16 +70,20 @@ def heartbeat_error(error: KafkaError) -> ConsumerGroupHeartbeatResponse:
 
 
 class Heartbeats:
-    """Answers those of one shard. `classic` has its classic groups, whose ids a consumer group may take over."""
+    """Answers those of one shard."""
 
-    def __init__(self, consumers: ConsumerMembership, classic: Membership) -> None:
+    def __init__(self, consumers: ConsumerMembership) -> None:
         self._consumers = consumers
-        self._classic = classic
 
-    def handle(self, request: ConsumerGroupHeartbeatRequest, client: Client, reply: Reply) -> None:
-        """The request has passed `check_heartbeat`. A member learns only what is committed, so no failover takes it back."""
+    def handle(
+        self, request: ConsumerGroupHeartbeatRequest, client: Client, reply: Reply, is_visible: Visible | None = None
+    ) -> None:
+        """The request has passed `check_heartbeat`. A member learns only what is committed, so no failover takes it back.
+
+        `is_visible` tells which topics a pattern may match; without it, all.
+        """
         try:
-            response = self._leave(request) if request.member_epoch < JOIN_EPOCH else self._stay(request, client)
+            response = self._leave(request) if request.member_epoch < JOIN_EPOCH else self._stay(request, client, is_visible)
         except KafkaError as error:
             reply(heartbeat_error(error))
             return
@@ -95,7 +102,9 @@ class Heartbeats:
             self._consumers.remove_members(group, [member], "it left")
         return ConsumerGroupHeartbeatResponse(member_id=member.member_id, member_epoch=request.member_epoch)
 
-    def _stay(self, request: ConsumerGroupHeartbeatRequest, client: Client) -> ConsumerGroupHeartbeatResponse:
+    def _stay(
+        self, request: ConsumerGroupHeartbeatRequest, client: Client, is_visible: Visible | None
+    ) -> ConsumerGroupHeartbeatResponse:
         consumers, owned = self._consumers, _owned(request)
         group = self._group(request)
         consumers.check_room(group, request.member_id, request.instance_id)
@@ -104,10 +113,11 @@ class Heartbeats:
         else:
             before = consumers.known_member(group, request.member_id, request.instance_id)
             _check_epoch(before, request.member_epoch, owned)
-        member = consumers.advance(group, before, _as_described(before, request, client), owned)
+        member = consumers.advance(group, before, _as_described(before, request, client), owned, is_visible)
         consumers.heard(group, member)
         interval = consumers.setting(group, "heartbeat.interval.ms")
-        if member.state is MemberState.UNRELEASED_PARTITIONS:
+        regex = member.subscribed_topic_regex
+        if (regex and regex not in group.resolved_regexes) or member.state is MemberState.UNRELEASED_PARTITIONS:
             interval = min(interval, WAITING_INTERVAL_MS)
         response = ConsumerGroupHeartbeatResponse(
             member_id=member.member_id, member_epoch=member.epoch, heartbeat_interval_ms=interval
@@ -127,11 +137,9 @@ class Heartbeats:
             if not joins:
                 raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"Consumer group {group_id} not found.")
             return self._consumers.create(group_id)
-        if not joins or not isinstance(group, ClassicGroup) or not group.is_empty:
+        if not joins or not isinstance(group, ClassicGroup):
             raise not_found(group_id, GroupType.CONSUMER)
-        created = self._consumers.create(group_id, group.tombstones())
-        self._classic.rebalance.timers.stop_all(group)
-        return created
+        return self._consumers.upgrade(group, request.instance_id)
 
     def _joining(self, group: ConsumerGroup, request: ConsumerGroupHeartbeatRequest) -> ConsumerMember:
         """The member before its request takes effect. One that joins again keeps what it has."""

@@ -1,27 +1,36 @@
 """The steps by which members join a consumer group, move towards their targets, and leave. Source: ``GroupMetadataManager``.
 
-Leaves out: the requests that call for these steps (`heartbeat`).
+Leaves out: the requests that call for these steps (`heartbeat`, `classic_members`).
 """
 
+from collections.abc import Sequence
 from dataclasses import replace
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
 from tinykraft.group.assignors import ASSIGNORS
-from tinykraft.group.consumer.group import ConsumerGroup
+from tinykraft.group.classic_group import ClassicGroup
+from tinykraft.group.consumer.conversion import DOWNGRADING, UPGRADING, downgraded, refusal, upgrade_records
+from tinykraft.group.consumer.group import ConsumerGroup, ConsumerGroupState
 from tinykraft.group.consumer.member import AWAY_EPOCH, ConsumerMember
 from tinykraft.group.consumer.reconciliation import Owned, reconciled
+from tinykraft.group.consumer.regexes import Regexes, Visible
 from tinykraft.group.group import Surroundings
+from tinykraft.group.membership import Membership
 from tinykraft.group.modern.group import JOIN_EPOCH, NO_ASSIGNMENT, MemberState
 from tinykraft.group.modern.membership import ModernMembership
+from tinykraft.group.records import group_record
 from tinykraft.group.shard import Shard, log
 
 
 class ConsumerMembership(ModernMembership[ConsumerGroup, ConsumerMember]):
-    """The consumer groups of one shard."""
+    """The consumer groups of one shard. `classic` has its classic groups, which they are made of and become."""
 
-    def __init__(self, shard: Shard, node: Surroundings) -> None:
+    def __init__(self, shard: Shard, node: Surroundings, classic: Membership) -> None:
         super().__init__(shard, node, ConsumerGroup)
+        self._classic = classic
+        self._regexes = Regexes(shard, node, self.metadata_hash)
+        self.migration_policy: str = node.config.value("group.consumer.migration.policy")
         self.max_size: int = node.config.value("group.consumer.max.size")
         self.assignors: tuple[str, ...] = node.config.value("group.consumer.assignors")
         self._revocations = self.deadlines("it did not give up partitions within its rebalance timeout")
@@ -31,9 +40,59 @@ class ConsumerMembership(ModernMembership[ConsumerGroup, ConsumerMember]):
         for member in group.members.values():
             self._watch_revocation(group, member)
 
+    def heard(self, group: ConsumerGroup, member: ConsumerMember) -> None:
+        """A classic member has a session timeout of its own."""
+        if member.classic_metadata is None:
+            super().heard(group, member)
+        else:
+            self.sessions.set(group.group_id, member.member_id, member.classic_metadata.session_timeout_ms)
+
+    # Conversion.
+
+    def upgrade(self, classic: ClassicGroup, instance_id: str | None) -> ConsumerGroup:
+        """Make a consumer group of it, for a member that joins with this instance id. The offsets stay."""
+        if classic.is_empty:
+            self.create(classic.group_id, classic.tombstones())
+        elif self.migration_policy not in UPGRADING:
+            raise refusal(classic.group_id, "online upgrade is disabled")
+        elif len(classic.members) > self.max_size:
+            raise refusal(classic.group_id, "the group size exceeds the consumer group maximum size")
+        else:
+            self.check_room(classic, "", instance_id)
+            self.write(upgrade_records(classic, self.node.image(), self.metadata_hash))
+            log.info("upgraded group %r with %d members to a consumer group", classic.group_id, len(classic.members))
+        group = self.find(classic.group_id)
+        self.on_loaded(group)
+        self._classic.give_up(classic)
+        return group
+
+    def downgrade(self, group: ConsumerGroup, leaving: Sequence[ConsumerMember]) -> bool:
+        """Make a classic group of it if only classic members stay; whether it did. Else it serves them as it is."""
+        gone = {member.member_id for member in leaving}
+        if self.migration_policy not in DOWNGRADING or not all(
+            one.is_classic or key in gone for key, one in group.members.items()
+        ):
+            return False
+        staying = [member for member_id, member in group.members.items() if member_id not in gone]
+        if not 0 < len(staying) <= self.node.config.value("group.max.size"):
+            return False
+        classic = downgraded(group, staying, self.node.image(), self.node.clock.wall_ms())
+        unbalanced = bool(leaving) or group.state is not ConsumerGroupState.STABLE
+        value = classic.to_value()
+        # No record says that a classic group is rebalancing, so this tells the next coordinator.
+        value.leader = None if unbalanced else value.leader
+        if self.shard.journal.write([*group.tombstones(), group_record(group.group_id, value)]) is not ErrorCode.NONE:
+            return False
+        log.info("downgraded group %r with %d members to a classic group", group.group_id, len(staying))
+        for member_id in [*classic.members, *(member.member_id for member in leaving)]:
+            self.cancel_timers(group.group_id, member_id)
+        self.shard.groups[group.group_id] = classic
+        self._classic.take_over(classic, unbalanced=unbalanced)
+        return True
+
     # Who is a member.
 
-    def check_room(self, group: ConsumerGroup, member_id: str, instance_id: str | None) -> None:
+    def check_room(self, group: ConsumerGroup | ClassicGroup, member_id: str, instance_id: str | None) -> None:
         if len(group.members) >= self.max_size and member_id not in group.members and instance_id not in group.static_members:
             why = f"The consumer group has reached its maximum capacity of {self.max_size} members."
             raise KafkaError(ErrorCode.GROUP_MAX_SIZE_REACHED, why)
@@ -62,6 +121,10 @@ class ConsumerMembership(ModernMembership[ConsumerGroup, ConsumerMember]):
         self.heard(group, new)
         return new
 
+    def remove_members(self, group: ConsumerGroup, members: Sequence[ConsumerMember], why: str) -> None:
+        if not self.downgrade(group, members):
+            super().remove_members(group, members, why)
+
     def step_out(self, group: ConsumerGroup, member: ConsumerMember) -> None:
         """A static member stops. Its partitions wait for it until its session is over."""
         assigned = {topic_id: dict.fromkeys(epochs, 0) for topic_id, epochs in member.assigned.items()}
@@ -70,13 +133,21 @@ class ConsumerMembership(ModernMembership[ConsumerGroup, ConsumerMember]):
 
     # What a member gets.
 
-    def advance(self, group: ConsumerGroup, old: ConsumerMember, new: ConsumerMember, owned: Owned) -> ConsumerMember:
+    def advance(
+        self, group: ConsumerGroup, old: ConsumerMember, new: ConsumerMember, owned: Owned, is_visible: Visible | None = None
+    ) -> ConsumerMember:
         """All that follows from a request in which the member `old`, known or not, has described itself as `new`."""
         if new is not old:
             self.subscribe(group, old, new)
+        if new.subscribed_topic_regex:
+            self._regexes.refresh(group, is_visible or (lambda topic: True))
+        self.catch_up(group)
+        return self.reconcile(group, new, owned, resubscribed=new is not old and new.subscription != old.subscription)
+
+    def catch_up(self, group: ConsumerGroup) -> None:
+        """Bring the group epoch up to the topics, and the target up to the group epoch."""
         self.refresh(group)
         self.update_target(group, lambda: ASSIGNORS[group.preferred_assignor(self.assignors)])
-        return self.reconcile(group, new, owned, resubscribed=new is not old and new.subscription != old.subscription)
 
     def subscribe(self, group: ConsumerGroup, old: ConsumerMember, new: ConsumerMember) -> None:
         """A pattern that has not been matched yet raises the group epoch when it is."""

@@ -1,5 +1,7 @@
 """ConsumerGroupHeartbeat (API key 68), versions 0-1: join a consumer group, stay in it, and leave it (KIP-848)."""
 
+from functools import partial
+
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,
@@ -28,7 +30,8 @@ def handle(
         heartbeats = broker.groups.runtime.find(request.group_id).heartbeats
     except KafkaError as error:
         return heartbeat_error(error)
-    heartbeats.handle(request, Client(context.client_id or "", f"/{context.client_host}"), context.respond)
+    client = Client(context.client_id or "", f"/{context.client_host}")
+    heartbeats.handle(request, client, context.respond, partial(broker.authorizer.allows, context, DESCRIBE_TOPIC, quiet=True))
     return DEFERRED
 
 

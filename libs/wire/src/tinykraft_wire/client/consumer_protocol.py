@@ -35,17 +35,26 @@ def decode_subscription(data: bytes) -> ConsumerProtocolSubscription:
     return _decode(ConsumerProtocolSubscription, data)
 
 
-def encode_assignment(partitions: Iterable[TopicPartition]) -> bytes:
+def encode_assignment(partitions: Iterable[TopicPartition], version: int = ASSIGNMENT_VERSION) -> bytes:
     """One member's part of a SyncGroup."""
-    return _encode(ConsumerProtocolAssignment(assigned_partitions=_by_topic(partitions)), ASSIGNMENT_VERSION)
+    return _encode(ConsumerProtocolAssignment(assigned_partitions=_by_topic(partitions)), version)
 
 
 def decode_assignment(data: bytes) -> list[TopicPartition]:
     """The partitions in an assignment, sorted; none in an empty one, which members without partitions receive."""
     if not data:
         return []
-    message = _decode(ConsumerProtocolAssignment, data)
+    message = decode_whole_assignment(data)
     return sorted((topic.topic, partition) for topic in message.assigned_partitions for partition in topic.partitions)
+
+
+def decode_whole_assignment(data: bytes) -> ConsumerProtocolAssignment:
+    return _decode(ConsumerProtocolAssignment, data)
+
+
+def version_of(subscription: bytes) -> int:
+    """The newest version of an assignment that the member with this subscription reads."""
+    return min(int.from_bytes(subscription[:VERSION_BYTES], "big"), ASSIGNMENT_VERSION)
 
 
 def assign_range(

@@ -1,0 +1,146 @@
+"""A group that has members changes its type: upgrade from classic to consumer, and downgrade. Pure: it only describes the result.
+
+Invariants: every member keeps its id and what it owns, and a partition has one owner; the generation becomes the epoch, and
+the other way round. Source: ``ConsumerGroup.fromClassicGroup``, ``ClassicGroup.fromConsumerGroup``.
+"""
+
+from collections.abc import Callable, Iterable
+from dataclasses import replace
+from uuid import UUID
+
+from tinykraft_wire.client.consumer_protocol import decode_subscription, decode_whole_assignment, encode_assignment, version_of
+from tinykraft_wire.protocol.codec import MalformedMessage
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.consumer_group_records import ClassicMemberMetadata, ClassicProtocol
+from tinykraft_wire.protocol.messages.consumer_protocol import ConsumerProtocolSubscription, TopicPartitions
+
+from tinykraft.coordinator.ports import KeyValue
+from tinykraft.group.classic_group import CONSUMER_PROTOCOL, ClassicGroup, GroupState, Member
+from tinykraft.group.consumer.group import ConsumerGroup
+from tinykraft.group.consumer.member import ConsumerMember, Holdings
+from tinykraft.group.modern.group import FIRST_EPOCH, MemberState
+from tinykraft.metadata.image import MetadataImage
+
+# The values of group.consumer.migration.policy that allow each direction.
+UPGRADING, DOWNGRADING = ("bidirectional", "upgrade"), ("bidirectional", "downgrade")
+# librdkafka's assignor copies a member's own data into its assignment, where nobody reads it.
+NEEDS_NO_USER_DATA = "cooperative-sticky"
+
+
+# One member.
+
+
+def with_classic(member: ConsumerMember, classic: Member, subscription: ConsumerProtocolSubscription) -> ConsumerMember:
+    """The member as it has described itself in a JoinGroup."""
+    protocols = [ClassicProtocol(name=name, metadata=metadata) for name, metadata in classic.protocols]
+    return replace(
+        member,
+        instance_id=member.instance_id if classic.instance_id is None else classic.instance_id,
+        rack_id=subscription.rack_id or member.rack_id,
+        client_id=classic.client_id,
+        client_host=classic.client_host,
+        rebalance_timeout_ms=classic.rebalance_timeout_ms,
+        subscribed_topic_names=frozenset(subscription.topics),
+        subscribed_topic_regex="",
+        classic_metadata=ClassicMemberMetadata(session_timeout_ms=classic.session_timeout_ms, supported_protocols=protocols),
+    )
+
+
+def by_topic_id(listed: Iterable[TopicPartitions], image: MetadataImage) -> dict[UUID, set[int]]:
+    """Without partitions that do not exist."""
+    found: dict[UUID, set[int]] = {}
+    for one in listed:
+        if (topic := image.topics.get(one.topic)) is not None:
+            found.setdefault(topic.topic_id, set()).update(topic.partitions.keys() & one.partitions)
+    return found
+
+
+def classic_assignment(member: ConsumerMember, image: MetadataImage) -> bytes:
+    """What a classic member has assigned, in the version of its subscription."""
+    assert member.classic_metadata is not None
+    names = image.names_by_id
+    partitions = [(names[key], index) for key, indexes in member.assigned.items() if key in names for index in indexes]
+    return encode_assignment(partitions, version_of(member.classic_metadata.supported_protocols[0].metadata))
+
+
+# Upgrade.
+
+
+def refusal(group_id: str, why: str) -> KafkaError:
+    return KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"Cannot upgrade classic group {group_id} to consumer group because {why}.")
+
+
+def upgrade_records(classic: ClassicGroup, image: MetadataImage, hash_of: Callable[[frozenset[str]], int]) -> list[KeyValue]:
+    """The batch that replaces it by a consumer group, in Kafka's order. KafkaError when something would be lost."""
+    if classic.protocol_type != CONSUMER_PROTOCOL:
+        raise refusal(classic.group_id, "the group does not use the consumer embedded protocol")
+    try:
+        members = _upgraded_members(classic, image)
+    except MalformedMessage:
+        raise refusal(classic.group_id, "the embedded consumer protocol is malformed") from None
+    group, epoch = ConsumerGroup(classic.group_id), max(classic.generation, FIRST_EPOCH)
+    topics = group.topics_of_all(member.subscription for member in members)
+    assigned = sum(len(indexes) for member in members for indexes in member.assigned.values())
+    existing = sum(len(image.topics[name].partitions) for name in topics if name in image.topics)
+    # A hash that does not fit calls for an assignment, also when the member that joins only takes a static member's place.
+    is_settled = classic.state is GroupState.STABLE and assigned == existing
+    return [
+        *classic.tombstones(),
+        *map(group.member_record, members),
+        group.epoch_record(epoch, hash_of(topics) if is_settled else 0),
+        *(group.target_record(one.member_id, {key: frozenset(held) for key, held in one.assigned.items()}) for one in members),
+        group.target_epoch_record(epoch, 0),
+        *map(group.current_record, members),
+    ]
+
+
+def _upgraded_members(classic: ClassicGroup, image: MetadataImage) -> list[ConsumerMember]:
+    taken: dict[UUID, set[int]] = {}
+    epoch = classic.generation
+
+    def take(listed: Iterable[TopicPartitions]) -> Holdings:
+        holdings = {}
+        for topic_id, indexes in by_topic_id(listed, image).items():
+            if free := indexes - taken.setdefault(topic_id, set()):
+                holdings[topic_id] = dict.fromkeys(free, epoch)
+                taken[topic_id] |= free
+        return holdings
+
+    assigned = [take(_assigned(classic, one)) for one in classic.members.values()]
+    members = []
+    for one, holdings in zip(classic.members.values(), assigned, strict=True):
+        # Before the first generation no protocol is chosen.
+        subscription = decode_subscription(one.metadata(classic.protocol_name) or one.protocols[0][1])
+        # In the middle of a rebalance a cooperative member may still read what its assignment lacks.
+        revoking = take(subscription.owned_partitions)
+        state = MemberState.UNREVOKED_PARTITIONS if revoking else MemberState.STABLE
+        member = ConsumerMember(one.member_id, epoch, epoch, state, assigned=holdings, revoking=revoking)
+        members.append(with_classic(member, one, subscription))
+    return members
+
+
+def _assigned(classic: ClassicGroup, member: Member) -> list[TopicPartitions]:
+    if not member.assignment:
+        return []
+    assignment = decode_whole_assignment(member.assignment)
+    if assignment.user_data and classic.protocol_name != NEEDS_NO_USER_DATA:
+        raise refusal(classic.group_id, "an unsupported custom assignor is in use; switch to a default assignor first")
+    return assignment.assigned_partitions
+
+
+# Downgrade.
+
+
+def downgraded(group: ConsumerGroup, members: Iterable[ConsumerMember], image: MetadataImage, now_ms: int) -> ClassicGroup:
+    """A stable classic group of these members, which all speak that protocol."""
+    classic = ClassicGroup(group.group_id, GroupState.STABLE, state_since_ms=now_ms, protocol_type=CONSUMER_PROTOCOL)
+    classic.generation = group.epoch
+    for one in members:
+        assert one.classic_metadata is not None
+        protocols = [(protocol.name, bytes(protocol.metadata)) for protocol in one.classic_metadata.supported_protocols]
+        timeouts = one.rebalance_timeout_ms, one.classic_metadata.session_timeout_ms
+        member = Member(one.member_id, one.instance_id, one.client_id, one.client_host, *timeouts, protocols)
+        member.assignment = classic_assignment(one, image)
+        classic.add(member)
+    classic.choose_protocol()
+    return classic
