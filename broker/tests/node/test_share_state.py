@@ -84,6 +84,7 @@ def test_a_write_outlives_the_death_of_its_coordinator() -> None:
     began = scene.machines.time.now_ms
     assert scene.call("write", scene.keys[0], accepted(3)) == (NONE,)
     assert scene.machines.time.now_ms - began < 5000
+    assert scene.persister.retries > 0
     assert scene.read().batches == [(1, 1, 2, 1), (3, 3, 2, 1)]
 
 

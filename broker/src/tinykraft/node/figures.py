@@ -44,6 +44,7 @@ def page_of(broker: Broker, loop_delay: Summary, started_ms: int) -> Page:
     _stable_offsets(page, broker)
     _transactions(page, broker.services.transactions)
     _share_partitions(page, broker)
+    _share_states(page, broker)
     _groups(page, broker.services.groups)
     _cluster(page, broker)
     _access(page, broker)
@@ -173,6 +174,17 @@ def _share_partitions(page: Page, broker: Broker) -> None:
     page.counter("kafka_server_sharegroupmetrics_recordacknowledgements_total", "Acknowledged records.", counts, "ackType")
     timeouts = manager.figures.lock_timeouts if manager else 0
     page.counter("tinykraft_share_lock_timeouts_total", "Records whose lock ended before they were acknowledged.", timeouts)
+
+
+def _share_states(page: Page, broker: Broker) -> None:
+    """Of the share coordinator here, and of what this node asks of any."""
+    persister = broker.services.persister_in_use
+    shards = persister.coordinator.runtime.machines.values() if persister else ()
+    page.gauge("tinykraft_share_states", "Share partitions whose state is kept here.", sum(len(one.states) for one in shards))
+    name = "kafka_server_share_coordinator_metrics_write_total"
+    page.counter(name, "Changes that leaders have asked to store.", persister.coordinator.writes if persister else 0)
+    retries = persister.retries if persister else 0
+    page.counter("tinykraft_share_state_retries_total", "Calls to a share coordinator that were tried again.", retries)
 
 
 def _groups(page: Page, manager: GroupManager) -> None:

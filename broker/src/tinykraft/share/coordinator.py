@@ -34,6 +34,7 @@ class ShareCoordinator:
     def __init__(self, config: BrokerConfig, topic: ShareStateLog, slices: Slices, image: Callable[[], MetadataImage]) -> None:
         self.node = Node(topic, slices, image, config.value("share.coordinator.snapshot.update.records.per.snapshot"))
         self.runtime = CoordinatorRuntime(topic, slices, partial(ShareStateShard, self.node))
+        self.writes = 0
         self._slices = slices
         self._timers: dict[Work, Timer] = {}
         self._is_closed = False
@@ -61,6 +62,7 @@ class ShareCoordinator:
         shard = self.runtime.find(str(key))
         if key.partition < 0:
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"partition {key.partition} is negative")
+        self.writes += api_key == ApiKey.WRITE_SHARE_GROUP_STATE
         OPERATIONS[api_key](shard, key, given, done)
 
     def follow(self, before: MetadataImage, after: MetadataImage, *, may_lead: bool = True) -> None:

@@ -77,6 +77,7 @@ class StatePersister:
         self, node_id: int, clock: Clock, coordinator: ShareCoordinator, send: Callable[[int, Request, OnDone], None]
     ) -> None:
         self.coordinator = coordinator
+        self.retries = 0
         self._node_id = node_id
         self._clock = clock
         self._send = send
@@ -189,6 +190,7 @@ class StatePersister:
         if code in PASSING or (code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION and self.coordinator.node.has(key)):
             due_ms = self._clock.monotonic_ms() + min(BACKOFF_MIN_MS * call.tries**2, BACKOFF_MAX_MS)
             if due_ms <= call.deadline_ms:
+                self.retries += 1
                 self._clock.call_at(due_ms, partial(self._make_due, key))
                 return
             code = ErrorCode.COORDINATOR_NOT_AVAILABLE
