@@ -24,7 +24,7 @@ TIMEOUT_S = 60
 
 @pytest.fixture(scope="module")
 def broker():
-    with BrokerThread({"offsets.topic.num.partitions": "1"}) as made:
+    with BrokerThread({"offsets.topic.num.partitions": "1", "group.consumer.heartbeat.interval.ms": "50"}) as made:
         yield made
 
 
@@ -124,14 +124,17 @@ def test_a_fetch_in_a_session_is_made_to_name_its_topic(faults, topic, connectio
     assert answer.partitions[0].error_code == ErrorCode.OFFSET_OUT_OF_RANGE
 
 
-@pytest.mark.parametrize(
-    "protocol", [{"heartbeat.interval.ms": 50}, pytest.param({"group.protocol": "consumer"}, marks=pytest.mark.full)]
-)
+@pytest.mark.parametrize("protocol", [{"heartbeat.interval.ms": 50}, {"group.protocol": "consumer"}])
 def test_a_group_rebalances(broker, faults, topic, protocol) -> None:
     group, events = secrets.token_hex(4), []
     settings = {"bootstrap.servers": broker.bootstrap_servers, "group.id": group, **protocol}
     with closing(Consumer(settings)) as consumer:
-        consumer.subscribe([topic], on_assign=lambda *_: events.append("assign"), on_revoke=lambda *_: events.append("revoke"))
+        # Under the consumer protocol a revocation is followed by an assignment of nothing.
+        consumer.subscribe(
+            [topic],
+            on_assign=lambda _, partitions: events.extend(["assign"] * len(partitions)),
+            on_revoke=lambda *_: events.append("revoke"),
+        )
         wait_until(lambda: consumer.poll(0.05) or events, "the first assignment")
         faults.rebalance(group)
         wait_until(lambda: consumer.poll(0.05) or len(events) == 3, "the second assignment")

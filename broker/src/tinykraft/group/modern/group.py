@@ -171,7 +171,7 @@ class ModernGroup(ABC, Generic[M]):
         if isinstance(key, schemas.group.key):
             self.epoch, self.metadata_hash = value.epoch, value.metadata_hash
         elif isinstance(key, schemas.target_epoch.key):
-            self.assignment_epoch = -1 if value is None else value.assignment_epoch
+            self.assignment_epoch = FIRST_EPOCH if value is None else value.assignment_epoch
             self.assigned_at_ms = 0 if value is None else value.assignment_timestamp
         elif isinstance(key, schemas.target.key):
             self._replay_target(key, value)
