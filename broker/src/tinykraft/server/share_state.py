@@ -8,7 +8,7 @@ from typing import Any
 
 from tinykraft_wire.client.exchange import response_class
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
-from tinykraft_wire.protocol.message import Response
+from tinykraft_wire.protocol.message import Request, Response
 
 from tinykraft.clock.slices import Steps, finish
 from tinykraft.server.services import DEFERRED, PARTITIONS_AT_ONCE, PARTITIONS_PER_STEP, BrokerServices, Reply, RequestContext
@@ -18,17 +18,21 @@ from tinykraft.share.state_requests import make_response, read_request
 
 def ask_coordinator(request: Any, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
     if not request.group_id or not all(topic.partitions for topic in request.topics):
-        return response_class(type(request))()
+        return _response_class(request)()
     steps = _run_all(request, context, broker)
     return finish(steps) if sum(len(topic.partitions) for topic in request.topics) <= PARTITIONS_AT_ONCE else steps
 
 
 def refuse(request: Any, version: int, error: KafkaError) -> Response:
-    return make_response(response_class(type(request)), ((key, error) for key, _ in read_request(request)))
+    return make_response(_response_class(request), ((key, error) for key, _ in read_request(request)))
+
+
+def _response_class(request: Request) -> type[Response]:
+    return response_class(type(request))
 
 
 def _run_all(request: Any, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
-    cls = response_class(type(request))
+    cls = _response_class(request)
     outcomes: dict[SharePartitionKey, ShareState | KafkaError] = {}
     # The partitions that wait, and this loop.
     left = 1

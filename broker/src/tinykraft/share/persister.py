@@ -35,6 +35,7 @@ QUEUE_MAX, KEYS_AT_ONCE = 1000, 50
 PASSING = frozenset({ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS})
 TopicPartition = tuple[UUID, int]
 Outcomes = dict[TopicPartition, tuple[ErrorCode, ShareState]]
+OnCodes = Callable[[dict[TopicPartition, ErrorCode]], None]
 
 
 @dataclass(slots=True)
@@ -102,24 +103,23 @@ class StatePersister:
 
     # For the coordinator of a group. `done` is called once, with the outcome of every partition.
 
-    def initialize(
-        self,
-        group_id: str,
-        state_epoch: int,
-        start_offsets: Mapping[TopicPartition, int],
-        done: Callable[[dict[TopicPartition, ErrorCode]], None],
-    ) -> None:
+    def initialize(self, group_id: str, state_epoch: int, start_offsets: Mapping[TopicPartition, int], done: OnCodes) -> None:
         given = {one: NO_STATE._replace(state_epoch=state_epoch, start_offset=start) for one, start in start_offsets.items()}
         self._submit_all(InitializeShareGroupStateRequest, group_id, given, partial(_only_codes, done))
 
-    def delete(
-        self, group_id: str, partitions: Collection[TopicPartition], done: Callable[[dict[TopicPartition, ErrorCode]], None]
-    ) -> None:
+    def delete(self, group_id: str, partitions: Collection[TopicPartition], done: OnCodes) -> None:
         self._submit_all(DeleteShareGroupStateRequest, group_id, dict.fromkeys(partitions, NO_STATE), partial(_only_codes, done))
 
     def summarize(self, group_id: str, partitions: Collection[TopicPartition], done: Callable[[Outcomes], None]) -> None:
         given = dict.fromkeys(partitions, NO_STATE._replace(leader_epoch=UNSET))
         self._submit_all(ReadShareGroupStateSummaryRequest, group_id, given, done)
+
+    def find_missing(self, group_id: str, partitions: Collection[TopicPartition], done: OnCodes) -> None:
+        def summarized(outcomes: Outcomes) -> None:
+            # With an error the state is `NO_STATE` too.
+            done({one: code for one, (code, state) in outcomes.items() if (state.state_epoch, state.start_offset) == (0, UNSET)})
+
+        self.summarize(group_id, partitions, summarized)
 
     def _submit_all(
         self, kind: type[Request], group_id: str, given: Mapping[TopicPartition, ShareState], done: Callable[[Outcomes], None]
@@ -225,5 +225,5 @@ class StatePersister:
             self._tried(key, *results.get(key, (ErrorCode.COORDINATOR_NOT_AVAILABLE, NO_STATE)))
 
 
-def _only_codes(done: Callable[[dict[TopicPartition, ErrorCode]], None], outcomes: Outcomes) -> None:
+def _only_codes(done: OnCodes, outcomes: Outcomes) -> None:
     done({partition: code for partition, (code, _) in outcomes.items()})

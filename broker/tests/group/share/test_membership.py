@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 from tinykraft.group.share.heartbeat import JOIN_WAIT_MS, WAITING_INTERVAL_MS
 from tinykraft.server import share_admin
+from tinykraft.share.ports import SharePartitionKey
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages import alter_share_group_offsets as alter
 from tinykraft_wire.protocol.messages import describe_share_group_offsets as describe
@@ -205,6 +206,21 @@ def test_a_group_whose_records_were_lost_goes_on_where_it_was(node: Node) -> Non
     node.services.persister.initialize("g", 9, {(node.topic_id("t"), 0): 5}, answered.append)
     node.until(lambda: bool(answered))
     assert (assigned(node.ask(beat())), starts(node)) == ([0, 1], [5, -1])
+
+
+def test_a_new_coordinator_restores_only_the_states_that_were_lost(node: Node) -> None:
+    node.ask(move(5))
+    node.ask(beat())
+    persister, lost = node.services.persister, SharePartitionKey("g", node.topic_id("t"), 1)
+    outcomes: list[object] = []
+    persister.delete("g", [lost[1:]], outcomes.append)
+    release = hold(node, "find_missing")
+    reload(node)
+    release(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+    for _ in range(2):
+        persister.read(lost, 0, lambda code, _: outcomes.append(code))
+        node.pass_time(6000)
+    assert (outcomes[1:], starts(node)) == ([ErrorCode.INVALID_REQUEST, ErrorCode.NONE], [5, -1])
 
 
 def refusals(node: Node) -> list[str]:

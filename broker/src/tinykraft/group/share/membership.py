@@ -38,6 +38,10 @@ class ShareMembership(ModernMembership[ShareGroup, ShareMember]):
         self._resting: set[str] = set()
         self._administered: set[str] = set()
 
+    def on_loaded(self, group: ShareGroup) -> None:
+        super().on_loaded(group)
+        self._states.restore(group)
+
     # Members.
 
     def check_room(self, group: ShareGroup, member_id: str) -> None:

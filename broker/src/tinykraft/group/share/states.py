@@ -15,11 +15,15 @@ from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft.coordinator.journal import Journal
 from tinykraft.coordinator.ports import Done
 from tinykraft.group.assignors import Assignment
+from tinykraft.group.shard import log
 from tinykraft.group.share.group import ShareGroup, StatePartitions
 from tinykraft.metadata.image import MetadataImage
 
 # With this start offset the leader of the partition goes by `share.auto.offset.reset`.
 NO_START = -1
+# The state epoch of a state that is made again. Every other has a higher one, and so is never replaced by it.
+RESTORED_EPOCH = 1
+RESTORE_RETRY_MS = 5_000
 Partition = tuple[UUID, int]
 Codes = dict[Partition, ErrorCode]
 # Gets the error of the whole, and without one that of each partition.
@@ -34,6 +38,9 @@ class SharePersister(Protocol):
     ) -> None: ...
 
     def delete(self, group_id: str, partitions: Collection[Partition], done: Callable[[Codes], None]) -> None: ...
+
+    def find_missing(self, group_id: str, partitions: Collection[Partition], done: Callable[[Codes], None]) -> None:
+        """`done` gets NONE for those that have no state, the errors of others, and nothing of the rest."""
 
 
 class States:
@@ -71,12 +78,36 @@ class States:
 
         def answered(all_codes: Codes) -> None:
             # The states of a deleted topic go with it.
-            codes = {one: code for one, code in all_codes.items() if code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION}
+            codes: Codes = {one: code for one, code in all_codes.items() if code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION}
             left = {topic for (topic, _), code in codes.items() if code is not ErrorCode.NONE}
             self._note(group, noted._replace(deleting=noted.deleting - (topic_ids - left)), lambda code: done(code, codes))
 
         ask = partial(self._persister().delete, group.group_id, partitions, answered)
         self._note(group, noted, lambda code: ask() if code is ErrorCode.NONE else done(code, {}))
+
+    def restore(self, group: ShareGroup) -> None:
+        """Make states again that the group counts on and that are gone, as when all their replicas have lost power at once.
+
+        Their partitions could never be read otherwise. This changes no record, and may run beside the other operations.
+        """
+
+        def initialized() -> list[Partition]:
+            known = group.partitions.initialized if self._journal.is_open else {}
+            return [(topic, index) for topic, indexes in known.items() for index in sorted(indexes)]
+
+        def found(codes: Codes) -> None:
+            if lost := [partition for partition in initialized() if codes.get(partition) is ErrorCode.NONE]:
+                log.warning("the state of %d partitions of share group %r is lost; they begin anew", len(lost), group.group_id)
+                restored = dict.fromkeys(lost, NO_START)
+                self._persister().initialize(group.group_id, RESTORED_EPOCH, restored, lambda more: ended(codes | more))
+            else:
+                ended(codes)
+
+        def ended(codes: Codes) -> None:
+            if ErrorCode.COORDINATOR_NOT_AVAILABLE in codes.values():
+                self._journal.after(RESTORE_RETRY_MS, partial(self.restore, group))
+
+        self._persister().find_missing(group.group_id, initialized(), found)
 
     def _note(self, group: ShareGroup, partitions: StatePartitions, done: Done) -> None:
         if partitions == group.partitions:
