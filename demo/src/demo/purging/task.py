@@ -9,7 +9,7 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from queue import Empty
 
 import tinykraft_celery  # noqa: F401 - it registers the scheme tinykraft://
-from celery import Celery
+from celery import Celery  # type: ignore[import-untyped]
 from kombu.exceptions import OperationalError
 from tinykraft_celery.admin import Queue
 from tinykraft_celery.cluster import Cluster

@@ -19,7 +19,6 @@ import tinykraft_celery  # noqa: F401 - it registers the scheme tinykraft://
 from celery import Celery, signals
 from celery.beat import EmbeddedService, Scheduler
 from celery.exceptions import WorkerShutdown
-from celery.worker import state
 from confluent_kafka import KafkaException
 from django.conf import settings
 from kombu.exceptions import OperationalError
@@ -36,8 +35,6 @@ log = logging.getLogger(__name__)
 STOP_TIMEOUT_SECONDS = 3.0
 # Between two questions to a cluster that does not answer.
 RETRY_SECONDS = 1.0
-# Of a `TaskRunner`: a mail does not wait for a long export.
-THREADS = 4
 NOT_SENT = (OperationalError, TransportError, KafkaException)
 NO_BROKER = "it has not reached a broker yet"
 NO_SHARE_GROUPS = (
@@ -89,7 +86,7 @@ def fit_to_cluster(app: Celery) -> None:
         app.conf.update(_classic_settings() if settings.JOBS else {"broker_url": IN_MEMORY, "broker_transport_options": {}})
 
 
-def _uses_share_groups(app: Celery) -> bool:
+def uses_share_groups(app: Celery) -> bool:
     return bool(app.conf.broker_url == queues.url())
 
 
@@ -142,7 +139,7 @@ def send(task: str, arguments: Sequence[object], task_id: str) -> None:
 
 
 def _fitted_app() -> Celery:
-    """One for the whole process, so that the relay and a `TaskRunner` agree on the transport. OperationalError."""
+    """One for the whole process, so that the relay and the `task_runner` agree on the transport. OperationalError."""
     with _fitting:
         return _fit_once()
 
@@ -154,7 +151,7 @@ def _fit_once() -> Celery:
     return app
 
 
-def _wait_for_cluster(stop: threading.Event) -> Celery | None:
+def wait_for_cluster(stop: threading.Event) -> Celery | None:
     """None when it is stopped before a broker answers."""
     while not stop.is_set():
         try:
@@ -162,7 +159,7 @@ def _wait_for_cluster(stop: threading.Event) -> Celery | None:
         except OperationalError:
             stop.wait(RETRY_SECONDS)
         else:
-            if not _uses_share_groups(app):
+            if not uses_share_groups(app):
                 log.warning(NO_SHARE_GROUPS)
             return app
     return None
@@ -206,9 +203,9 @@ class JobWorker:
         health.start()
         # Only the login at first: which rights are needed depends on the cluster.
         end_check = self._check_access(access_to([]))
-        self._app = _wait_for_cluster(threading.Event())
+        self._app = wait_for_cluster(threading.Event())
         end_check.set()
-        group, topics = (queues.group(), queues.topics()) if _uses_share_groups(self._app) else (queue(), [queue()])
+        group, topics = (queues.group(), queues.topics()) if uses_share_groups(self._app) else (queue(), [queue()])
         self._check_access(access_to([(group, topics)], topics))
         signals.setup_logging.connect(_keep_logging)
         signals.worker_ready.connect(self._ready)
@@ -245,53 +242,3 @@ class JobWorker:
         if self._access is not None and (refusal := self._access.problem()):
             problems[self._access.name] = refusal
         return problems | check_valkey()
-
-
-class TaskRunner:
-    """Celery's worker as a component of `manage.py worker`, for a service without a process for jobs.
-
-    Its trouble is a warning: tasks wait, and events flow all the same.
-    """
-
-    name = "tasks"
-
-    def __init__(self) -> None:
-        self._warning: str | None = NO_BROKER
-        self._has_failed = False
-
-    def problem(self) -> str | None:
-        return None
-
-    def warning(self) -> str | None:
-        return self._warning
-
-    def run(self, stop: threading.Event) -> None:
-        # In a thread of its own, since it may wait for brokers that hang.
-        thread = threading.Thread(target=self._work, args=(stop,), name="celery", daemon=True)
-        thread.start()
-        stop.wait()
-        # What Celery's own handler of SIGTERM does.
-        state.should_stop = 0
-        thread.join(STOP_TIMEOUT_SECONDS / 2)
-        if self._has_failed:
-            raise RuntimeError("Celery's worker has ended; see the lines before")
-
-    def _work(self, stop: threading.Event) -> None:
-        from servicekit.outbox.tasks import renew_lost  # noqa: PLC0415 - a service with periodic jobs alone has no outbox
-
-        def ready(_: object) -> None:
-            self._warning = None if _uses_share_groups(app) else NO_SHARE_GROUPS
-
-        try:
-            if (app := _wait_for_cluster(stop)) is not None:
-                if app.conf.broker_url == IN_MEMORY:
-                    renew_lost()
-                app.WorkController(pool_cls="threads", concurrency=THREADS, ready_callback=ready, **ALONE).start()
-        finally:
-            self._has_failed = not stop.is_set()
-            stop.set()
-
-
-def make_task_runner() -> TaskRunner:
-    """For the worker. ImproperlyConfigured."""
-    return TaskRunner()

@@ -24,7 +24,7 @@ SHARE_FEATURE = "share.version"
 # Kafka 4.2's, which can renew a lock.
 SHARE_FETCH_VERSION = 2
 _REQUEST = ApiVersionsRequest(client_software_name="tinykraft-wire", client_software_version="0")
-Question = Callable[[ApiVersionsResponse], bool]
+Question = Callable[[ApiVersionsResponse], bool | None]
 
 
 def offers_consumer_groups(bootstrap_servers: str, security: ClientSecurity, timeout_s: float) -> bool | None:
@@ -58,7 +58,10 @@ def has_consumer_groups(versions: ApiVersionsResponse) -> bool:
     return _has(versions, ApiKey.CONSUMER_GROUP_HEARTBEAT, HEARTBEAT_VERSION, FEATURE)
 
 
-def has_share_groups(versions: ApiVersionsResponse) -> bool:
+def has_share_groups(versions: ApiVersionsResponse) -> bool | None:
+    """None from a broker that is starting, and does not know the cluster's levels yet."""
+    if versions.finalized_features_epoch < 0 and any(one.api_key == ApiKey.SHARE_FETCH for one in versions.api_keys):
+        return None
     return _has(versions, ApiKey.SHARE_FETCH, SHARE_FETCH_VERSION, SHARE_FEATURE)
 
 

@@ -9,7 +9,7 @@ class PersonalConfig(AppConfig):
     worker_components = (
         "board_web.personal.clearing.make_clearer",
         "board_web.personal.tending.make_tender",
-        "servicekit.jobs.make_task_runner",
+        "servicekit.task_runner.make_task_runner",
     )
     after_purge = ("board_web.personal.kept_exports.erase",)
     after_lost_tasks = ("board_web.personal.tending.renew_all",)

@@ -27,11 +27,11 @@ class Command(BaseCommand):
         # Celery is loaded where it is used.
         from kombu.exceptions import OperationalError  # noqa: PLC0415
 
-        from servicekit import jobs  # noqa: PLC0415
+        from servicekit import jobs, queues  # noqa: PLC0415
 
         try:
             if options["now"]:
-                self.stdout.write(f"in the queue {jobs.queue()}: {', '.join(jobs.send_all())}")
+                self.stdout.write(f"in the queue {queues.queue()}: {', '.join(jobs.send_all())}")
                 return
             status = jobs.JobWorker().run(options["health_host"], options["health_port"])
         except (CannotListen, ImproperlyConfigured, OperationalError) as error:
