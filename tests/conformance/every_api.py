@@ -79,7 +79,7 @@ def _of_groups(topic_id: uuid.UUID) -> dict[ApiKey, list[Values]]:
     group = {"group_id": GROUP}
     offsets = group | {"topics": _topics(partition_indexes=[0])}
     all_offsets = group | {"topics": None}
-    shared = group | {"member_id": "m", "topics": [{"topic_id": one, "partitions": [{}]} for one in (topic_id, NO_TOPIC_ID)]}
+    shared = group | {"member_id": "m", "topics": [{"topic_id": topic_id, "partitions": [{}]}]}
     return {
         ApiKey.OFFSET_COMMIT: [group | {"topics": _with_ids(topic_id, partitions=[{"partition_index": 0}])}],
         ApiKey.OFFSET_FETCH: [

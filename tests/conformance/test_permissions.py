@@ -54,7 +54,7 @@ SENT = {
     "transactor": {"PRODUCE", "ADD_PARTITIONS_TO_TXN", "ADD_OFFSETS_TO_TXN", "TXN_OFFSET_COMMIT", "LIST_TRANSACTIONS"},
     "creator": {"CREATE_TOPICS", "METADATA", "CREATE_PARTITIONS"},
 }
-SENT["member"] |= {"SHARE_GROUP_HEARTBEAT", "DESCRIBE_SHARE_GROUP_OFFSETS"}
+SENT["member"] |= {"SHARE_GROUP_HEARTBEAT", "SHARE_FETCH", "SHARE_ACKNOWLEDGE", "DESCRIBE_SHARE_GROUP_OFFSETS"}
 # Its controllers advertise this API, and answer everybody with UNKNOWN_SERVER_ERROR.
 BROKEN_IN_KAFKA = (ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS, "controller")
 # Wording, addresses and features: no permission decides on them.

@@ -95,28 +95,34 @@ def test_the_console_share_consumer(make_queue: MakeQueue) -> None:
     assert done.stdout.splitlines() == ["Offset:0\tDelivery:1\tv", "Offset:1\tDelivery:1\tv"], done.stderr
 
 
-def test_state_survives_the_death_of_every_broker_in_turn() -> None:
-    """So the partition's leader and the share coordinator each die at least once. Ours alone: Kafka is not killed here."""
-    with Cluster(3, OVERRIDES) as cluster:
-        servers = cluster.bootstrap_servers
-        configure(servers, "g", delivery_count_limit=10)
-        admin = AdminClient({"bootstrap.servers": servers, "log_level": 0})
+# Ours alone: Kafka is not killed here.
+
+
+@pytest.fixture
+def cluster() -> Iterator[Cluster]:
+    with Cluster(3, OVERRIDES | {"auto.leader.rebalance.enable": "false"}) as started:
+        configure(started.bootstrap_servers, "g", delivery_count_limit=10)
+        admin = AdminClient({"bootstrap.servers": started.bootstrap_servers, "log_level": 0})
         admin.create_topics([NewTopic("t", 1, 3)])["t"].result(TIMEOUT_SECONDS)
-        producer = Producer({"bootstrap.servers": servers, "enable.idempotence": True, "log_level": 0})
-        producer.produce("t", b"released each time")
-        for number, victim in enumerate([*cluster.ids, None], 1):
-            producer.produce("t", b"accepted at once")
-            assert producer.flush(TIMEOUT_SECONDS) == 0
-            with consumer(servers, "g", "t") as member:
-                seen: list[Message] = []
-                while len(seen) < 2:
-                    for message in poll(member):
-                        seen.append(message)
-                        member.acknowledge(message, AcknowledgeType.ACCEPT if message.offset() else AcknowledgeType.RELEASE)
-                    commit(member)
-            assert deliveries(seen) == [(0, number), (number, 1)]
-            if victim is not None:
-                cluster.wait_until_in_sync()
-                cluster.kill(victim)
-                cluster.start(victim)
-                cluster.wait_until_in_sync()
+        yield started
+
+
+def test_state_survives_the_death_of_every_broker_in_turn(cluster: Cluster) -> None:
+    """So the partition's leader and the share coordinator each die at least once."""
+    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "enable.idempotence": True, "log_level": 0})
+    producer.produce("t", b"released each time")
+    for number, victim in enumerate([*cluster.ids, None], 1):
+        producer.produce("t", b"accepted at once")
+        assert producer.flush(TIMEOUT_SECONDS) == 0
+        with consumer(cluster.bootstrap_servers, "g", "t") as member:
+            messages = poll(member)
+            assert deliveries(messages) == [(0, number), (number, 1)]
+            member.acknowledge(messages[0], AcknowledgeType.RELEASE)
+            member.acknowledge(messages[1], AcknowledgeType.ACCEPT)
+            commit(member)
+        if victim is not None:
+            cluster.wait_until_in_sync()
+            cluster.kill(victim)
+            wait_until(lambda victim=victim: victim not in cluster.isr_of("t", 0), "the broker to be missed")
+            cluster.start(victim)
+            cluster.wait_until_in_sync()

@@ -1,10 +1,12 @@
 """ShareFetch: what is read, who is woken and when, and what ends a session. The conformance tests have its refusals."""
 
 import pytest
+from tinykraft.metadata.records import encode_record
 from tinykraft.share.sessions import PARTITIONS_MAX
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages import alter_client_quotas as quotas
 from tinykraft_wire.protocol.messages.delete_records import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
+from tinykraft_wire.protocol.messages.metadata_records import PartitionChangeRecord
 from tinykraft_wire.protocol.messages.share_acknowledge import ShareAcknowledgeResponse
 from tinykraft_wire.protocol.messages.share_fetch import ForgottenTopic, ShareFetchResponse
 from tinykraft_wire.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
@@ -72,6 +74,22 @@ def test_the_group_follows_the_start_of_the_log(node: Node, coordinator: Coordin
     assert member.acknowledge((0, 0, ACCEPT)) == "NONE"
     node.pass_time(5)
     assert coordinator.written[-1].start_offset == 3
+
+
+def test_what_compaction_has_removed_is_skipped_even_if_it_was_out_before(node: Node, coordinator: Coordinator) -> None:
+    delete(node, "t")
+    log = node.partition(node.topic("t", cleanup_policy="compact")).log
+    node.produce("t", b"0")
+    member = Member(node)
+    assert acquired(member.fetch()) == [(0, 0, 1)]
+    assert member.acknowledge((0, 0, RELEASE)) == "NONE"
+    for number in range(1, 5):
+        node.produce("t", b"%d" % number)
+        log.roll(node.clock.wall_ms())
+    node.until(lambda: log.first_dirty_offset > 4)
+    response = member.fetch(max_records=1, share_acquire_mode=1)
+    assert (acquired(response), values(partitions(response)[0])) == ([(4, 4, 1)], [b"4"])
+    assert (member.acknowledge((4, 4, ACCEPT)), coordinator.written[-1].start_offset) == ("NONE", 5)
 
 
 def test_many_partitions_are_opened_in_steps(node: Node) -> None:
@@ -146,6 +164,26 @@ def test_a_deleted_topic_ends_the_wait(node: Node) -> None:
     delete(node, "t")
     assert codes(partitions(member.woken())) == ["UNKNOWN_TOPIC_ID"]
     assert list(node.services.share_partitions.leaders()) == []
+
+
+def elect(node: Node, leader: int) -> None:
+    """As if the controller had decided it."""
+    metadata = node.services.metadata
+    change = PartitionChangeRecord(partition_id=0, topic_id=node.topic_id("t"), leader=leader)
+    metadata.handle_commit([encode_record(change)], metadata.image.offset)
+
+
+def test_a_lost_leadership_ends_the_wait_and_the_locks(node: Node) -> None:
+    node.produce("t", b"v")
+    member = Member(node, indexes=(0, 1))
+    assert acquired(member.fetch()) == [(0, 0, 1)]
+    member.wait()
+    elect(node, -1)
+    (data,) = [data for data in partitions(member.woken()) if data.error_code]
+    assert (codes([data]), data.current_leader.leader_epoch) == (["NOT_LEADER_OR_FOLLOWER"], 1)
+    assert member.acknowledge((0, 0, ACCEPT)) == "NOT_LEADER_OR_FOLLOWER"
+    elect(node, 1)
+    assert acquired(member.fetch()) == [(0, 0, 1)]
 
 
 # Sessions.

@@ -106,6 +106,8 @@ class PendingShareFetch:
         self._leaders: dict[SharePartitionKey, ShareLeader] = {}
         self._errors: dict[SharePartitionKey, KafkaError] = {}
         self._timer: Timer | None = None
+        # Bytes of the acquired records.
+        self._size = 0
         self._may_acquire = request.share_session_epoch != FINAL_EPOCH and request.max_records > 0 and self._max_bytes > 0
         # Whether to answer with what is available, and whether the request is answered or its client gone.
         self._is_due = request.max_wait_ms <= 0
@@ -257,12 +259,14 @@ class PendingShareFetch:
         request, acquired = self._request, {}
         left, is_exact = request.max_records, request.share_acquire_mode == ShareAcquireMode.RECORD_LIMIT
         for leader, read in found:
-            if left > 0 and (
-                ranges := leader.acquire(Demand(self._asked.member_id, left, request.batch_size, is_exact), read.found)
-            ):
+            demand = Demand(self._asked.member_id, left, request.batch_size, is_exact)
+            if left > 0 and (ranges := leader.acquire(demand, read.found)):
+                records = read.records(ranges)
+                acquired[leader.key] = PartitionData(
+                    partition_index=leader.key.partition, records=records, acquired_records=ranges
+                )
                 left -= sum(one.last_offset - one.first_offset + 1 for one in ranges)
-                data = PartitionData(partition_index=leader.key.partition, records=read.records(ranges), acquired_records=ranges)
-                acquired[leader.key] = data
+                self._size += sum(map(len, records))
                 self._session.serve_last(leader.key)
         return acquired
 
@@ -271,7 +275,7 @@ class PendingShareFetch:
     def _answer(self, partitions: dict[SharePartitionKey, PartitionData]) -> None:
         """Those with records, errors or acknowledgements; the others only the first time, and after an error."""
         self._end()
-        self._charge(sum(len(part) for data in partitions.values() for part in data.records))
+        self._charge(self._size)
         reported = [*partitions, *self._errors, *self._acknowledged]
         for key in (*self._leaders, *self._errors):
             if cached := self._session.partitions.get(key):
