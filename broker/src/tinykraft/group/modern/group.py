@@ -6,7 +6,7 @@ to be computed anew; the assignment epoch says for which group epoch it was. Sou
 
 from abc import ABC, abstractmethod
 from collections import Counter
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from enum import IntEnum, StrEnum
 from typing import Any, ClassVar, Generic, NamedTuple, TypeVar
@@ -235,7 +235,7 @@ class ModernGroup(ABC, Generic[M]):
 
     def tombstones(self) -> list[KeyValue]:
         """In the order that Kafka demands: the members, the epoch of their targets, and the group last."""
-        ids: Mapping[str, object] = self.members | self.targets
+        ids = dict.fromkeys([*self.members, *self.targets])
         records = [record for member_id in ids for record in self.member_tombstones(member_id)]
         records.append(self.record(self.SCHEMAS.target_epoch, None))
         return [*records, *self._other_tombstones(), self.record(self.SCHEMAS.group, None)]

@@ -49,7 +49,7 @@ class ModernMembership(Generic[G, M]):
     # Groups.
 
     def find(self, group_id: str) -> G:
-        group = self.shard.groups.get(group_id)
+        group: object = self.shard.groups.get(group_id)
         if not isinstance(group, self._class):
             raise not_found(group_id, None if group is None else self._class.type)
         return group
@@ -140,7 +140,7 @@ class ModernMembership(Generic[G, M]):
         """A new kind of deadline. A member that misses it is removed."""
 
         def missed(group_id: str, member_id: str) -> None:
-            group = self.shard.groups.get(group_id)
+            group: object = self.shard.groups.get(group_id)
             if isinstance(group, self._class) and member_id in group.members:
                 try:
                     self.remove_members(group, [group.members[member_id]], why)

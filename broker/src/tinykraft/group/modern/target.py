@@ -29,7 +29,8 @@ def assign(shard: Shard, group: ModernGroup[Any], assignor: Assignor, image: Met
             records[member_id] = group.target_record(member_id, target)
             if len(records) % RECORDS_PER_STEP == 0:
                 yield
-    if shard.groups.get(group.group_id) is not group:
+    present: object = shard.groups.get(group.group_id)
+    if present is not group:
         return ErrorCode.NONE
     changed = _of_present_members(group, subscribers, targets)
     now = clock.wall_ms()
