@@ -39,7 +39,10 @@ class Membership:
     def __init__(self, shard: Shard, clock: Clock, randomness: Randomness, config: BrokerConfig) -> None:
         self._shard = shard
         self._randomness = randomness
-        self._session_bounds_ms = (config.value("group.min.session.timeout.ms"), config.value("group.max.session.timeout.ms"))
+        self._session_bounds_ms: tuple[int, int] = (
+            config.value("group.min.session.timeout.ms"),
+            config.value("group.max.session.timeout.ms"),
+        )
         self._max_size: int = config.value("group.max.size")
         self.rebalance = Rebalance(shard, clock, config)
         self._timers = self.rebalance.timers
