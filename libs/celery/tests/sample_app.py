@@ -8,7 +8,6 @@ from pathlib import Path
 
 import tinykraft_celery  # noqa: F401 - it registers the URL's scheme
 from celery import Celery, Task, signals
-from celery.exceptions import Reject
 
 app = Celery("sample", broker=os.environ["SAMPLE_URL"], backend="rpc://", fixups=[])
 app.conf.update(task_acks_late=True, task_reject_on_worker_lost=True, task_ignore_result=True)
@@ -27,9 +26,9 @@ def ready(**_: object) -> None:
     note("ready", None)
 
 
-@signals.task_received.connect
-def received(request: Task, **_: object) -> None:
-    note("received", request.args[0])
+@signals.worker_shutting_down.connect
+def stopping(**_: object) -> None:
+    note("stopping", None)
 
 
 @app.task(bind=True, name="work")
@@ -59,12 +58,6 @@ def flaky(self: Task, name: object, countdown: float) -> None:
     if not self.request.retries:
         raise self.retry(countdown=countdown)
     note("ended", name)
-
-
-@app.task(name="refuse")
-def refuse(name: object, requeue: bool) -> None:
-    note("began", name)
-    raise Reject(requeue=requeue)
 
 
 @app.task(name="poison")

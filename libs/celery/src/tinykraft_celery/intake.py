@@ -104,9 +104,13 @@ class Intake:
         with self._mutex:
             if len(self._custody.deliveries) - sum(map(len, self._inbox.values())) < self._limit:
                 for waiting in self._inbox.values():
-                    if waiting:
+                    if waiting and not self._is_held_back(waiting[0]):
                         return waiting.popleft()
             return None
+
+    def _is_held_back(self, delivery: Delivery) -> bool:
+        """A suspect waits until the tasks that came with it are safely given back."""
+        return delivery is self._suspect and not self._is_settled() and time.monotonic() < delivery.since + CLOSE_TIMEOUT_S
 
     def finish(self, delivery: Delivery) -> None:
         self._settle(delivery, self._custody.finish)
@@ -158,6 +162,9 @@ class Intake:
     def credit(self, session: Session) -> Credit:
         lane = self._lanes[session.membership.group]
         pause_s = self._give_back_surplus()
+        if self._suspect is not None and self._suspect in self._inbox[self._suspect.lane.level]:
+            self._on_ready()
+            pause_s = min(pause_s, GATHER_S if self._is_held_back(self._suspect) else HOLDING_WAIT_S)
         free = self._limit - len(self._custody.deliveries)
         if lane.queue not in self._consumed or free <= 0 or self._suspect in self._custody.deliveries:
             session.promising = True

@@ -12,11 +12,9 @@ Headers, all optional and all text:
 Keys of the delayed topic begin with their kind.
 """
 
-import base64
 import json
 import uuid
-from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from tinykraft_wire.record.records import Header, Record
 
@@ -51,6 +49,10 @@ def new_key(kind: bytes = b"") -> bytes:
     return kind + uuid.uuid4().hex.encode()
 
 
+def level_key(level: int) -> bytes:
+    return LEVEL + b"%d" % level
+
+
 def headers(**values: object) -> list[Header]:
     """Zero and empty values are left out."""
     return [(name, str(value)[:HEADER_CHARACTERS_MAX].encode(errors="replace")) for name, value in values.items() if value]
@@ -73,16 +75,3 @@ def identify(value: bytes) -> tuple[str, str]:
         return str(found.get("id") or ""), str(found.get("task") or "")
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
         return "", ""
-
-
-def task_value(task: str, task_id: str, args: Sequence[Any] = (), kwargs: Mapping[str, Any] | None = None) -> bytes:
-    """For other producers, such as an outbox: write this to the queue's topic, and a worker runs the task. Arguments are JSON."""
-    body = json.dumps([list(args), dict(kwargs or {}), {}]).encode()
-    envelope = {
-        "body": base64.b64encode(body).decode(),
-        "content-type": "application/json",
-        "content-encoding": "utf-8",
-        "headers": {"lang": "py", "task": task, "id": task_id, "root_id": task_id, "retries": 0},
-        "properties": {"correlation_id": task_id, "body_encoding": "base64"},
-    }
-    return json.dumps(envelope).encode()

@@ -98,6 +98,7 @@ class Scheduler:
     def __init__(self, producer: Producer, topics: QueueTopics, on_level: Callable[[int], None]) -> None:
         self._producer, self._topics, self._on_level = producer, topics, on_level
         self._entries = _Entries(producer, topics)
+        self._levels = {0}
         # Sent, but not deleted yet.
         self._sent: list[bytes] = []
         self.loop = Loop(topics.delayed.name, producer.cluster, self._step, self._look_for_levels, finish=self._entries.close)
@@ -108,16 +109,19 @@ class Scheduler:
         self._entries.interrupt()
 
     def _look_for_levels(self) -> float:
-        for level in self._topics.waiting:
-            if records.LEVEL + b"%d" % level in self._entries.rows:
-                self._on_level(level)
+        for level in self._new_levels():
+            self._on_level(level)
+            self._levels.add(level)
         return WAIT_MAX_S
+
+    def _new_levels(self) -> list[int]:
+        return [level for level in self._topics.waiting.keys() - self._levels if records.level_key(level) in self._entries.rows]
 
     def _step(self) -> float:
         if self._sent:
             self._delete_sent()
         entries = self._entries
-        wait_s = min(WAIT_MAX_S, max(self._seconds_to_wait(), 0) + random.uniform(0, JITTER_S))
+        wait_s = min(PAUSE_S if self._new_levels() else WAIT_MAX_S, max(self._seconds_to_wait(), 0) + random.uniform(0, JITTER_S))
         found = entries.read(wait_s if entries.at_end else 0)
         if not entries.at_end:
             return 0

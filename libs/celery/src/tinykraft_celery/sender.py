@@ -29,7 +29,7 @@ class Sender:
         level = topics.level_of(priority)
         if level and (queue, level) not in self._announced:
             self._producer.cluster.persist(lambda: self._producer.cluster.place(topics.waiting[level]))
-            self._producer.send(topics.delayed, [Outgoing(records.LEVEL + b"%d" % level, b"")])
+            self._producer.send(topics.delayed, [Outgoing(records.level_key(level), b"")])
             self._announced.add((queue, level))
         due = _time_of(headers.get("eta"))
         if due - time.time() > DELAY_MIN_S:

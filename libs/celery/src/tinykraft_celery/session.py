@@ -66,7 +66,7 @@ class Holder(Protocol):
     def credit(self, session: "Session") -> Credit: ...
 
     def fetched(self, session: "Session", records: list[Acquired]) -> None:
-        """A request of the session has ended, well or not."""
+        """Some request of the session has ended, well or not."""
 
 
 @dataclass(frozen=True)
@@ -206,7 +206,7 @@ class Session:
         partitions = [partition for topic in answer.responses for partition in topic.partitions]
         with self._mutex:
             self._answered(acks, {one.partition_index: one.error_code for one in partitions}, sent_at)
-            self._mutex.notify_all()
+            self.membership.holder.fetched(self, [])
         for partition in partitions:
             if partition.error_code not in _NOT_HELD:
                 self._check(partition.error_code, partition.error_message)

@@ -26,6 +26,18 @@ from tinykraft_celery.options import DEFAULT_PORT, Options, without_secrets
 TURN_S = 0.005
 
 
+class _MaskedUrl(str):
+    """A URL whose text has no secrets. `inspect stats` sends a connection's host name, which here is the URL, to all who ask."""
+
+    whole: str
+
+    @classmethod
+    def of(cls, url: str) -> "_MaskedUrl":
+        masked = cls(without_secrets(url))
+        masked.whole = getattr(url, "whole", url)
+        return masked
+
+
 class Transport(virtual.Transport):  # type: ignore[misc]
     """See the module."""
 
@@ -38,6 +50,8 @@ class Transport(virtual.Transport):  # type: ignore[misc]
 
     def __init__(self, client: Any, **kwargs: Any) -> None:
         super().__init__(client, **kwargs)
+        client.hostname, client.alt = _MaskedUrl.of(client.hostname or ""), [_MaskedUrl.of(url) for url in client.alt]
+        self._urls = [url.whole for url in client.alt or [client.hostname]]
         self.lasting_queues: set[str] = set()
         self.passing_queues: set[str] = set()
         self._process = os.getpid()
@@ -51,8 +65,8 @@ class Transport(virtual.Transport):  # type: ignore[misc]
         connection = self.client
         if connection.ssl:
             raise BadOption("broker_use_ssl is not read; put security.protocol=SSL and the ssl.* settings in the URL")
-        urls = connection.alt or [connection.hostname or ""]
-        every = [Options.parse(url if "://" in url else f"tinykraft://{url}", connection.transport_options) for url in urls]
+        urls = [url if "://" in url else f"tinykraft://{url}" for url in self._urls]
+        every = [Options.parse(url, connection.transport_options) for url in urls]
         return replace(every[0], servers=tuple(dict.fromkeys(server for options in every for server in options.servers)))
 
     @property
@@ -63,7 +77,7 @@ class Transport(virtual.Transport):  # type: ignore[misc]
         return __version__
 
     def as_uri(self, uri: str, include_password: bool = False, mask: str = "**") -> str:
-        return uri if include_password else without_secrets(uri or "", mask)
+        return self._urls[0] if include_password else without_secrets(self._urls[0], mask)
 
     def establish_connection(self) -> Any:
         with within(self.client.connect_timeout or self._options.send_timeout):

@@ -1,0 +1,209 @@
+"""The transport as kombu's users see it, with consumers in the test's own process."""
+
+import json
+import os
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from kombu import Exchange, Queue
+from kombu.exceptions import ChannelError, DecodeError
+from tinykraft_celery.command import main
+from tinykraft_celery.errors import Refused, TaskTooLarge
+from tinykraft_celery.producer import Outgoing, Producer
+from waiting import wait_until
+
+pytestmark = pytest.mark.full
+
+
+@pytest.mark.quick
+def test_tasks_sent_before_the_first_consumer_come_in_order(project):
+    for number in range(20):
+        project.send("work", number)
+    project.wait_for_counts(waiting=20)
+    assert project.consume(prefetch=4).finish(20) == list(range(20))
+    project.wait_for_counts()
+
+
+def test_a_consumer_takes_no_more_than_its_prefetch_count(project):
+    for number in range(5):
+        project.send("work", number)
+    first = project.consume(prefetch=2)
+    project.wait_for_counts(waiting=3, held=2)
+    assert project.consume().finish(3) == [2, 3, 4]
+    assert first.finish(2) == [0, 1]
+
+
+def test_a_task_is_held_beyond_its_lock(project):
+    project.set_group(share_record_lock_duration_ms=3000)
+    project.send("work", "long")
+    held = project.consume().take()
+    assert project.consume().drain(4) == []
+    held.ack()
+    project.wait_for_counts()
+
+
+def test_a_long_task_is_parked_only_when_it_would_stop_the_queue(project):
+    project.set_group(share_partition_max_record_locks=100)
+    for name in ("long", *range(250)):
+        project.send("work", name)
+    held = project.consume().take()
+    project.wait_for_counts(waiting=250, held=1)
+    assert not any(key.startswith(b"parked:") for key in project.queue._delayed.rows)
+    assert project.consume(prefetch=20).finish(250) == list(range(250))
+    project.wait_for_counts(held=1)
+    held.ack()
+    project.wait_for_counts()
+
+
+def test_a_parked_task_comes_back_when_nobody_renews_it(project, monkeypatch):
+    monkeypatch.setattr("tinykraft_celery.custody.PARKED_LEASE_S", 1)
+    monkeypatch.setattr("tinykraft_celery.custody.RENEW_EVERY_S", 3600)
+    project.set_group(share_partition_max_record_locks=100)
+    for name in ("long", *range(60)):
+        project.send("work", name)
+    project.consume().take()
+    other = project.consume(prefetch=20)
+    assert other.finish(60) == list(range(60))
+    again = other.take()
+    assert (again.decode()[0], again.headers["x-delivery-count"]) == (["long"], 2)
+
+
+def test_closing_again_and_again_does_no_harm_to_prefetched_tasks(make_project, bootstrap):
+    project = make_project(bootstrap, max_deliveries=4)
+    project.send("work", "patient")
+    counts = []
+    for _ in range(6):
+        consumer = project.consume()
+        counts.append(consumer.take().headers["x-delivery-count"])
+        consumer.connection.close()
+    assert counts == [1, 2, 2, 2, 2, 2]
+    project.wait_for_counts(waiting=1)
+
+
+def test_a_task_that_is_requeued_every_time_is_dead_after_five_deliveries(project):
+    project.send("work", "hopeless")
+    consumer = project.consume()
+    for delivery in range(1, 6):
+        message = consumer.take()
+        assert message.headers["x-delivery-count"] == delivery
+        message.requeue()
+    project.wait_for_counts(dead=1)
+    assert project.queue.dead()[0].reason == "it was delivered 5 times and never finished"
+
+
+def test_a_higher_priority_goes_first_also_for_a_consumer_that_started_before_it_was_used(project):
+    consumer = project.consume()
+    project.send("work", "first", priority=9)
+    held = consumer.take()
+    for number in range(10):
+        project.send("work", f"low {number}")
+    for number in range(10):
+        project.send("work", f"high {number}", priority=9)
+    project.wait_for_counts(waiting=20, held=1)
+    held.ack()
+    order = [name.split()[0] for name in consumer.finish(20)]
+    # A broker may answer a short fetch with nothing, and then a task of a lower level gets its turn.
+    assert order[:12].count("high") == 10, order
+
+
+def test_a_busy_queue_starves_no_other_whatever_its_name(project):
+    for number in range(30):
+        project.send("work", number, queue="busy")
+    project.send("work", "rare", queue="메일: 가끔")
+    consumer = project.consume("busy", "메일: 가끔")
+    held = consumer.take()
+    sessions = consumer.kombu.channel._intake._sessions
+    wait_until(lambda: [session.promising and session._epoch > 0 for session in sessions()] == [True, True], "both to wait")
+    first = held.decode()[0][0]
+    held.ack()
+    assert "rare" in [first, *consumer.finish(10)]
+
+
+def test_purge_counts_and_deletes_waiting_and_delayed_tasks(project):
+    project.send("work", "seen")
+    consumer = project.consume()
+    assert consumer.finish(1) == ["seen"]
+    consumer.connection.close()
+    project.send("work", "now")
+    project.send("work", "urgent", priority=5)
+    project.send("work", "later", countdown=1000)
+    project.wait_for_counts(waiting=2, delayed=1)
+    assert project.connect().default_channel.queue_declare("celery", passive=True).message_count == 2
+    assert project.app.control.purge() == 3
+    project.send("work", "after")
+    assert project.consume().finish(1) == ["after"]
+    project.wait_for_counts()
+    with pytest.raises(ChannelError, match="NOT_FOUND"):
+        project.connect().default_channel.queue_declare("unknown", passive=True)
+
+
+def test_what_cannot_be_parsed_or_is_rejected_is_dead_and_can_be_requeued(project, capsys):
+    envelope = {"body": "{", "content-type": "application/json", "properties": {}, "headers": {"id": "torn"}}
+    values = (b"\xff", b"[]", None, json.dumps(envelope).encode())
+    Producer(project.cluster).send(project.queue.topics.waiting[0], [Outgoing(None, value) for value in values])
+    rejected = project.send("work", "rejected").id
+    consumer = project.consume()
+    torn = consumer.take()
+    with pytest.raises(DecodeError):
+        torn.decode()
+    torn.ack()
+    consumer.take().reject()
+    project.wait_for_counts(dead=5)
+    assert main([project.url, "dead"]) == 0
+    listed = capsys.readouterr().out
+    assert listed.count("cannot be parsed") == 4 and "torn" in listed and rejected in listed
+    assert main([project.url, "requeue", "celery", rejected, "typo"]) == 1
+    assert "no dead task typo" in capsys.readouterr().err
+    assert main([project.url, "requeue", "celery", rejected]) == 0
+    assert consumer.finish(1) == ["rejected"]
+    assert main([project.url, "discard", "celery", "--all"]) == 0
+    project.wait_for_counts()
+
+
+def test_the_largest_task_can_be_delayed_and_die_and_a_larger_one_is_refused(project):
+    with pytest.raises(TaskTooLarge, match="max_task_bytes is 1000000"):
+        project.send("work", "x" * 760_000)
+    project.send("work", "x" * 745_000, countdown=1.2)
+    project.consume().take().reject()
+    project.wait_for_counts(dead=1)
+
+
+def test_exchanges_route_to_lasting_queues_and_to_listeners(project):
+    topic, fanout = Exchange("media", "topic"), Exchange("news", "fanout")
+    video = Queue("video", topic, "video.*")
+    project.send("work", "film", queue=video, routing_key="video.long")
+    assert project.consume(video).finish(1) == ["film"]
+    with pytest.raises(Refused, match="no queue is known"):
+        project.send("work", "song", queue=video, routing_key="audio.long")
+    producer = project.connect().Producer(exchange=fanout)
+    producer.publish("before")
+    listeners = [project.consume(Queue(name, fanout, auto_delete=True)) for name in ("one", "two")]
+    producer.publish("after")
+    assert [listener.take().decode() for listener in listeners] == ["after", "after"]
+
+
+def test_threads_send_at_the_same_time(project):
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(lambda number: project.send("work", number), range(200)))
+    assert sorted(project.consume(prefetch=50).finish(200)) == list(range(200))
+    project.wait_for_counts()
+
+
+FORKING = """
+import os, sys, kombu, tinykraft_celery
+producer = kombu.Connection(sys.argv[1], connect_timeout=120).Producer(routing_key="celery")
+producer.publish([["before"]])
+for name in ("one", "two"):
+    if os.fork() == 0:
+        producer.publish([[name]])
+        os._exit(0)
+    os.wait()
+producer.publish([["after"]])
+"""
+
+
+def test_forked_children_send_on_the_connection_of_their_parent(project):
+    subprocess.run([sys.executable, "-c", FORKING, project.url], check=True, env=os.environ, timeout=200)
+    assert project.consume().finish(4) == ["before", "one", "two", "after"]

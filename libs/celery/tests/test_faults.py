@@ -1,0 +1,156 @@
+"""Brokers that fail, refuse or are secured."""
+
+import random
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+
+import pytest
+from kombu import Connection
+from kombu.exceptions import OperationalError
+from peers.apache_kafka import ApacheKafka
+from repeats import soak_after
+from tinykraft.cli.main import main as tinykraft
+from tinykraft.testing import BrokerProcess, Cluster, Security
+from tinykraft_celery.command import main
+from tinykraft_celery.errors import NoShareGroups, NotAllowed, Refused
+from tinykraft_wire.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest, CreateTopicsResponse
+from waiting import wait_until
+
+pytestmark = pytest.mark.full
+
+
+@pytest.fixture(params=soak_after(1, ["ours", "apache_kafka"]))
+def start_brokers(request, overrides):
+    kind = Cluster
+    if request.param == "apache_kafka":
+        kind = ApacheKafka
+        request.getfixturevalue("kafka_jars")
+    with ExitStack() as stack:
+        yield lambda count, **more: stack.enter_context(kind(count, overrides=overrides, **more))
+
+
+def test_a_send_whose_answer_was_lost_is_repeated_and_stored_once(ours, make_project):
+    project = make_project(ours.bootstrap_servers)
+    project.send("work", 0)
+    with ours.faults() as faults:
+        lost = faults.disconnect("Produce", "after", times=3)
+        project.send("work", 1)
+        assert lost.hits == 3
+    assert project.queue.counts().waiting == 2
+
+
+def test_a_send_that_is_never_confirmed_raises_and_kombu_does_not_double_it(ours, make_project):
+    patient = make_project(ours.bootstrap_servers)
+    patient.send("work", 0)
+    project = make_project(ours.bootstrap_servers, namespace=patient.namespace, send_timeout=1)
+    with ours.faults() as faults:
+        faults.disconnect("Produce", "after", times=None)
+        with pytest.raises(OperationalError, match="did not confirm"):
+            project.send("work", 1)
+    assert patient.queue.counts().waiting <= 2
+    patient.send("work", 2)
+    assert patient.consume().finish(2) in ([0, 1], [0, 2])
+
+
+def test_a_task_that_has_run_does_not_run_again_when_its_acknowledgement_is_lost(ours, make_project):
+    project = make_project(ours.bootstrap_servers)
+    project.send("work", "once")
+    consumer = project.consume()
+    held = consumer.take()
+    with ours.faults() as faults:
+        lost = faults.disconnect("ShareFetch", "before")
+        held.ack()
+        lost.wait(120)
+    project.wait_for_counts()
+    assert consumer.drain() == []
+
+
+def test_without_share_groups_or_brokers_the_error_says_so(make_project, overrides):
+    with BrokerProcess(overrides=overrides) as broker:
+        tinykraft(["features", "--bootstrap-server", broker.bootstrap_servers, "disable", "--feature", "share.version"])
+        project = make_project(broker.bootstrap_servers)
+        with pytest.raises(NoShareGroups, match=r"upgrade --feature share\.version=1"):
+            project.consume()
+    with pytest.raises(OperationalError, match=broker.bootstrap_servers), Connection(project.url, connect_timeout=0.1) as gone:
+        gone.Producer().publish("nothing", routing_key="celery")
+
+
+def test_a_busy_consumer_strands_nothing_in_a_topic_of_several_partitions(project):
+    topic = CreatableTopic(name=project.queue.topics.waiting[0].name, num_partitions=4, replication_factor=1)
+    project.cluster.ask_any(CreateTopicsRequest(topics=[topic]), CreateTopicsResponse)
+    project.send("work", "long")
+    project.consume().take()
+    for number in range(20):
+        project.send("work", number)
+    assert sorted(project.consume().finish(20)) == list(range(20))
+
+
+def test_tls_a_login_and_the_rights_that_the_readme_names(start_brokers, make_project, capsys):
+    users = {
+        "owner": "read, write, create, delete topic own.*; read, describe-configs, alter-configs group own.*",
+        "worker": "read, write topic shop.*; read group shop.*",
+        "sender": "write topic shop.*",
+    }
+    brokers = start_brokers(1, security=Security("SASL_SSL", "SCRAM-SHA-512", users=users))
+
+    def project_of(user, namespace, **options):
+        return make_project("", namespace=namespace, client_file=brokers.client(user).properties_file, **options)
+
+    owner = project_of("owner", "own")
+    owner.send("work", "mine", priority=9)
+    assert owner.consume().finish(1) == ["mine"]
+    owner.wait_for_counts()
+    assert owner.queue.purge() == 0
+
+    with pytest.raises(NotAllowed, match=r"Create on topic shop\.queue\.celery.*tinykraft-celery URL create"):
+        project_of("sender", "shop").send("work", "too early")
+    assert main([project_of("admin", "shop").url, "create"]) == 0
+    project_of("sender", "shop").send("work", "later", countdown=1.2)
+    with pytest.raises(NotAllowed, match=r"group shop\.queue\.celery"):
+        project_of("sender", "shop", create=False).consume()
+    assert project_of("worker", "shop", create=False).consume().finish(1) == ["later"]
+
+    authority = brokers.client().authority_path
+    query = f"security.protocol=SASL_SSL&sasl.mechanism=SCRAM-SHA-512&ssl.ca.location={authority}"
+    project_of("admin", "shop").wait_for_counts()
+    assert main([f"tinykraft://worker:worker-secret@{brokers.bootstrap_servers}/shop?{query}", "status"]) == 0
+    assert "celery: 0 waiting" in capsys.readouterr().out
+    with pytest.raises(Refused, match="SCRAM-SHA-512"):
+        Connection(f"tinykraft://worker:wrong@{brokers.bootstrap_servers}/shop?{query}", connect_timeout=120).connect()
+
+
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize(("tasks", "rounds", "worker_count"), soak_after(1, [(400, 1, 2), (10_000, 8, 4)]))
+def test_no_task_is_lost_while_workers_and_brokers_are_killed(start_brokers, make_project, tasks, rounds, worker_count):
+    brokers = start_brokers(3)
+    project = make_project(brokers.bootstrap_servers, replication_factor=3)
+    settings = {"worker_concurrency": 2, "worker_prefetch_multiplier": 4}
+    workers = project.workers(worker_count, **settings)
+    per_round = tasks // rounds
+
+    def send(numbers):
+        for number in numbers:
+            project.send("work", number, 0.005, countdown=2 if number % 20 == 0 else None)
+
+    for first in range(0, tasks, per_round):
+        with ThreadPoolExecutor(1) as pool:
+            sending = pool.submit(send, range(first, first + per_round))
+            project.wait_for("ended", first + per_round // 10)
+            project.kill(workers.pop(0))
+            workers.append(project.start_worker(**settings))
+            topic = project.queue.topics.waiting[0] if first == 0 else random.choice(project.queue.topics.always)
+            (leader,) = (one.leader_id for one in project.cluster.metadata(topic.name).topics[0].partitions)
+            brokers.kill(leader)
+            sending.result()
+        brokers.start(leader)
+        wait_until(lambda: is_in_sync(project), "the broker to catch up", 300)
+    wait_until(lambda: len(set(project.names("ended"))) == tasks, "every task to have run", 600)
+    project.wait_for_counts()
+    print(f"{sum(count > 1 for count in Counter(project.names('began')).values())} of {tasks} tasks began more than once")
+
+
+def is_in_sync(project):
+    names = ["__consumer_offsets", "__share_group_state", *(topic.name for topic in project.queue.topics.always)]
+    topics = project.cluster.persist(lambda: project.cluster.metadata(*names)).topics
+    return all(len(partition.isr_nodes) == 3 for topic in topics for partition in topic.partitions)

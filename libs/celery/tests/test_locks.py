@@ -1,0 +1,55 @@
+"""What a member remembers about its records."""
+
+from uuid import UUID
+
+from tinykraft_celery.locks import Locks, Position
+from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgeType
+
+A, B, C = (Position(UUID(int=1), 0, offset) for offset in range(3))
+
+
+def holding(*positions):
+    locks = Locks()
+    assert all(locks.acquired(position, 0) for position in positions)
+    return locks
+
+
+def test_a_lock_is_renewed_long_before_it_ends_and_again_after_that():
+    locks = holding(A)
+    assert (locks.is_urgent([0], 9), locks.is_urgent([0], 10), locks.is_urgent([1], 10)) == (False, True, False)
+    (renewal,) = locks.take([0], 10)
+    assert renewal.kind == AcknowledgeType.RENEW
+    locks.stored([renewal], 10)
+    assert locks.next_due([0]) == 20
+
+
+def test_after_a_refusal_each_acknowledgement_goes_alone():
+    locks = holding(A, B, C)
+    for position in (A, B, C):
+        locks.settle(position, AcknowledgeType.ACCEPT, 1)
+    assert not locks.refused(locks.take_for_fetch([0]))
+    sent = []
+    while locks.is_urgent([0], 1):
+        acks = locks.take([0], 1)
+        sent.append([ack.position for ack in acks])
+        locks.refused(acks) if acks[0].position == B else locks.stored(acks, 1)
+    assert (sent, locks.settled) == ([[A], [B], [C]], {})
+    # The broker gives it out again, but it has run.
+    assert not locks.acquired(B, 2)
+    assert [(ack.position, ack.kind) for ack in locks.take_for_fetch([0])] == [(B, AcknowledgeType.ACCEPT)]
+
+
+def test_a_record_that_comes_again_is_new_only_if_it_was_released():
+    locks = holding(A, B, C)
+    locks.settle(B, AcknowledgeType.ACCEPT, 1)
+    locks.settle(C, AcknowledgeType.RELEASE, 1)
+    assert [locks.acquired(position, 2) for position in (A, B, C)] == [False, False, True]
+    assert list(locks.settled) == [B]
+
+
+def test_a_lost_lock_is_not_renewed_until_the_record_comes_again():
+    locks = holding(A)
+    assert locks.refused(locks.take([0], 10))
+    assert not locks.is_urgent([0], 1000)
+    assert not locks.acquired(A, 1000)
+    assert locks.is_urgent([0], 1010)

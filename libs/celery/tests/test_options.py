@@ -1,0 +1,68 @@
+"""URLs, options and the names of topics."""
+
+import re
+
+import pytest
+from kombu import Connection
+from tinykraft_celery.errors import BadOption
+from tinykraft_celery.options import Options
+from tinykraft_celery.topics import QueueTopics
+
+
+def test_a_url_names_brokers_a_namespace_and_options():
+    options = Options.parse(" tinykraft://a,b:1, [::1]:2/shop/?idle_wait=3&create=No\n", {"idle_wait": 9, "max_deliveries": 4})
+    assert options.servers == (("a", 9092), ("b", 1), ("::1", 2))
+    assert (options.namespace, options.idle_wait, options.create, options.max_deliveries) == ("shop", 3, False, 4)
+
+
+def test_a_login_may_have_any_character():
+    options = Options.parse("tinykraft://al%69ce:p@ss:w+rd%2F@host?security.protocol=SASL_SSL")
+    assert dict(options.security) == {"sasl.username": "alice", "sasl.password": "p@ss:w+rd/", "security.protocol": "SASL_SSL"}
+
+
+def test_a_client_file_may_name_the_brokers(tmp_path):
+    (tmp_path / "client").write_bytes("\ufeffbootstrap.servers=a:1, b:2\r\nsecurity.protocol=SSL\r\n".encode())
+    options = Options.parse(f"tinykraft://?client_file={tmp_path}/client")
+    assert (options.servers, options.security) == ((("a", 1), ("b", 2)), (("security.protocol", "SSL"),))
+
+
+@pytest.mark.parametrize(
+    ("url", "words"),
+    [
+        ("host:9092", "must look like"),
+        ("tinykraft://host:99999", "host:port"),
+        ("tinykraft://me:secret/x@host", "namespace"),
+        ("tinykraft://me:secret?x@host", "unknown option"),
+        ("tinykraft://host?idle_wiat=1", "unknown option idle_wiat"),
+        ("tinykraft://host?idle_wait=nan", "from 0.05 to 60"),
+        ("tinykraft://host?max_deliveries=4.5", "whole number"),
+        ("tinykraft://host?create=perhaps", "neither true nor false"),
+        ("tinykraft://host?client_file=/no/such/file", "cannot read /no/such/file"),
+    ],
+)
+def test_a_mistake_is_named_and_no_password_is(url, words):
+    with pytest.raises(BadOption, match=words) as raised:
+        Options.parse(url)
+    assert "secret" not in str(raised.value)
+
+
+def test_a_connection_shows_no_secret_and_its_clone_has_them():
+    connection = Connection("tinykraft://me:hush@a:1?ssl.key.password=hush;tinykraft://me:hush@b:2")
+    assert "hush" not in f"{connection.info()} {connection.as_uri()} {connection!r}"
+    options = connection.clone().transport._options
+    assert options.servers == (("a", 1), ("b", 2))
+    assert dict(options.security) == {"sasl.username": "me", "sasl.password": "hush", "ssl.key.password": "hush"}
+
+
+@pytest.mark.parametrize("connection", [Connection("tinykraft://127.0.0.1", ssl=True), Connection("tinykraft://a:b@127.0.0.1")])
+def test_a_wish_for_security_never_ends_in_a_plain_connection(connection):
+    with pytest.raises(BadOption, match=r"security\.protocol"):
+        connection.connect()
+
+
+def test_every_queue_has_legal_topics_of_its_own():
+    queues = ["mail", "mail.dead", "a b", "a:b", "a-b", "메일", "편지", "..", "x" * 300, "x" * 301, "\ud800"]
+    every = [QueueTopics.of(Options.parse(f"tinykraft://host/{'n' * 64}"), queue) for queue in queues]
+    names = [topic.name for topics in every for topic in (*topics.waiting.values(), topics.delayed, topics.dead)]
+    assert len(set(names)) == 6 * len(queues)
+    assert all(re.fullmatch(r"[A-Za-z0-9._-]{1,249}", name) for name in names)

@@ -1,0 +1,59 @@
+"""Tasks for later: who sends them, and that they are sent once and not early."""
+
+import time
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from tinykraft_celery import records
+from tinykraft_celery.producer import Outgoing, Producer
+from tinykraft_celery.scheduler import LEASE_S, Election
+from tinykraft_wire.record.records import Record
+
+
+def owners(*written):
+    """After each record: a claimant with how far it had read, or None for a release."""
+    election, found = Election(), []
+    for offset, claim in enumerate(written):
+        record = Record(offset, 0, records.OWNER, claim and claim[0], records.headers(seen=claim[1]) if claim else ())
+        election.take(record, now=0, wall_time=0)
+        found.append(election.owner)
+    return found
+
+
+def test_of_claims_at_the_same_time_the_first_counts():
+    assert owners((b"a", 0), (b"b", 0), None, (b"c", 0), (b"b", 4)) == [b"a", b"a", None, None, b"b"]
+
+
+def test_nobody_waits_for_a_claim_of_long_ago():
+    election = Election()
+    election.take(Record(0, 0, records.OWNER, b"a"), now=7, wall_time=3600)
+    assert election.until == 0
+    election.take(Record(1, 3_600_000, records.OWNER, b"b", records.headers(seen=1)), now=7, wall_time=3600)
+    assert (election.owner, election.until) == (b"b", 7 + LEASE_S)
+
+
+@pytest.mark.full
+def test_among_several_consumers_each_task_comes_once_and_not_before_its_time(project):
+    consumers = [project.consume(prefetch=300) for _ in range(3)]
+    project.send("work", "next year", eta=datetime.now(UTC) + timedelta(days=365))
+    for number in range(250):
+        project.send("work", number, countdown=1.2 + number % 5 / 10)
+    came = []
+    while len(came) < 250:
+        for consumer in consumers:
+            for message in consumer.drain(0):
+                assert datetime.fromisoformat(message.headers["eta"]).timestamp() < time.time() + 1
+            came += consumer.finish(len(consumer.messages))
+        time.sleep(0.01)
+    project.wait_for_counts(delayed=1)
+    assert sorted(came) == list(range(250))
+
+
+@pytest.mark.full
+def test_the_claim_of_a_dead_worker_ends(project, monkeypatch):
+    monkeypatch.setattr("tinykraft_celery.scheduler.LEASE_S", 2)
+    project.send("work", "late", countdown=1.5)
+    Producer(project.cluster).send(project.queue.topics.delayed, [Outgoing(records.OWNER, b"dead", records.headers(seen=1))])
+    claimed_at = time.monotonic()
+    assert project.consume().finish(1) == ["late"]
+    assert time.monotonic() - claimed_at >= 2
