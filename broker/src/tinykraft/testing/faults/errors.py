@@ -20,6 +20,7 @@ MIRRORED = {
     "partition_responses": ("partition_data",),
     "partitions": ("partition_indexes",),
     "coordinators": ("coordinator_keys",),
+    "groups": ("group_ids",),
     "results_by_topic_v3_and_below": ("v3_and_below_topics",),
     "results_by_partition": ("partitions",),
     "transaction_states": ("transactional_ids",),
