@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.types import ZERO_UUID
+from tinykraft_wire.record.batch import iter_batches
 
 from tinykraft.log.file_slice import Batches
 from tinykraft.log.partition_log import AppendInfo, PartitionLog
@@ -317,12 +318,23 @@ class Partition:
     def take_from_leader(self, records: Buffer, high_watermark: int, log_start_offset: int) -> None:
         """Append what the leader sent and follow its high watermark. KafkaError when the batches do not fit."""
         if records:
+            self._make_room_for_first_batch(records)
             self.log.append_as_follower(records)
         self.lag = max(0, high_watermark - self.log.log_end_offset)
         self.high_watermark = max(self.high_watermark, min(high_watermark, self.log.log_end_offset))
         self.log.producers.transactions.replicated(self.high_watermark)
         if log_start_offset > self.log.log_start_offset:
             self.log.advance_start(min(log_start_offset, self.high_watermark))
+
+    def _make_room_for_first_batch(self, records: Buffer) -> None:
+        """After DeleteRecords the leader's log may begin within a batch. An empty log that begins there takes all of that batch.
+
+        Source: ``Partition.appendRecordsToFollowerOrFutureReplica``.
+        """
+        if self.log.log_start_offset == self.log.log_end_offset:
+            first, _ = next(iter_batches(records), (None, None))
+            if first is not None and first.base_offset < self.log.log_end_offset < first.next_offset:
+                self.restart_at(first.base_offset)
 
     def truncate(self, end: DivergingEpoch) -> None:
         """Cut what the leader does not have. Where this log does not know the leader's epoch it is cut to the end of the one
