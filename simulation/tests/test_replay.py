@@ -37,7 +37,7 @@ def test_kinds_of_runs_have_seeds_of_their_own() -> None:
     assert digest("process", 1, "1") != digest("pipelined", 1, "1")
 
 
-@pytest.mark.parametrize("kind", ["cluster-disk", "transactions-disk"])
+@pytest.mark.parametrize("kind", ["cluster-disk", "transactions-disk", "consumer-groups-disk", "share-groups-disk"])
 def test_a_cluster_is_the_same_in_every_process(kind: str) -> None:
     with ThreadPoolExecutor(2) as pool:
         first, again = pool.map(lambda hash_seed: digest(kind, 1, hash_seed), ("1", "2"))

@@ -30,6 +30,17 @@ OCCURRENCES = {
     "workers-come-back-as-zombies": ("a fenced producer goes on", "worker fenced", "INVALID_PRODUCER_EPOCH", "PRODUCER_FENCED"),
     "marker-overtakes-a-write": ("late Produce refused",),
     "commit-arrives-again-in-the-next-transaction": ("late EndTxn refused",),
+    "coordinator-dies-during-a-hand-over": ("coordinator move", "partitions revoked"),
+    "member-never-lets-go": ("UNKNOWN_MEMBER_ID",),
+    "member-comes-back-as-a-zombie": ("a superseded member's commit is refused",),
+    "member-dies-with-its-coordinator": ("coordinator move", "topic grown"),
+    "static-member-is-started-twice": ("UNRELEASED_INSTANCE_ID",),
+    "group-converts-there-and-back": ("classic member assigned", "coordinator move"),
+    "holder-keeps-a-record-beyond-its-lock": ("RENEW confirmed", "record delivered again"),
+    "holder-dies": ("record taken over within its lock",),
+    "leader-dies-with-a-hole-in-its-state": ("record delivered again",),
+    "leader-is-replaced-under-a-holder": ("an acknowledgement: NOT_LEADER_OR_FOLLOWER",),
+    "records-are-released-until-they-are-archived": ("record used up", "aborted record left out"),
 }
 # Power cuts of all replicas lose what was acknowledged: the run says so, and ends in order all the same.
 BEYOND_BUDGET = "all-lose-power"

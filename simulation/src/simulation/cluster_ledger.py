@@ -75,7 +75,7 @@ class ClusterLedger(Ledger):
         if producer in self.idempotent:
             place = self._places.setdefault(key, {}).setdefault(value, offset)
             if place != offset:
-                raise broken(f"{self._where(*key)}: {value[:32]!r} stands at {place} and again at {offset}")
+                raise broken(f"{self.where(*key)}: {value[:32]!r} stands at {place} and again at {offset}")
 
     def _lose(self, key: Key, offset: int) -> None:
         """Count the record at an offset as lost."""
@@ -99,7 +99,7 @@ class ClusterLedger(Ledger):
     def told_leader(self, topic_id: UUID, index: int, node_id: int, epoch: int) -> None:
         known = self._leaders.setdefault((topic_id, index, epoch), node_id)
         if known != node_id:
-            raise broken(f"{self._where(topic_id, index)}: brokers {known} and {node_id} both lead in epoch {epoch}")
+            raise broken(f"{self.where(topic_id, index)}: brokers {known} and {node_id} both lead in epoch {epoch}")
 
     # Groups.
 
@@ -164,7 +164,7 @@ class ClusterLedger(Ledger):
         for node_id, disk in self.audit.disks.items() if not self.expires else ():
             for key, log in disk.logs.items():
                 if key in self.partitions and log.start > self.deletable.get((log.topic, key[1]), 0):
-                    raise broken(f"{self._where(*key)} begins at {log.start} on broker {node_id}, and nobody has deleted so much")
+                    raise broken(f"{self.where(*key)} begins at {log.start} on broker {node_id}, and nobody has deleted so much")
 
     def start_of(self, topic_id: UUID, index: int) -> int:
         logs = [disk.logs[topic_id, index] for disk in self.audit.disks.values() if (topic_id, index) in disk.logs]
@@ -217,7 +217,7 @@ class ClusterLedger(Ledger):
             if partition.topic == COMPACTED:
                 continue
             logs = [self.audit.disks[node_id].logs[key] for node_id in partition.replicas]
-            first, where = logs[0], self._where(*key)
+            first, where = logs[0], self.where(*key)
             for log in logs[1:]:
                 start = max(first.start, log.start)
                 # Each replica compacts at its own time.
@@ -228,7 +228,7 @@ class ClusterLedger(Ledger):
                 self._finish(key, first.records, first.start)
 
     def _finish(self, key: Key, records: Mapping[int, bytes], start: int) -> None:
-        partition, where = self.partition(*key), self._where(*key)
+        partition, where = self.partition(*key), self.where(*key)
         for offset, value in list(partition.known.items()):
             if offset >= start and records.get(offset) != value:
                 if not self.forgiving:

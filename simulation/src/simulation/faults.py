@@ -38,7 +38,12 @@ class FaultPlan:
         self.aimed = 0.0
         self._is_aimed = False
         if faults:
-            self._next()
+            self.begin(faults)
+
+    def begin(self, faults: Sequence[str]) -> None:
+        """Strike from now on; for a plan that was made without faults."""
+        self._faults = faults
+        self._next()
 
     def _next(self) -> None:
         aims = self.aimed and self._rng.random() < self.aimed

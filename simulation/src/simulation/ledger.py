@@ -120,7 +120,7 @@ class Ledger:
     def partition(self, topic_id: UUID, index: int) -> Partition:
         return self.partitions.setdefault((topic_id, index), Partition())
 
-    def _where(self, topic_id: UUID, index: int) -> str:
+    def where(self, topic_id: UUID, index: int) -> str:
         topic = self.topics.get(topic_id)
         return f"{topic.name if topic is not None else topic_id}-{index}"
 
@@ -128,7 +128,7 @@ class Ledger:
 
     def claim(self, key: Key, offset: int, value: bytes) -> None:
         """A response to a client says that a record is at an offset."""
-        self.partition(*key).claim(self._where(*key), offset, value)
+        self.partition(*key).claim(self.where(*key), offset, value)
 
     def acknowledged(self, topic_id: UUID, index: int, base_offset: int, values: Iterable[bytes], acks: int = -1) -> None:
         """A response to a producer gives the offset of its first record. `acks` is that of the request.
@@ -137,7 +137,7 @@ class Ledger:
         """
         if topic_id in self.doomed:
             return
-        partition, where = self.partition(topic_id, index), self._where(topic_id, index)
+        partition, where = self.partition(topic_id, index), self.where(topic_id, index)
         if base_offset < 0:
             raise broken(f"{where}: an acknowledgement names offset {base_offset}")
         for offset, value in enumerate(values, base_offset):
@@ -162,7 +162,7 @@ class Ledger:
         epoch: int = NO_EPOCH,
     ) -> None:
         """A consumer received records. `floor`: the high watermark known when it sent the request; `epoch`: of the leader."""
-        partition, where = self.partition(topic_id, index), self._where(topic_id, index)
+        partition, where = self.partition(topic_id, index), self.where(topic_id, index)
         if high_watermark < floor:
             raise broken(f"{where}: the high watermark went back from {floor} to {high_watermark}")
         partition.high_watermark = max(partition.high_watermark, high_watermark)
@@ -300,8 +300,8 @@ class Ledger:
             if key[0] in self.doomed:
                 continue
             contents = found.get(key, Contents("", 0, 0, {}))
-            self._check_kept(self._where(*key), partition, contents)
-            self.check_places(self._where(*key), {offset: one.value or b"" for offset, one in contents.records.items()})
+            self._check_kept(self.where(*key), partition, contents)
+            self.check_places(self.where(*key), {offset: one.value or b"" for offset, one in contents.records.items()})
         self.machine_died = False
 
     def _check_kept(self, where: str, partition: Partition, contents: Contents) -> None:
@@ -356,5 +356,5 @@ class Ledger:
             if topic_id in topics:
                 done = self.processed.get(group, {}).get((topic_id, index), set())
                 missed = partition.acknowledged - partition.reused - done
-                found += [f"{self._where(topic_id, index)}@{offset}" for offset in sorted(missed)]
+                found += [f"{self.where(topic_id, index)}@{offset}" for offset in sorted(missed)]
         return found

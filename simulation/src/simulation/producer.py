@@ -234,6 +234,12 @@ class Producer(CheckedClient):
         for lane in self.lanes:
             self.spawn(lane.run())
 
+    def add_partition(self) -> None:
+        """The topic has got one more."""
+        self.lanes.append(Lane(self, self.partitions))
+        self.partitions += 1
+        self.spawn(self.lanes[-1].run())
+
     def is_abandoned(self) -> bool:
         """Whether the topic is being deleted, so that the outcome of its batches is unknown."""
         return self.topic_id in self.ledger.doomed

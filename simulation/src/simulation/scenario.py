@@ -13,6 +13,10 @@ from simulation.alone import Alone
 from simulation.cluster import Cluster
 from simulation.compacted import CompactedTopic
 from simulation.consumer import Consumer
+from simulation.groups import houses as group_houses
+from simulation.groups.consumer_team import ConsumerTeam
+from simulation.groups.member_faults import MemberFaults
+from simulation.groups.share_team import ShareTeam
 from simulation.ledger import InvariantBroken
 from simulation.producer import Pace, Producer
 from simulation.replicas import COMPACTED
@@ -27,7 +31,9 @@ LOOK_EVERY_MS = 200
 # The longest network delay: within a building, between two towns, between countries.
 DELAYS_MS = (2, 20, 60)
 # Faults by the kind of a run.
-KINDS = alone.KINDS | cluster.KINDS | houses.KINDS
+KINDS = alone.KINDS | cluster.KINDS | houses.KINDS | group_houses.KINDS
+# Kinds whose clients take the place of the usual producers and groups.
+SPECIAL = houses.KINDS.keys() | group_houses.KINDS.keys()
 PIPELINED = frozenset({"pipelined", "cluster-pipelined"})
 GROUPS = {"mail": ("article-topic", "comment-topic"), "search": ("article-topic",)}
 
@@ -59,6 +65,8 @@ class Outcome:
 def _house_of(simulation: Simulation, kind: str) -> Cluster | Alone:
     if kind in houses.KINDS:
         return houses.house_of(simulation, kind)
+    if kind in group_houses.KINDS:
+        return group_houses.house_of(simulation, kind)
     settings = compacted.SETTINGS if kind in compacted.KINDS else None
     return Cluster(simulation, kind, settings) if kind in cluster.KINDS else Alone(simulation, kind)
 
@@ -81,21 +89,26 @@ class Scenario:
         self.ledger = self.house.ledger
         self._rng = self.simulation.rng("scenario")
         self.simulation.wires.delay_ms_max = self._rng.choice(self.delays_ms)
-        if kind in houses.KINDS:
+        if kind in SPECIAL:
             self.simulation.wires.delay_ms_max = min(self.simulation.wires.delay_ms_max, houses.DELAY_MS_MAX)
         self.producers: list[Producer] = []
         self.consumers: list[Consumer] = []
         self.compacted: CompactedTopic | None = None
         self.topics: dict[str, tuple[UUID, int]] = {}
-        self.groups = {} if kind in houses.KINDS else dict(GROUPS)
+        self.groups = {} if kind in SPECIAL else dict(GROUPS)
         self.admin = Admin(self.simulation, self.ledger, "admin", self.house.brokers)
         self.observer = Observer(self.simulation, self.ledger, "observer", self.house.brokers, list(self.groups))
         self.admin_is_done = False
-        self.plan = self.house.plan(random_faults=self.random_faults)
+        self.plan = self.house.plan(random_faults=self.random_faults and kind not in group_houses.KINDS)
         self.house.start()
-        # In the kinds with transactions it takes the place of the other producers, and of the groups.
         self.application = Application(self.admin, self.hosts) if kind in houses.KINDS else None
-        self.admin.spawn(self._set_up() if self.application is None else self._set_up_application(self.application))
+        self.team: ConsumerTeam | ShareTeam | None = None
+        if kind in group_houses.KINDS:
+            self.team = (ShareTeam if kind.startswith(group_houses.SHARE_GROUPS) else ConsumerTeam)(self.admin, self.hosts)
+            self.admin.spawn(self._set_up_team(self.team))
+        else:
+            self.admin.spawn(self._set_up() if self.application is None else self._set_up_application(self.application))
+        self._special = self.application or self.team
 
     # Clients.
 
@@ -103,6 +116,13 @@ class Scenario:
         if self.random_faults:
             WorkerFaults(application, self.plan)
         self.producers.append((yield from application.set_up()))
+        self.admin_is_done = True
+
+    def _set_up_team(self, team: ConsumerTeam | ShareTeam) -> Script:
+        team.is_unreliable = self.random_faults
+        self.producers.append((yield from team.set_up()))
+        if self.random_faults:
+            MemberFaults(team, self.plan, KINDS[self.kind])
         self.admin_is_done = True
 
     def _set_up(self) -> Script:
@@ -187,6 +207,8 @@ class Scenario:
             occurrences["compacted topic read"] = self.compacted.readings
         if self.application is not None:
             occurrences |= +self.application.history.occurred
+        if self.team is not None:
+            occurrences |= +self.team.occurred
         occurrences["duplicate answered as one"] = sum(producer.duplicates for producer in self.producers)
         for producer in self.producers:
             for code, count in producer.refused.items():
@@ -218,17 +240,20 @@ class Scenario:
     def _has_enough(self) -> bool:
         if self.application is not None:
             return self.application.history.occurred["transaction committed"] >= houses.COMMITS_MIN
+        if self.team is not None:
+            return self.admin_is_done and self.team.has_enough
         return self.acknowledged >= self.house.acknowledged_min
 
     def _finish(self) -> None:
         """Stop the producers, wait until everything is served, and check the end."""
         simulation = self.simulation
-        for producer in self.producers:
+        # A team stops its own.
+        for producer in self.producers if self.team is None else ():
             producer.stopping = True
         if self.compacted is not None:
             self.compacted.stopping = True
-        if self.application is not None:
-            self.application.finish()
+        if self._special is not None:
+            self._special.finish()
         # Fsyncs that were queued on a slow disk stay slow, so that fault ends with the last of them.
         mended_ms = simulation.clock.now_ms + max(host.storage.queued_fsyncs_ms for host in self.hosts)
         deadline_ms = mended_ms + self.house.served_within_ms
@@ -236,13 +261,14 @@ class Scenario:
             if simulation.clock.now_ms >= deadline_ms:
                 raise InvariantBroken(f"{self.house.served_within_ms} ms after the last fault, {missing}")
             simulation.run_until(simulation.clock.now_ms + LOOK_EVERY_MS)
-        if self.ledger.answers_lag:
-            self._wait_for_current_answers()
-        # The last check.
-        self._wait_for_looks(2)
+        # The last check. A team has made its own.
+        if self.team is None:
+            if self.ledger.answers_lag:
+                self._wait_for_current_answers()
+            self._wait_for_looks(2)
         self.house.check_end()
-        if self.application is not None:
-            self.application.check_end()
+        if self._special is not None:
+            self._special.check_end()
 
     def _wait_for_current_answers(self) -> None:
         """Topics and settings change no more: once all brokers know that much, the observer checks their answers too."""
@@ -263,6 +289,9 @@ class Scenario:
 
     def waits_for(self) -> str | None:
         """The first thing that is not finished yet."""
+        # While a team is at work its logs grow.
+        if self.team is not None and not self.team.is_done:
+            return self.team.doing
         if (missing := self.house.waits_for()) is not None:
             return missing
         if not self.admin_is_done:
@@ -270,8 +299,8 @@ class Scenario:
         for producer in self.producers:
             if producer.unanswered and producer.topic_id not in self.ledger.doomed:
                 return f"{producer.name} has {producer.unanswered} batches without an answer"
-        if self.application is not None:
-            return None if self.application.is_done else self.application.doing
+        if self._special is not None:
+            return None if self._special.is_done else self._special.doing
         return self._unread()
 
     def _unread(self) -> str | None:

@@ -88,6 +88,11 @@ class Client:
             self._connections[host, purpose] = found
         return found
 
+    def disconnect(self, host: str, purpose: str = "") -> None:
+        """Close one connection; the next request opens another."""
+        self.to(host, purpose).close()
+        del self._connections[host, purpose]
+
     def close(self) -> None:
         for connection in self._connections.values():
             connection.close()

@@ -8,8 +8,16 @@ from collections.abc import Callable
 from functools import partial
 
 from simulation.scenario import Outcome, Scenario
-from simulation.scripted import cluster_scripts, compaction_scripts, impostor_scripts, single_broker_scripts, transaction_scripts
+from simulation.scripted import (
+    cluster_scripts,
+    compaction_scripts,
+    group_scripts,
+    impostor_scripts,
+    single_broker_scripts,
+    transaction_scripts,
+)
 from simulation.scripted.cluster_scenario import ScriptedCluster
+from simulation.scripted.group_scenario import ScriptedConsumerGroup, ScriptedShareGroup
 from simulation.scripted.scenario import ScriptedScenario, name_of
 from simulation.scripted.transaction_scenario import ScriptedTransactions
 
@@ -22,6 +30,8 @@ SCRIPTS: dict[str, Callable[[int | str], Scenario]] = {
     **{name_of(one): partial(ScriptedCluster, one, "cluster-flushed") for one in cluster_scripts.FLUSHED},
     **{name_of(one): partial(ScriptedCluster, one, "cluster-compacted") for one in compaction_scripts.SCRIPTS},
     **{name_of(one): partial(ScriptedTransactions, one, "transactions") for one in transaction_scripts.SCRIPTS},
+    **{name_of(one): partial(ScriptedConsumerGroup, one, "consumer-groups") for one in group_scripts.CONSUMER_GROUPS},
+    **{name_of(one): partial(ScriptedShareGroup, one, "share-groups") for one in group_scripts.SHARE_GROUPS},
 }
 
 

@@ -86,8 +86,9 @@ class ScriptedScenario(Scenario):
 
     def wait_until(self, state: str, condition: Callable[[], object]) -> None:
         """Run until the very event after which the condition holds. Stuck when it does not come."""
-        if not self._run_for(WAIT_MS_MAX, condition):
-            raise Stuck(f"the script has waited in vain for {WAIT_MS_MAX} ms until {state}")
+        limit_ms = min(WAIT_MS_MAX, self.house.served_within_ms)
+        if not self._run_for(limit_ms, condition):
+            raise Stuck(f"the script has waited in vain for {limit_ms} ms until {state}")
         self.simulation.note("script", state)
 
     def wait_for_more(self, what: str, count: Callable[[], int], more: int = 1) -> None:

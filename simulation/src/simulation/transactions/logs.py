@@ -5,7 +5,7 @@
 - the index of aborted transactions covers their records, and no others
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
 from tinykraft_wire.record.batch import iter_batches
@@ -21,12 +21,12 @@ from simulation.world import Host
 TOPICS = (OUTPUTS, LATEST, CONSUMER_OFFSETS)
 
 
-def check_disk(host: Host, history: History) -> None:
+def check_disk(host: Host, history: History, topics: Sequence[str] = TOPICS) -> None:
     """InvariantBroken."""
     assert host.broker is not None, "all brokers run at the end"
     files = sorted(host.storage.files().items())
     for (topic, index), log in host.broker.logs.logs.items():
-        if topic not in TOPICS:
+        if topic not in topics:
             continue
         where = f"{topic}-{index} on {host.name}"
         segments = [content for path, content in files if path.startswith(f"{log.directory}/") and path.endswith(".log")]

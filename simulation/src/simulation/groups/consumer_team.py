@@ -1,0 +1,146 @@
+"""A consumer group at work: members of both protocols that come and go, and topics that come, grow and go.
+
+When the faults have ended, every partition that a member subscribes to gets one owner, and every record is read.
+"""
+
+import re
+from collections.abc import Callable, Mapping, Sequence
+from uuid import UUID
+
+from simulation.admin import Admin
+from simulation.disk_view import Key
+from simulation.groups.members import GROUP, Circle, ClassicMember, ConsumerMember, Member, Subscription
+from simulation.groups.ownership import Ownership
+from simulation.groups.team import PLACES, Team
+from simulation.producer import Pace
+from simulation.script import Script
+from simulation.world import Host
+
+EVENTS, LATER_EVENTS = "events", "events-later"
+SUBSCRIPTIONS = (Subscription((EVENTS, LATER_EVENTS)), Subscription((EVENTS,)), Subscription(regex="events(-.+)?"))
+# The chances that a new member is a classic one, one of these drawn for a run; and that a place has a static member.
+CLASSIC, STATIC = (0, 0.3, 0.6), 0.4
+# How long a member goes on beside its successor.
+OVERLAP_MS = (0, 2500)
+# A run whose faults have left it with fewer goes on.
+RECORDS_MIN = 30
+
+
+class ConsumerTeam(Team[Member]):
+    """See the module. `classic`: the chance that the next member speaks the classic protocol."""
+
+    group, topic, partitions, partitions_max = GROUP, EVENTS, 3, 4
+    pace = Pace(records_max=4, pause_ms_max=2000, long_every=10**9, filler_max=0)
+
+    def __init__(self, admin: Admin, hosts: Sequence[Host]) -> None:
+        super().__init__(admin, hosts)
+        self.ownership = Ownership(self.ledger)
+        self.classic: float = self.rng.choice(CLASSIC)
+        self.instance_ids = [f"instance-{place}" if self.rng.random() < STATIC else None for place in range(PLACES)]
+        self.subscriptions: Sequence[Subscription] = SUBSCRIPTIONS
+        self._circle = Circle(self, {}, self.ownership, self.occurred, lambda: self.on_delicate())  # noqa: PLW0108
+        # A topic that only the regular expression matches, and that is deleted again.
+        self._brief: UUID | None = None
+
+    def _prepare(self) -> Script:
+        self._circle.topics[EVENTS] = self.topic_id, self.partitions
+        yield from ()
+
+    def _make(self, name: str, place: int) -> Member:
+        is_classic, instance_id = self.rng.random() < self.classic, self.instance_ids[place]
+        # Where a classic member is involved, a static member is replaced at once, and its lease does not count.
+        if any(one.instance_id == instance_id and (is_classic or isinstance(one, ClassicMember)) for one in self.living):
+            instance_id = None
+        if is_classic:
+            return ClassicMember(self._circle, name, instance_id)
+        return ConsumerMember(self._circle, name, instance_id, self.rng.choice(self.subscriptions))
+
+    # Faults.
+
+    def strikes(self) -> Mapping[str, Callable[[int], object]]:
+        return {
+            "member-is-replaced": self._overlap,
+            "subscription-changes": self._resubscribe,
+            "topics-change": lambda place: self.have_done(self._change_topics()),
+            "protocol-changes": lambda place: self._change_protocol(),
+        }
+
+    def _overlap(self, place: int) -> None:
+        before = self.members[place]
+        self.replace(place)
+        self.simulation.later(self.rng.randint(*OVERLAP_MS), lambda: setattr(before, "leaving", True))
+
+    def _resubscribe(self, place: int) -> None:
+        if isinstance(member := self.members[place], ConsumerMember):
+            member.subscribe(self.rng.choice(self.subscriptions))
+
+    def _change_protocol(self) -> None:
+        """A rolling restart into the protocol that fewer members speak."""
+        self.classic = int(sum(isinstance(member, ClassicMember) for member in self.members) * 2 < PLACES)
+        for member in self.members:
+            if isinstance(member, ClassicMember) != self.classic:
+                self.simulation.later(self.rng.randint(*OVERLAP_MS), lambda member=member: setattr(member, "leaving", True))  # type: ignore[misc]
+
+    def _change_topics(self) -> Script:
+        if LATER_EVENTS not in self._circle.topics and self.rng.randrange(2):
+            self._circle.topics[LATER_EVENTS] = (yield from self.admin.create_topic(LATER_EVENTS, 1)), 1
+        elif self._brief is None:
+            self._brief = yield from self.admin.create_topic(f"{EVENTS}-{len(self.ledger.topics)}", 1)
+        else:
+            yield from self.admin.delete_topic(self._brief)
+            self._brief = None
+
+    def grow(self) -> Script:
+        yield from super().grow()
+        self._circle.topics[EVENTS] = self.topic_id, self.partitions
+
+    # The end.
+
+    @property
+    def has_enough(self) -> bool:
+        return self.source.written >= RECORDS_MIN
+
+    def _settle(self) -> Script:
+        self.source.stopping = True
+        for member in self.living:
+            if isinstance(member, ConsumerMember):
+                member.clings = False
+            member.leaving |= member not in self.members
+        yield from self.wait_for(lambda: self.unsettled() or self._unread())
+
+    def unsettled(self) -> str | None:
+        """Why the partitions are not yet shared out among the members that run."""
+        owned: set[Key] = set()
+        wanted: set[Key] = set()
+        for member in (*self.members, *self.living):
+            if member.leaving or member.left or member.lease_ms <= self.simulation.clock.now_ms:
+                return f"{member.name} is no member, and waits for {member.doing}"
+            subscribed = self._partitions_of(member.subscription)
+            if others := member.belief.owned - subscribed:
+                return f"{member.name} owns {self.ledger.where(*min(others))}, which it does not subscribe to"
+            if isinstance(member, ConsumerMember) and member.belief.owned != member.assigned:
+                return f"{member.name} has partitions to give up"
+            owned |= member.belief.owned
+            wanted |= subscribed
+        return f"{self.ledger.where(*min(wanted - owned))} has no owner" if wanted - owned else None
+
+    def _partitions_of(self, subscription: Subscription) -> set[Key]:
+        """By a broker's metadata: a request that the admin had given up may have made a deleted topic again."""
+        images = [host.broker.metadata.image for host in self.hosts if host.broker is not None]
+        topics = max(images, key=lambda image: image.offset).topics if images else {}
+        return {
+            (topic.topic_id, index)
+            for name, topic in topics.items()
+            if name in subscription.names or re.fullmatch(subscription.regex, name)
+            for index in topic.partitions
+        }
+
+    def _unread(self) -> str | None:
+        if self.source.unanswered:
+            return "the source has batches without an answer"
+        missed = self.ledger.missed(GROUP, [self.topic_id])
+        return f"group {GROUP} has not got {missed[0]} and {len(missed) - 1} more" if missed else None
+
+    def check_end(self) -> None:
+        self.occurred["partition handed over"] = self.ownership.hand_overs
+        self.occurred["member superseded"] = self.ownership.supersessions

@@ -1,0 +1,64 @@
+"""The brokers of runs with consumer groups and share groups: their kinds and settings. The runs are short and dense."""
+
+from simulation import alone, cluster
+from simulation.alone import Alone
+from simulation.cluster import Cluster
+from simulation.transactions.houses import FLUSHED
+from simulation.world import Simulation
+
+SESSION_MS, HEARTBEAT_MS = 2000, 400
+LOCK_MS, DELIVERY_LIMIT = 1200, 4
+SETTINGS = {
+    "group.min.session.timeout.ms": str(SESSION_MS),
+    **{f"group.{kind}.session.timeout.ms": str(SESSION_MS) for kind in ("consumer", "share")},
+    **{f"group.{kind}.heartbeat.interval.ms": str(HEARTBEAT_MS) for kind in ("consumer", "share")},
+    **{f"group.{kind}.assignment.interval.ms": "200" for kind in ("consumer", "share")},
+    "group.share.record.lock.duration.ms": str(LOCK_MS),
+    "group.share.delivery.count.limit": str(DELIVERY_LIMIT),
+    "group.share.initialize.retry.interval.ms": "2000",
+    "share.coordinator.state.topic.num.partitions": str(cluster.OFFSETS_PARTITIONS),
+    # Small enough that snapshots are written, and the log is trimmed, several times in a run.
+    "share.coordinator.snapshot.update.records.per.snapshot": "5",
+    "share.coordinator.state.topic.prune.interval.ms": "2000",
+    "share.coordinator.cold.partition.snapshot.interval.ms": "5000",
+    # The runs choose when.
+    "auto.leader.rebalance.enable": "false",
+    "transaction.state.log.num.partitions": "1",
+    "transaction.abort.timed.out.transaction.cleanup.interval.ms": "500",
+    "replica.high.watermark.checkpoint.interval.ms": "500",
+}
+CONSUMER_GROUPS, SHARE_GROUPS = "consumer-groups", "share-groups"
+CLUSTER_KINDS = {
+    f"{groups}{faults}": cluster.KINDS[f"cluster{faults}"]
+    for groups in (CONSUMER_GROUPS, SHARE_GROUPS)
+    for faults in ("", "-disk", "-flushed")
+}
+ALONE_KINDS = {f"{groups}-alone": alone.KINDS["everything"] for groups in (CONSUMER_GROUPS, SHARE_GROUPS)}
+KINDS = CLUSTER_KINDS | ALONE_KINDS
+FAULTS_UNTIL_MS = 8000
+
+
+class GroupsCluster(Cluster):
+    """Three brokers."""
+
+    kinds = CLUSTER_KINDS
+    faults_until_ms = FAULTS_UNTIL_MS
+    run_ms = 0
+
+    def __init__(self, simulation: Simulation, kind: str) -> None:
+        super().__init__(simulation, kind, SETTINGS | (FLUSHED if kind.endswith("-flushed") else {}))
+
+
+class GroupsAlone(Alone):
+    """One broker. It fsyncs every record: otherwise a power cut takes back what its coordinators have answered."""
+
+    kinds = ALONE_KINDS
+    faults_until_ms = FAULTS_UNTIL_MS
+
+    def __init__(self, simulation: Simulation, kind: str) -> None:
+        super().__init__(simulation, kind, SETTINGS | FLUSHED)
+        self.ledger.new_leaders_catch_up = True
+
+
+def house_of(simulation: Simulation, kind: str) -> Cluster | Alone:
+    return GroupsCluster(simulation, kind) if kind in CLUSTER_KINDS else GroupsAlone(simulation, kind)

@@ -1,0 +1,56 @@
+"""The faults of a group's members, drawn from the seed: they die, leave, stand still and lose responses, and their topic grows.
+
+Faults of the brokers begin when the members do, and are aimed at hand-overs and acknowledgements.
+"""
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from simulation.faults import FaultPlan
+from simulation.groups.houses import SESSION_MS
+from simulation.groups.process import Process
+from simulation.groups.team import Team
+
+# Between two faults of members, and of brokers.
+PAUSE_MS, BROKERS_PAUSE_MS = (200, 1400), (500, 2000)
+LASTS_MS = (200, 2 * SESSION_MS)
+# Chances: for a response of a member that loses some, and for a fault of the brokers.
+LOSES, AIMED = 0.3, 1 / 2
+
+
+class MemberFaults:
+    """See the module. They end with those of `plan`, and are counted there."""
+
+    def __init__(self, team: Team[Any], plan: FaultPlan, of_brokers: Sequence[str]) -> None:
+        self._team = team
+        self._plan = plan
+        self._simulation = team.simulation
+        self._rng = self._simulation.rng("member faults")
+        self._strikes: dict[str, Callable[[int], object]] = {
+            "member-dies": lambda place: team.members[place].end(),
+            "member-leaves": lambda place: setattr(team.members[place], "leaving", True),
+            "member-stalls": lambda place: self._for_a_while(team.members[place], "is_stalled", value=True),
+            "member-loses-responses": lambda place: self._for_a_while(team.members[place], "loses", value=LOSES),
+            "topic-grows": lambda place: team.have_done(team.grow()),
+            "leaders-are-elected": lambda place: team.have_done(team.elect_preferred()),
+            **team.strikes(),
+        }
+        team.on_delicate = plan.strike_if_aimed
+        plan.pause_ms, plan.aimed = BROKERS_PAUSE_MS, AIMED
+        plan.begin(of_brokers)
+        self._next()
+
+    def _next(self) -> None:
+        self._simulation.later(self._rng.randint(*PAUSE_MS), self._strike)
+
+    def _strike(self) -> None:
+        if self._plan.over:
+            return
+        fault, place = self._rng.choice(list(self._strikes)), self._rng.randrange(len(self._team.members))
+        self._plan.count(fault, self._team.members[place].name)
+        self._strikes[fault](place)
+        self._next()
+
+    def _for_a_while(self, member: Process, name: str, *, value: float) -> None:
+        setattr(member, name, value)
+        self._simulation.later(self._rng.randint(*LASTS_MS), lambda: setattr(member, name, False))

@@ -1,0 +1,297 @@
+"""Members of a consumer group in either protocol. They read and commit as every `Consumer`, and report to `ownership`.
+
+A `ConsumerMember` follows Java's client: heartbeats run beside the reading, carry only what has changed, and everything after
+an error. A `ClassicMember` gives up all its partitions before it joins.
+"""
+
+import contextlib
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+from uuid import UUID
+
+from tinykraft_wire.client.retriable import error_of
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.message import Request
+from tinykraft_wire.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, TopicPartitions
+from tinykraft_wire.protocol.messages.heartbeat import HeartbeatRequest
+from tinykraft_wire.protocol.messages.offset_commit import OffsetCommitRequest
+from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequest
+from tinykraft_wire.protocol.messages.sync_group import SyncGroupRequest
+
+from simulation.consumer import Consumer, Patience, Rejoin
+from simulation.disk_view import Key
+from simulation.groups.houses import HEARTBEAT_MS, SESSION_MS
+from simulation.groups.ownership import Belief, Ownership
+from simulation.groups.process import JOIN_EPOCH, LEAVE_EPOCH, STANDING_MS, STATIC_LEAVE_EPOCH, Process
+from simulation.ledger import broken
+from simulation.script import RETRY_MS, CheckedClient, Script
+
+GROUP = "readers"
+PATIENCE = Patience(session_ms=SESSION_MS, rebalance_ms=SESSION_MS, heartbeat_ms=HEARTBEAT_MS, fetch_wait_ms=400)
+IDLE_MS = 100
+# The chance that an unreliable member is slow to give up partitions, and for how long.
+CLINGS, CLINGS_MS = 0.15, (0, 2 * PATIENCE.rebalance_ms)
+
+
+class Subscription(NamedTuple):
+    """Names of topics, or a regular expression. Both are sent, so that one replaces the other."""
+
+    names: tuple[str, ...] = ()
+    regex: str = ""
+
+
+@dataclass
+class Circle:
+    """What all members share. `topics`: id and partition count of those that are read, by name."""
+
+    team: CheckedClient
+    topics: dict[str, tuple[UUID, int]]
+    ownership: Ownership
+    occurred: Counter[str]
+    on_delicate: Callable[[], None]
+
+
+class Member(Process, Consumer):
+    """What both protocols have in common. With an `instance_id` it is a static member."""
+
+    subscription: Subscription
+
+    def __init__(self, circle: Circle, name: str, instance_id: str | None) -> None:
+        team = circle.team
+        super().__init__(team.simulation, team.ledger, name, team.brokers, group=GROUP, topics=circle.topics)
+        self.patience, self.coordinator, self.occurred = PATIENCE, None, circle.occurred
+        self.instance_id = instance_id
+        self.belief = Belief(name)
+        self._circle = circle
+        circle.ownership.beliefs.append(self.belief)
+
+    def end(self, why: str = "dies") -> None:
+        self.belief.let_go()
+        super().end(why)
+
+    def _ask(self, what: str, request: Request, *, version_max: int | None = None) -> Script:
+        if hasattr(request, "group_instance_id"):
+            request.group_instance_id = self.instance_id
+        self.doing, superseded = what, self.belief.superseded
+        answer = yield from self.ask_coordinator(request, version_max)
+        self.doing = "nothing"
+        if superseded is None or answer is None:
+            return answer
+        if isinstance(request, OffsetCommitRequest):
+            if any(not one.error_code for topic in answer.topics for one in topic.partitions):
+                raise broken(f"{self.name} commits offsets after {superseded}")
+            self.occurred["a superseded member's commit is refused"] += 1
+        elif isinstance(request, HeartbeatRequest | ConsumerGroupHeartbeatRequest) and not answer.error_code:
+            raise broken(f"{self.name} is still a member after {superseded}")
+        return answer
+
+    def _confirm(self, sent_ms: int, lease_ms: int) -> None:
+        self.lease_ms = lease_ms
+        self._circle.ownership.confirmed(self.belief, sent_ms=sent_ms, now_ms=self.now_ms, lease_ms=lease_ms)
+
+
+class ClassicMember(Member):
+    """See the module. It subscribes to all topics that are read, and joins again when they change."""
+
+    def _join(self) -> Script:
+        self.belief.let_go()
+        self.lease_ms = 0
+        self.topics = dict(self._circle.topics)
+        self.subscription = Subscription(tuple(self.topics))
+        yield from super()._join()
+
+    def _ask(self, what: str, request: Request, *, version_max: int | None = None) -> Script:
+        sent_ms = self.now_ms
+        answer = yield from super()._ask(what, request, version_max=version_max)
+        if answer is not None and isinstance(request, SyncGroupRequest):
+            self._synced_ms = sent_ms
+        elif answer is not None and isinstance(request, HeartbeatRequest):
+            if not answer.error_code:
+                self._confirm(sent_ms, sent_ms + SESSION_MS)
+            elif answer.error_code == ErrorCode.UNKNOWN_MEMBER_ID:
+                self.must_join_again(ErrorCode.UNKNOWN_MEMBER_ID)
+        return answer
+
+    def _check(self, code: int, what: str, *, passing: bool = False) -> bool:
+        if code == ErrorCode.FENCED_INSTANCE_ID:
+            self.member_id = ""
+        return super()._check(code, what, passing=passing)
+
+    def _find_positions(self, assigned: list[tuple[str, int]]) -> Script:
+        self.belief.owned = {(self.topics[topic][0], index) for topic, index in assigned}
+        self._confirm(self._synced_ms, self._synced_ms + SESSION_MS)
+        self.occurred["classic member assigned"] += 1
+        yield from super()._find_positions(assigned)
+
+    def _beat(self) -> Script:
+        yield from super()._beat()
+        if self.topics != self._circle.topics:
+            raise Rejoin("the topics have changed")
+
+    def _leave(self) -> Script:
+        self.belief.let_go()
+        yield from super()._leave()
+
+
+class ConsumerMember(Member):
+    """See the module. `generation` is its member epoch. In version 0 the coordinator chooses its id."""
+
+    def __init__(self, circle: Circle, name: str, instance_id: str | None, subscription: Subscription) -> None:
+        super().__init__(circle, name, instance_id)
+        self.subscription = subscription
+        self.generation = JOIN_EPOCH
+        # What the coordinator has assigned to it. It owns more until it has given the rest up.
+        self.assigned: set[Key] = set()
+        # It gives up nothing until this is changed.
+        self.clings = False
+        self._version = 1 if subscription.regex or self.rng.randrange(4) else 0
+        self.member_id = f"{name}-id" if self._version else ""
+        self._assignor = self.rng.choice((None, "uniform", "range"))
+        # What the coordinator knows, as far as the member can tell.
+        self._told_subscription: Subscription | None = None
+        self._told_owned: set[Key] | None = None
+        # When it sent the last heartbeat whose answer left it all that it owned.
+        self._at_ease_ms = 0
+        self._has_stopped_reading = False
+
+    def subscribe(self, subscription: Subscription) -> None:
+        if self._version or not subscription.regex:
+            self.subscription = subscription
+
+    # Heartbeats.
+
+    def _run(self) -> Script:
+        self.spawn(self._read())
+        while not self._has_stopped_reading:
+            pause_ms = yield from self._beat()
+            until_ms = self.now_ms + pause_ms
+            yield self.sleep(min(pause_ms, STANDING_MS))
+            while self.now_ms < until_ms and not self._has_news():
+                yield self.sleep(min(until_ms - self.now_ms, IDLE_MS))
+        self.belief.let_go()
+        if self.generation != JOIN_EPOCH:
+            self.generation = STATIC_LEAVE_EPOCH if self.instance_id and self.rng.randrange(4) else LEAVE_EPOCH
+            answer = yield from self._ask("to leave", self._heartbeat(), version_max=self._version)
+            self.occurred[f"left with epoch {self.generation}"] += answer is not None and not answer.error_code
+        self.end("has left")
+
+    def _has_news(self) -> bool:
+        is_reconciled = self.belief.owned == self.assigned
+        return self._has_stopped_reading or (is_reconciled and not self.is_unsure and self._told_owned != self.assigned)
+
+    def _heartbeat(self) -> ConsumerGroupHeartbeatRequest:
+        request = ConsumerGroupHeartbeatRequest(
+            group_id=GROUP, member_id=self.member_id, member_epoch=self.generation, instance_id=self.instance_id
+        )
+        is_full, owned = self.is_unsure or self.generation == JOIN_EPOCH, self.belief.owned
+        if is_full:
+            request.rebalance_timeout_ms, request.server_assignor = PATIENCE.rebalance_ms, self._assignor
+        if is_full or self._told_subscription != self.subscription:
+            request.subscribed_topic_names = list(self.subscription.names)
+            if self.subscription.regex or (self._version and self.generation != JOIN_EPOCH):
+                request.subscribed_topic_regex = self.subscription.regex
+        if is_full or (self._told_owned != owned and owned == self.assigned):
+            request.topic_partitions = [
+                TopicPartitions(topic_id=topic_id, partitions=sorted(index for one, index in owned if one == topic_id))
+                for topic_id in sorted({topic_id for topic_id, _ in owned})
+            ]
+            self._told_owned = set(owned)
+        self._told_subscription = self.subscription
+        return request
+
+    def _beat(self) -> Script:
+        """One heartbeat; returns the time until the next."""
+        sent_ms, request = self.now_ms, self._heartbeat()
+        answer = yield from self._ask("a heartbeat", request, version_max=self._version)
+        if answer is not None and not answer.error_code:
+            self._take_answer(answer, sent_ms)
+            return answer.heartbeat_interval_ms
+        if answer is None:
+            self.is_unsure = True
+        elif answer.error_code == ErrorCode.GROUP_ID_NOT_FOUND and self.generation == JOIN_EPOCH:
+            raise broken(f"{self.name} cannot join: {answer.error_message}")
+        elif self.must_join_again(error_of(answer.error_code)):
+            self.belief.let_go()
+            self.generation, self.assigned, self.is_unsure = JOIN_EPOCH, set(), True
+        return self.rng.randint(*RETRY_MS)
+
+    def _take_answer(self, answer: Any, sent_ms: int) -> None:
+        if answer.member_epoch < max(self.generation, 1):
+            raise broken(f"{self.name}: after epoch {self.generation} it is given {answer.member_epoch}")
+        if answer.assignment is None and (self.is_unsure or self.generation == JOIN_EPOCH):
+            raise broken(f"{self.name}: a full heartbeat is answered without an assignment")
+        self.member_id, self.generation, self.is_unsure = answer.member_id or self.member_id, answer.member_epoch, False
+        if answer.assignment is not None:
+            assigned = {(one.topic_id, index) for one in answer.assignment.topic_partitions for index in one.partitions}
+            if assigned != self.assigned:
+                self.note(f"epoch {self.generation}: {', '.join(self.ledger.where(*key) for key in sorted(assigned))}")
+                self.assigned, self._told_owned = assigned, None
+                self.belief.owned |= assigned
+        if self.belief.owned == self.assigned and self._told_owned in (None, self.assigned):
+            self._at_ease_ms = sent_ms
+        self._confirm(sent_ms, min(sent_ms + SESSION_MS, self._at_ease_ms + PATIENCE.rebalance_ms))
+
+    # Reading.
+
+    def _read(self) -> Script:
+        while not self.leaving:
+            try:
+                yield from self._reconcile()
+                yield from self._fetch() if self.positions else self._idle()
+                if self.rng.randrange(3) == 0:
+                    yield from self._commit_owned()
+            except Rejoin:
+                # Only a heartbeat says whether it is still a member.
+                yield self.sleep(*RETRY_MS)
+        self._has_stopped_reading = True
+
+    def _idle(self) -> Script:
+        yield self.sleep(IDLE_MS)
+
+    def _reconcile(self) -> Script:
+        if self.belief.owned - self.assigned:
+            if self.is_unreliable and self.rng.random() < CLINGS:
+                yield self.sleep(*CLINGS_MS)
+            while self.clings:
+                yield self.sleep(STANDING_MS)
+            self._circle.on_delicate()
+            try:
+                yield from self._commit_owned()
+            finally:
+                self.occurred["partitions revoked"] += 1
+                self.belief.owned &= self.assigned
+        kept = {place: self.positions[place] for place in self._places() if place in self.positions}
+        self.positions = kept
+        if new := [place for place in self._places() if place not in kept]:
+            try:
+                yield from self._find_positions(new)
+            finally:
+                self.positions |= kept
+
+    def _places(self) -> list[tuple[str, int]]:
+        """What it owns of the topics that are read."""
+        owned = sorted(self.belief.owned)
+        return [(name, index) for name, (topic_id, _) in self.topics.items() for one, index in owned if one == topic_id]
+
+    def commit_everything(self) -> Script:
+        """Commit its positions now, whether they have moved or not."""
+        self._uncommitted |= self.positions.keys()
+        with contextlib.suppress(Rejoin):
+            yield from self._commit_owned()
+
+    def _commit_owned(self) -> Script:
+        self._uncommitted &= self.positions.keys() & self._places()
+        if self._uncommitted:
+            yield from self._commit()
+
+    def _ask(self, what: str, request: Request, *, version_max: int | None = None) -> Script:
+        if isinstance(request, OffsetFetchRequest):
+            request.groups[0].member_id, request.groups[0].member_epoch = self.member_id, self.generation
+        return (yield from super()._ask(what, request, version_max=version_max))
+
+    def _check(self, code: int, what: str, *, passing: bool = False) -> bool:
+        if code in (ErrorCode.STALE_MEMBER_EPOCH, ErrorCode.UNKNOWN_MEMBER_ID):
+            raise Rejoin(f"{what}: {error_of(code).name}")
+        return super()._check(code, what, passing=passing)

@@ -1,0 +1,83 @@
+"""A coordinator that loads has the state of the one that wrote.
+
+Each coordinator's log is replayed from its disk into a new state machine, which writes nothing, and the two are compared. This is
+the one check of groups that looks into a broker. Classic groups are left out: they are ahead of their records.
+"""
+
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from tinykraft.coordinator.journal import Journal
+from tinykraft.coordinator.runtime import CoordinatorRuntime
+from tinykraft.group.group import GroupType
+from tinykraft.group.shard import Shard
+from tinykraft.storage.simulated_nodes import Inode
+from tinykraft_wire.record.batch import NO_PRODUCER_ID, iter_batches
+from tinykraft_wire.record.records import Record, iter_records
+
+from simulation.ledger import broken
+from simulation.world import Host
+
+# What consumer groups, share groups or both keep in records.
+STORED = (
+    *("type", "epoch", "metadata_hash", "assignment_epoch", "members", "targets", "subscriptions"),
+    *("static_members", "resolved_regexes", "partitions"),
+)
+
+
+def check_reloading(hosts: Sequence[Host]) -> int:
+    """Returns how many coordinators were compared. InvariantBroken."""
+    count = 0
+    for host in hosts:
+        if host.broker is None or not host.ready:
+            continue
+        groups, persister = host.broker.services.groups.runtime, host.broker.services.persister_in_use
+        for index, coordinator in groups.machines.items():
+            loaded = Shard(_closed_journal(host, groups, index))
+            for record in _records(host, groups.topic.name, index):
+                loaded.replay(record, NO_PRODUCER_ID)
+            list(loaded.finish_loading())
+            _compare(f"{groups.topic.name}-{index} on {host.name}", _groups_of(coordinator.shard), _groups_of(loaded))
+            count += 1
+        if persister is not None:
+            shares = persister.coordinator.runtime
+            for index, shard in shares.machines.items():
+                twin = type(shard)(persister.coordinator.node, _closed_journal(host, shares, index))
+                for record in _records(host, shares.topic.name, index):
+                    twin.replay(record, NO_PRODUCER_ID)
+                _compare(f"{shares.topic.name}-{index} on {host.name}", _states_of(shard), _states_of(twin))
+                count += 1
+    return count
+
+
+def _closed_journal(host: Host, runtime: CoordinatorRuntime[Any], index: int) -> Journal:
+    journal = Journal(runtime.topic, index, -1, host.clock)
+    journal.close()
+    return journal
+
+
+def _records(host: Host, topic: str, index: int) -> Iterator[Record]:
+    """Past the faults of the disk. These runs commit no offsets in transactions."""
+    assert host.broker is not None, "only a broker that runs coordinates"
+    log = host.broker.logs.logs[topic, index]
+    for name, file in sorted(host.storage.inside(log.directory).items()):
+        if name.endswith(".log") and isinstance(file, Inode):
+            for header, batch in iter_batches(bytes(file.content)):
+                if log.log_start_offset < header.next_offset <= log.log_end_offset and not header.is_control:
+                    yield from iter_records(batch, header)
+
+
+def _groups_of(shard: Shard) -> dict[str, Any]:
+    found = {f"the offsets of group {name}": offsets for name, offsets in shard.offsets.items()}
+    modern = {name: group for name, group in shard.groups.items() if group.type is not GroupType.CLASSIC}
+    return found | {f"{part} of group {name}": getattr(group, part, None) for name, group in modern.items() for part in STORED}
+
+
+def _states_of(shard: Any) -> dict[str, Any]:
+    return {f"the state of {key}": (known.whole(), known.fence) for key, known in shard.states.items()}
+
+
+def _compare(where: str, running: dict[str, Any], loaded: dict[str, Any]) -> None:
+    for what in running | loaded:
+        if running.get(what) != loaded.get(what):
+            raise broken(f"{where} loads differently: {what} is {running.get(what)}, and would be {loaded.get(what)}")

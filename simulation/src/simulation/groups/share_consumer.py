@@ -1,0 +1,153 @@
+"""A member of a share group: its heartbeats, and a share session with each leader of its partitions, as Java's client has them.
+
+It speaks version 1 like librdkafka, or version 2, in either acquire mode. An unreliable one also releases and rejects records,
+keeps them beyond their locks, renews those, forgets records, and closes its connection. Some records it can never process.
+"""
+
+from collections.abc import Sequence
+
+from tinykraft_wire.client.retriable import error_of
+from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgeType
+from tinykraft_wire.protocol.messages.share_fetch import ShareAcquireMode
+from tinykraft_wire.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
+
+from simulation.groups.deliveries import Hold
+from simulation.groups.houses import LOCK_MS, SESSION_MS
+from simulation.groups.process import JOIN_EPOCH, LEAVE_EPOCH, STANDING_MS, Process
+from simulation.groups.share_session import GROUP, JOBS, Office, ShareSession
+from simulation.ledger import broken
+from simulation.script import RETRY_MS, Script
+
+WORK_MS = (1, 60)
+IDLE_MS = 150
+# What an unreliable member does with the records of a fetch, and says of each; and which records always fail.
+HABITS = (*("works",) * 6, "renews", "renews", "dawdles", "forgets", "puts off", "hangs up", "closes")
+VERDICTS = (*(AcknowledgeType.ACCEPT,) * 5, AcknowledgeType.RELEASE, AcknowledgeType.RELEASE, AcknowledgeType.REJECT)
+POISON_EVERY = 13
+
+
+class ShareConsumer(Process):
+    """See the module. `assigned`: indexes of the topic's partitions."""
+
+    def __init__(self, office: Office, name: str, version: int) -> None:
+        super().__init__(office.team.simulation, office.team.ledger, name, office.team.brokers)
+        self.group, self.occurred = GROUP, office.occurred
+        self.member_id = f"{name}-id"
+        self.epoch = JOIN_EPOCH
+        self.assigned: list[int] = []
+        self.version = version
+        self.mode = self.rng.choice(list(ShareAcquireMode)) if self.version > 1 else ShareAcquireMode.BATCH_OPTIMIZED
+        # For scripts: it keeps what it has fetched, renews the locks meanwhile, and has one verdict for all records.
+        self.keeps = self.renews = False
+        self.verdict: AcknowledgeType | None = None
+        self.sessions: dict[str, ShareSession] = {}
+        self._office = office
+        self.spawn(self._run())
+        for host in self.brokers:
+            self.spawn(self._fetch_from(host))
+
+    @property
+    def held(self) -> list[Hold]:
+        return [hold for session in self.sessions.values() for hold in session.held.values()]
+
+    # Heartbeats.
+
+    def _run(self) -> Script:
+        while not self.leaving or self.sessions:
+            yield self.sleep((yield from self._beat()))
+        yield from self.ask_coordinator(
+            ShareGroupHeartbeatRequest(group_id=GROUP, member_id=self.member_id, member_epoch=LEAVE_EPOCH)
+        )
+        self.end("has left")
+
+    def _beat(self) -> Script:
+        """One heartbeat; returns the time until the next."""
+        request = ShareGroupHeartbeatRequest(group_id=GROUP, member_id=self.member_id, member_epoch=self.epoch)
+        if self.is_unsure or self.epoch == JOIN_EPOCH:
+            request.subscribed_topic_names = [JOBS]
+        sent_ms = self.now_ms
+        answer = yield from self.ask_coordinator(request)
+        if answer is None:
+            self.is_unsure = True
+        elif not answer.error_code:
+            if answer.member_epoch < max(self.epoch, 1):
+                raise broken(f"{self.name}: after epoch {self.epoch} it is given {answer.member_epoch}")
+            self.epoch, self.lease_ms, self.is_unsure = answer.member_epoch, sent_ms + SESSION_MS, False
+            if answer.assignment is not None:
+                self.assigned = sorted(index for one in answer.assignment.topic_partitions for index in one.partitions)
+                self.note(f"epoch {self.epoch}: partitions {self.assigned}")
+            return answer.heartbeat_interval_ms
+        elif self.must_join_again(error_of(answer.error_code)):
+            self.epoch, self.assigned = JOIN_EPOCH, []
+        return self.rng.randint(*RETRY_MS)
+
+    # Records.
+
+    def _fetch_from(self, host: str) -> Script:
+        while not self.leaving:
+            if not (yield from self._led_by(host)):
+                yield self.sleep(IDLE_MS)
+                continue
+            session = self.sessions[host] = ShareSession(
+                self, self._office, host, member_id=self.member_id, version=self.version, mode=self.mode
+            )
+            while session.is_open:
+                yield from self._poll(session, host)
+            del self.sessions[host]
+            yield self.sleep(*RETRY_MS)
+
+    def _poll(self, session: ShareSession, host: str) -> Script:
+        indexes = yield from self._led_by(host)
+        if self.leaving or not indexes:
+            yield from session.close()
+        elif (yield from session.fetch(indexes)):
+            yield from self._work(session)
+
+    def _led_by(self, host: str) -> Script:
+        indexes = []
+        for index in self.assigned:
+            leader = yield from self.leader_of(self._office.topic_id, index)
+            if leader is not None and leader.host == host:
+                indexes.append(index)
+        return indexes
+
+    def _work(self, session: ShareSession) -> Script:
+        habit = self.rng.choice(HABITS) if self.is_unreliable else "works"
+        yield self.sleep(*WORK_MS)
+        yield from self._keep(session)
+        if habit == "hangs up":
+            session.hang_up()
+            return
+        if habit == "renews" and self.version > 1:
+            yield self.sleep(LOCK_MS // 3)
+            yield from session.renew()
+        if habit in ("renews", "dawdles"):
+            yield self.sleep(LOCK_MS // 2, LOCK_MS * 5 // 4)
+        self._judge(session, [one for one in session.held.values() if habit == "works" or self.rng.randrange(3)])
+        if habit == "forgets":
+            session.forget_the_rest()
+        self._office.on_delicate()
+        if habit == "closes":
+            yield from session.close()
+        elif self.rng.randrange(2):
+            yield from session.acknowledge()
+        # The next fetch takes the verdicts along; one without records does not come back here.
+        if habit != "puts off" or self.rng.randrange(2):
+            self._judge(session, list(session.held.values()))
+
+    def _keep(self, session: ShareSession) -> Script:
+        renewed_ms = self.now_ms
+        while self.keeps:
+            yield self.sleep(STANDING_MS)
+            if self.renews and session.is_open and self.now_ms > renewed_ms + LOCK_MS // 4:
+                renewed_ms = self.now_ms
+                yield from session.renew()
+
+    def _judge(self, session: ShareSession, holds: Sequence[Hold]) -> None:
+        for hold in holds:
+            verdict = self.verdict or AcknowledgeType.ACCEPT
+            if hold.written_ms is None:
+                verdict = AcknowledgeType.GAP
+            elif self.is_unreliable:
+                verdict = AcknowledgeType.RELEASE if hold.offset % POISON_EVERY == 1 else self.rng.choice(VERDICTS)
+            session.verdicts.setdefault(hold, verdict)

@@ -1,0 +1,276 @@
+"""A share session of one member with one broker: its requests, one at a time, and what they mean for the `deliveries`.
+
+It ends with the first request that has no answer. As in Java's client, what was not acknowledged by then is dropped.
+"""
+
+import math
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+from uuid import UUID
+
+from tinykraft_wire.client.retriable import RETRIABLE, error_of
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.share_acknowledge import (
+    FINAL_EPOCH,
+    INITIAL_EPOCH,
+    AcknowledgementBatch,
+    AcknowledgePartition,
+    AcknowledgeTopic,
+    AcknowledgeType,
+    ShareAcknowledgeRequest,
+)
+from tinykraft_wire.protocol.messages.share_fetch import (
+    FetchPartition,
+    FetchTopic,
+    ForgottenTopic,
+    ShareAcquireMode,
+    ShareFetchRequest,
+)
+from tinykraft_wire.record.batch import check_crc, iter_batches
+from tinykraft_wire.record.records import Record, iter_records
+
+from simulation.groups.deliveries import Deliveries, Fetch, Hold
+from simulation.groups.houses import LOCK_MS
+from simulation.groups.process import Process
+from simulation.ledger import broken
+from simulation.script import RETRY_MS, CheckedClient, Script
+
+GROUP, JOBS = "workers", "jobs"
+WAIT_MS = 500
+RECORDS_MAX = (1, 3, 500)
+BYTES_MAX = (100, 1 << 20, 1 << 20)
+# The acknowledgement names a record that the member does not hold.
+NOT_HELD = frozenset({ErrorCode.INVALID_RECORD_STATE, ErrorCode.INVALID_REQUEST})
+
+
+@dataclass
+class Office:
+    """What all members share.
+
+    `epoch_at(host, index)`: the leader epoch of a partition as that broker knows it, None while it is down.
+    `on_record(member, index, record)` hears of every record that is delivered.
+    """
+
+    team: CheckedClient
+    topic_id: UUID
+    deliveries: Deliveries
+    occurred: Counter[str]
+    epoch_at: Callable[[str, int], int | None]
+    on_record: Callable[[str, int, Record], None]
+    on_delicate: Callable[[], None]
+
+
+class ShareSession:
+    """See the module. `held`: by partition and offset; `verdicts`: those that the next request carries."""
+
+    def __init__(
+        self, member: Process, office: Office, host: str, *, member_id: str, version: int, mode: ShareAcquireMode
+    ) -> None:
+        self._member = member
+        self._office = office
+        self._host = host
+        self._member_id = member_id
+        self._version = version
+        self._mode = mode
+        self._epoch = INITIAL_EPOCH
+        self._indexes: set[int] = set()
+        self.is_open = True
+        self.held: dict[tuple[int, int], Hold] = {}
+        self.verdicts: dict[Hold, AcknowledgeType] = {}
+
+    def fetch(self, indexes: Sequence[int]) -> Script:
+        """Acknowledge and fetch; returns whether records have come."""
+        member, office, rng = self._member, self._office, self._member.rng
+        most = rng.choice(RECORDS_MAX)
+        request = self._fetch_request(set(indexes))
+        request.max_wait_ms, request.min_bytes, request.max_bytes = WAIT_MS, 1, rng.choice(BYTES_MAX)
+        request.max_records, request.batch_size, request.share_acquire_mode = most, most, self._mode
+        epochs = {index: office.epoch_at(self._host, index) for index in self._indexes}
+        fetch = Fetch(frozenset(self._indexes), member.now_ms)
+        office.deliveries.unanswered.append(fetch)
+        answer = yield from self._exchange(request)
+        if answer is None:
+            if all(epoch is None for epoch in epochs.values()) and office.epoch_at(self._host, indexes[0]) is None:
+                office.deliveries.unanswered.remove(fetch)
+            return False
+        parts = [data for topic in answer.responses for data in topic.partitions]
+        taken = sum(self._take(data, fetch, epochs.get(data.partition_index)) for data in parts)
+        office.deliveries.unanswered.remove(fetch)
+        if taken and answer.acquisition_lock_timeout_ms != LOCK_MS:
+            raise broken(f"{member.name} is told that locks last {answer.acquisition_lock_timeout_ms} ms")
+        if self._mode is ShareAcquireMode.RECORD_LIMIT and taken > most:
+            raise broken(f"{member.name} has asked for at most {most} records, and has got {taken}")
+        if not taken and any(data.error_code for data in parts):
+            yield member.sleep(*RETRY_MS)
+        return taken > 0
+
+    def _fetch_request(self, wanted: set[int]) -> ShareFetchRequest:
+        """A partition stays in the session while it has something to acknowledge."""
+        batches, topic_id = self._batches(), self._office.topic_id
+        wanted |= batches.keys()
+        named = [
+            FetchPartition(partition_index=index, acknowledgement_batches=batches.get(index, []))
+            for index in sorted((wanted - self._indexes) | batches.keys())
+        ]
+        forgotten, self._indexes = sorted(self._indexes - wanted), wanted
+        return ShareFetchRequest(
+            max_bytes=0,
+            topics=[FetchTopic(topic_id=topic_id, partitions=named)] if named else [],
+            forgotten_topics_data=[ForgottenTopic(topic_id=topic_id, partitions=forgotten)] if forgotten else [],
+        )
+
+    def _take(self, data: Any, fetch: Fetch, epoch: int | None) -> int:
+        """Returns how many offsets of the partition were acquired."""
+        member, office, index = self._member, self._office, data.partition_index
+        if data.error_code:
+            self._follow("ShareFetch", index, error_of(data.error_code))
+        records: dict[int, Record] = {}
+        for header, batch in iter_batches(data.records or b""):
+            check_crc(batch, header)
+            if not header.is_control:
+                records |= {record.offset: record for record in iter_records(batch, header)}
+        epoch = epoch if office.epoch_at(self._host, index) in (epoch, None) else None
+        start_ms = member.wall_ms - member.now_ms
+        for run in data.acquired_records:
+            member.note(f"{JOBS}-{index}: holds {run.first_offset} to {run.last_offset}, delivery {run.delivery_count}")
+            for offset in range(run.first_offset, run.last_offset + 1):
+                record = records.get(offset)
+                hold = self.held[index, offset] = Hold(
+                    member.name,
+                    index,
+                    offset,
+                    run.delivery_count,
+                    epoch,
+                    asked_ms=fetch.asked_ms,
+                    since_ms=member.now_ms,
+                    until_ms=member.now_ms,
+                    locked_until_ms=fetch.asked_ms + LOCK_MS,
+                    written_ms=record.timestamp - start_ms if record is not None else None,
+                )
+                office.deliveries.delivered(hold)
+                if record is not None:
+                    office.on_record(member.name, index, record)
+        return sum(run.last_offset - run.first_offset + 1 for run in data.acquired_records)
+
+    def _follow(self, what: str, index: int, code: ErrorCode) -> None:
+        self._member.note(f"{what} of {JOBS}-{index}: {code.name}")
+        self._office.occurred[f"{what}: {code.name}"] += 1
+        if code not in RETRIABLE:
+            raise broken(f"{self._member.name}: {what} of {JOBS}-{index} ended in {code.name}")
+        self._member.routes.doubt(self._office.topic_id, index)
+
+    # Acknowledging.
+
+    def acknowledge(self, *, is_renewal: bool = False) -> Script:
+        if not self.is_open or not (self.verdicts or self._epoch == FINAL_EPOCH):
+            return
+        partitions = [
+            AcknowledgePartition(partition_index=index, acknowledgement_batches=batches)
+            for index, batches in self._batches().items()
+        ]
+        topics = [AcknowledgeTopic(topic_id=self._office.topic_id, partitions=partitions)] if partitions else []
+        yield from self._exchange(ShareAcknowledgeRequest(is_renew_ack=is_renewal, topics=topics))
+
+    def renew(self) -> Script:
+        """Renew all locks, by either request."""
+        self.verdicts = dict.fromkeys(self.held.values(), AcknowledgeType.RENEW)
+        if self._member.rng.randrange(2):
+            yield from self.acknowledge(is_renewal=True)
+            return
+        request = self._fetch_request(set(self._indexes))
+        request.is_renew_ack = True
+        yield from self._exchange(request)
+
+    def close(self) -> Script:
+        """Acknowledge what is judged, and let the broker release the rest."""
+        if self._epoch != INITIAL_EPOCH:
+            self._epoch = FINAL_EPOCH
+            yield from self.acknowledge()
+        self._drop()
+
+    def hang_up(self) -> None:
+        self._member.note(f"closes its connection to {self._host}")
+        self._member.disconnect(self._host, "sharing")
+        self._drop()
+
+    def forget_the_rest(self) -> None:
+        self.held = {place: hold for place, hold in self.held.items() if hold in self.verdicts}
+
+    def _drop(self) -> None:
+        self.is_open, self.held, self.verdicts = False, {}, {}
+
+    def _batches(self) -> dict[int, list[AcknowledgementBatch]]:
+        """The verdicts by partition: a batch for each run of offsets, with one type if they are all the same."""
+        batches: dict[int, list[AcknowledgementBatch]] = {}
+        for hold, verdict in sorted(self.verdicts.items(), key=lambda one: (one[0].index, one[0].offset)):
+            found = batches.setdefault(hold.index, [])
+            if not found or found[-1].last_offset != hold.offset - 1:
+                found.append(AcknowledgementBatch(first_offset=hold.offset, acknowledge_types=[]))
+            found[-1].last_offset = hold.offset
+            found[-1].acknowledge_types.append(int(verdict))
+        for batch in (batch for found in batches.values() for batch in found if len(set(batch.acknowledge_types)) == 1):
+            del batch.acknowledge_types[1:]
+        return batches
+
+    # Either request.
+
+    def _exchange(self, request: ShareFetchRequest | ShareAcknowledgeRequest) -> Script:
+        """The response, or None when the session has ended."""
+        member, deliveries = self._member, self._office.deliveries
+        request.group_id, request.member_id, request.share_session_epoch = GROUP, self._member_id, self._epoch
+        held, verdicts, self.verdicts, sent_ms = list(self.held.values()), self.verdicts, {}, member.now_ms
+        for hold, verdict in verdicts.items():
+            deliveries.sent(hold, verdict)
+            if verdict is not AcknowledgeType.RENEW:
+                del self.held[hold.index, hold.offset]
+        if verdicts:
+            member.note(", ".join(f"{verdict.name} {hold.index}@{hold.offset}" for hold, verdict in verdicts.items()))
+        answer = yield member.asked(request, version_max=self._version, host=self._host, purpose="sharing")
+        if isinstance(answer, Exception) or answer.error_code:
+            self._fail(None if isinstance(answer, Exception) else error_of(answer.error_code))
+            return None
+        self._epoch += 1
+        in_epoch = [hold for hold in held if self._office.epoch_at(self._host, hold.index) in (hold.epoch, None)]
+        for hold in in_epoch:
+            deliveries.goes_on(hold, sent_ms)
+        codes = {
+            data.partition_index: error_of(
+                data.acknowledge_error_code if isinstance(request, ShareFetchRequest) else data.error_code
+            )
+            for topic in answer.responses
+            for data in topic.partitions
+        }
+        for index in sorted({hold.index for hold in verdicts}):
+            if index not in codes:
+                raise broken(f"{member.name}: the acknowledgements of {JOBS}-{index} have no answer")
+            self._settle(
+                index, codes[index], {hold: one for hold, one in verdicts.items() if hold.index == index}, in_epoch, sent_ms
+            )
+        return answer
+
+    def _fail(self, code: ErrorCode | None) -> None:
+        if code is not None:
+            self._office.occurred[code.name] += 1
+        if code is not None and code is not ErrorCode.SHARE_SESSION_NOT_FOUND and code not in RETRIABLE:
+            raise broken(f"{self._member.name}: epoch {self._epoch} of its session with {self._host} ended in {code.name}")
+        for index in self._indexes:
+            self._member.routes.doubt(self._office.topic_id, index)
+        self._drop()
+
+    def _settle(
+        self, index: int, code: ErrorCode, verdicts: Mapping[Hold, AcknowledgeType], in_epoch: Sequence[Hold], sent_ms: int
+    ) -> None:
+        deliveries, now_ms = self._office.deliveries, self._member.now_ms
+        is_sure = all(hold in in_epoch for hold in verdicts)
+        if code is ErrorCode.NONE:
+            for hold, verdict in verdicts.items():
+                if hold in in_epoch:
+                    deliveries.confirmed(hold, verdict, sent_ms=sent_ms, now_ms=now_ms)
+        elif code in NOT_HELD:
+            self._member.note(f"the acknowledgements of {JOBS}-{index} are refused")
+            self._office.occurred["acknowledgement refused"] += 1
+            deliveries.refused(verdicts, now_ms if is_sure else math.inf)
+        else:
+            self._follow("an acknowledgement", index, code)

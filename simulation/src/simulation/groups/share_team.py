@@ -1,0 +1,210 @@
+"""A share group at work: its members, plain and transactional writers of its topic, and an administrator who deletes records.
+
+With `read_committed` no member gets a record of an open or aborted transaction. When the faults have ended the group passes
+every record, each for a cause (`deliveries`), and its lag is 0.
+"""
+
+import math
+from collections.abc import Callable, Mapping, Sequence
+
+from tinykraft.metadata.image import GROUP_RESOURCE
+from tinykraft_wire.client.retriable import RETRIABLE, error_of
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.describe_share_group_offsets import (
+    DescribeShareGroupOffsetsRequest,
+    DescribeShareGroupOffsetsRequestGroup,
+)
+from tinykraft_wire.protocol.messages.incremental_alter_configs import (
+    AlterableConfig,
+    AlterConfigsResource,
+    IncrementalAlterConfigsRequest,
+)
+from tinykraft_wire.record.records import Record
+
+from simulation.admin import SET, Admin
+from simulation.disk_view import read_partitions
+from simulation.groups.deliveries import Deliveries
+from simulation.groups.share_consumer import ShareConsumer
+from simulation.groups.share_session import GROUP, JOBS, Office
+from simulation.groups.team import STARTED_MS, Team
+from simulation.ledger import broken
+from simulation.producer import Pace
+from simulation.script import RETRY_MS, Script
+from simulation.transactions.history import NAME, History
+from simulation.transactions.late import LateRequests
+from simulation.transactions.logs import check_disk
+from simulation.transactions.producer import VERSION_2, Refused, TransactionalProducer
+from simulation.world import DATA, Host
+
+# Chances: that the group reads only what is committed, and that a transaction is aborted.
+READ_COMMITTED, ABORTS = 1 / 2, 0.4
+OPEN_MS, BETWEEN_MS = (0, 500), (200, 2000)
+LOOK_EVERY_MS = 1000
+# A run whose faults have left it with fewer goes on.
+CONFIRMED_MIN = 15
+
+
+class ShareTeam(Team[ShareConsumer]):
+    """See the module. Transactions are written where the group is `read_committed`, and in some other runs."""
+
+    # Fewer partitions than members, so that some are shared.
+    group, topic, partitions, partitions_max = GROUP, JOBS, 1, 2
+    pace = Pace(records_max=5, pause_ms_max=1000, long_every=10**9, filler_max=0)
+
+    def __init__(self, admin: Admin, hosts: Sequence[Host]) -> None:
+        super().__init__(admin, hosts)
+        self.is_read_committed = self.rng.random() < READ_COMMITTED
+        self.writes_transactions = self.is_read_committed or self.rng.randrange(4) == 0
+        self.versions: Sequence[int] = (1, 2, 2)
+        self.history = History()
+        self.deliveries = Deliveries(JOBS, self.occurred, lambda index: self.ledger.deletable.get((JOBS, index), 0))
+        # By partition: the start offsets that the group has shown, each with its time; and its latest lag.
+        self._starts: dict[int, list[tuple[int, int]]] = {}
+        self._lags: dict[int, int] = {}
+        self._is_writing = False
+
+    def _prepare(self) -> Script:
+        level = "read_committed" if self.is_read_committed else "read_uncommitted"
+        settings = {"share.auto.offset.reset": "earliest", "share.isolation.level": level}
+        configs = [AlterableConfig(name=name, config_operation=SET, value=value) for name, value in settings.items()]
+        resource = AlterConfigsResource(resource_type=GROUP_RESOURCE, resource_name=GROUP, configs=configs)
+        request = IncrementalAlterConfigsRequest(resources=[resource])
+        _, code = yield from self.admin.retried("the group's settings", lambda: request, lambda r: r.responses[0].error_code)
+        if code is not ErrorCode.NONE:
+            raise broken(f"the settings of group {GROUP} ended in {code.name}")
+        # A leader that does not know them yet would begin at the end of its log.
+        while len({host.broker.metadata.image.offset for host in self.hosts if host.broker is not None}) > 1:
+            yield self.sleep(STARTED_MS)
+        self._office = Office(
+            self,
+            self.topic_id,
+            self.deliveries,
+            self.occurred,
+            self._epoch_at,
+            self._check_record,
+            lambda: self.on_delicate(),  # noqa: PLW0108
+        )
+        self.spawn(self._watch())
+        if self.writes_transactions:
+            self._is_writing = True
+            self.spawn(self._write_transactions())
+
+    def _make(self, name: str, place: int) -> ShareConsumer:
+        return ShareConsumer(self._office, name, self.rng.choice(self.versions))
+
+    def _epoch_at(self, host: str, index: int) -> int | None:
+        broker = self.simulation.hosts[host].broker
+        topic = broker.metadata.image.topics.get(JOBS) if broker is not None else None
+        return topic.partitions[index].leader_epoch if topic is not None and index in topic.partitions else None
+
+    def _check_record(self, member: str, index: int, record: Record) -> None:
+        value = record.value or b""
+        self.ledger.claim((self.topic_id, index), record.offset, value)
+        if self.is_read_committed and NAME.match(value):
+            self.history.ended(self.history.named_in(value), committed=True, witness=f"{member}, which gets it")
+
+    # Writing and deleting.
+
+    def _write_transactions(self) -> Script:
+        late, producer = LateRequests(self.simulation, self.history, self.brokers), None
+        while self.writes_transactions:
+            try:
+                if producer is None:
+                    producer = TransactionalProducer(
+                        self, self.history, late, transactional_id="writer", protocol=VERSION_2, topic_ids={JOBS: self.topic_id}
+                    )
+                    yield from producer.init()
+                transaction = self.history.begin({})
+                place = (JOBS, self.rng.randrange(self.partitions))
+                yield from producer.send([[transaction.add(place, b"", str(one)) for one in range(self.rng.randint(1, 3))]])
+                yield self.sleep(*OPEN_MS)
+                yield from producer.end(transaction, commit=self.rng.random() >= ABORTS)
+            except Refused:
+                producer = None
+            yield self.sleep(*BETWEEN_MS)
+        self._is_writing = False
+
+    def strikes(self) -> Mapping[str, Callable[[int], object]]:
+        return {"records-are-deleted": lambda place: self.have_done(self.delete_records(place % self.partitions))}
+
+    def delete_records(self, index: int) -> Script:
+        """Up to somewhere among the latest records, which members may hold."""
+        end = self.end_of(index)
+        yield from self.admin.delete_records(self.topic_id, index, max(end - self.rng.randint(0, 8), 0))
+        self.occurred["records deleted"] += 1
+
+    def end_of(self, index: int) -> int:
+        return max(self.ledger.partition(self.topic_id, index).known, default=-1) + 1
+
+    # The group's offsets.
+
+    def _watch(self) -> Script:
+        while not self.is_done:
+            yield self.sleep(LOOK_EVERY_MS)
+            yield from self._look()
+
+    def _look(self) -> Script:
+        host = yield from self.coordinator_of(GROUP)
+        request = DescribeShareGroupOffsetsRequest(groups=[DescribeShareGroupOffsetsRequestGroup(group_id=GROUP, topics=None)])
+        answer = (yield self.asked(request, host=host)) if host is not None else None
+        if answer is None or isinstance(answer, Exception):
+            return
+        found = [partition for topic in answer.groups[0].topics for partition in topic.partitions]
+        for one in found:
+            if not one.error_code:
+                self._starts.setdefault(one.partition_index, []).append((one.start_offset, self.simulation.clock.now_ms))
+                self._lags[one.partition_index] = one.lag
+        for code in (error_of(one.error_code) for one in (answer.groups[0], *found) if one.error_code):
+            self.occurred[f"offsets: {code.name}"] += 1
+            if code not in RETRIABLE | {ErrorCode.GROUP_ID_NOT_FOUND}:
+                raise broken(f"describing the offsets of group {GROUP} ended in {code.name}")
+
+    def passed_ms(self, index: int, offset: int) -> float:
+        """Since when the group is known to be past an offset."""
+        return next((at_ms for start, at_ms in self._starts.get(index, ()) if start > offset), math.inf)
+
+    # The end.
+
+    @property
+    def has_enough(self) -> bool:
+        return self.occurred["ACCEPT confirmed"] >= CONFIRMED_MIN
+
+    def _settle(self) -> Script:
+        """A leader stores the end of a record that nobody acknowledges only with the next acknowledgement: the source goes on."""
+        self.writes_transactions = False
+        for member in self.everybody:
+            member.keeps, member.verdict = False, None
+        yield from self.wait_for(lambda: "a transaction has not ended" if self._is_writing else None)
+        ends = {index: self.end_of(index) for index in range(self.partitions)}
+        yield from self._look_until(
+            lambda: [
+                f"the group has not passed {JOBS}-{i}@{end - 1}"
+                for i, end in ends.items()
+                if self.passed_ms(i, end - 1) == math.inf
+            ]
+        )
+        self.source.stopping = True
+        yield from self.wait_for(lambda: "the source has batches without an answer" if self.source.unanswered else None)
+        self._lags = {}
+        yield from self._look_until(
+            lambda: [f"the lag of {JOBS}-{i} is {self._lags.get(i)}" for i in ends if self._lags.get(i) != 0]
+        )
+
+    def _look_until(self, missing: Callable[[], list[str]]) -> Script:
+        while found := missing():
+            self.doing = found[0]
+            yield self.sleep(*RETRY_MS)
+            yield from self._look()
+
+    def check_end(self) -> None:
+        """When all replicas are in sync. InvariantBroken."""
+        host = self.hosts[0]
+        check_disk(host, self.history, (JOBS,))
+        start_ms = self.wall_ms - self.simulation.clock.now_ms
+        for (topic_id, index), contents in read_partitions(host.storage.files(), DATA).items():
+            for offset, record in contents.records.items() if topic_id == self.topic_id else ():
+                value = record.value or b""
+                if self.is_read_committed and NAME.match(value) and not self.history.named_in(value).committed:
+                    self.occurred["aborted record left out"] += 1
+                else:
+                    self.deliveries.check_cause(index, offset, record.timestamp - start_ms, self.passed_ms(index, offset))

@@ -1,0 +1,160 @@
+"""What runs with either kind of group have in common: a topic that is written to, three members, and their successors."""
+
+from abc import ABC, abstractmethod
+from collections import Counter, deque
+from collections.abc import Callable, Mapping, Sequence
+from typing import Generic, TypeVar
+
+from tinykraft_wire.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
+
+from simulation.admin import Admin
+from simulation.groups.process import REQUEST_TIMEOUT_MS, Process
+from simulation.groups.reloading import check_reloading
+from simulation.producer import Pace, Producer
+from simulation.script import RETRY_MS, CheckedClient, Script
+from simulation.world import Host
+
+PLACES = 3
+SUPERVISED_EVERY_MS = 300
+RELOADED_EVERY_MS = 1500
+STARTED_MS = 20
+M = TypeVar("M", bound=Process)
+
+
+class Team(CheckedClient, ABC, Generic[M]):
+    """See the module. `members` has the newest member of each place, `everybody` all that there ever were."""
+
+    group: str
+    topic: str
+    partitions: int
+    partitions_max: int
+    pace: Pace
+
+    def __init__(self, admin: Admin, hosts: Sequence[Host]) -> None:
+        super().__init__(admin.simulation, admin.ledger, "team", admin.brokers)
+        self.request_timeout_ms = admin.request_timeout_ms = REQUEST_TIMEOUT_MS
+        self.admin = admin
+        self.hosts = hosts
+        self.occurred: Counter[str] = Counter()
+        self.members: list[M] = []
+        self.everybody: list[M] = []
+        # Whether a member that has ended gets a successor by itself, and whether members misbehave by themselves.
+        self.is_supervised = True
+        self.is_unreliable = False
+        # Hears that a member is about to do something delicate.
+        self.on_delicate: Callable[[], None] = lambda: None
+        self.is_done = False
+        self._errands: deque[Script] = deque()
+
+    def set_up(self) -> Script:
+        """Create the topic and start the clients; returns the producer."""
+        # Then the partitions of a topic have different leaders.
+        while not all(host.ready for host in self.hosts):
+            yield self.sleep(STARTED_MS)
+        self.topic_id = yield from self.admin.create_topic(self.topic, self.partitions, {"segment.ms": "2000"})
+        yield from self._prepare()
+        self.source = Producer(
+            self.simulation,
+            self.ledger,
+            "source",
+            self.brokers,
+            topic=self.topic,
+            topic_id=self.topic_id,
+            partitions=self.partitions,
+            idempotent=True,
+            pace=self.pace,
+        )
+        self.source.request_timeout_ms = REQUEST_TIMEOUT_MS
+        self.members = [self._start(place) for place in range(PLACES)]
+        self._supervise()
+        self._reload()
+        return self.source
+
+    @abstractmethod
+    def _prepare(self) -> Script:
+        """What has to be there before the first member."""
+
+    @abstractmethod
+    def strikes(self) -> Mapping[str, Callable[[int], object]]:
+        """Faults that only this kind of group has -> their effects on a place."""
+
+    # Members.
+
+    @abstractmethod
+    def _make(self, name: str, place: int) -> M:
+        """A member, which begins by itself."""
+
+    def _start(self, place: int) -> M:
+        member = self._make(f"member-{len(self.everybody)}", place)
+        member.is_unreliable, member.request_timeout_ms = self.is_unreliable, REQUEST_TIMEOUT_MS
+        self.everybody.append(member)
+        return member
+
+    def replace(self, place: int) -> M:
+        """Start the successor of a member, alive or not."""
+        self.members[place] = self._start(place)
+        return self.members[place]
+
+    @property
+    def living(self) -> list[M]:
+        return [member for member in self.everybody if not member.left]
+
+    def _supervise(self) -> None:
+        for place, member in enumerate(self.members):
+            if member.left and self.is_supervised:
+                self.replace(place)
+        self.simulation.later(self.rng.randint(0, 2 * SUPERVISED_EVERY_MS), self._supervise)
+
+    def _reload(self) -> None:
+        self.occurred["coordinator reloaded"] += check_reloading(self.hosts)
+        self.simulation.later(self.rng.randint(0, 2 * RELOADED_EVERY_MS), self._reload)
+
+    # The administrator.
+
+    def have_done(self, errand: Script) -> None:
+        """Errands are run one after the other."""
+        self._errands.append(errand)
+        if len(self._errands) == 1:
+            self.admin.spawn(self._run_errands())
+
+    def _run_errands(self) -> Script:
+        while self._errands:
+            yield from self._errands[0]
+            self._errands.popleft()
+
+    def grow(self) -> Script:
+        """Add a partition to the topic, and write to it."""
+        if self.partitions < self.partitions_max:
+            yield from self.admin.add_partitions(self.topic_id, self.partitions + 1)
+            self.partitions += 1
+            self.source.add_partition()
+            self.occurred["topic grown"] += 1
+
+    def elect_preferred(self, topic: str | None = None) -> Script:
+        """Try once, for one topic or all. Leaders and coordinators change, and every connection stays."""
+        named = None if topic is None else [TopicPartitions(topic=topic, partitions=list(range(self.partitions)))]
+        yield self.admin.asked(ElectLeadersRequest(topic_partitions=named, timeout_ms=REQUEST_TIMEOUT_MS))
+
+    # The end.
+
+    def finish(self) -> None:
+        """The faults have ended. `doing` says what is missing until `is_done`."""
+        self.is_supervised, self.is_unreliable = True, False
+        for member in self.everybody:
+            member.is_unreliable, member.is_stalled, member.loses = False, False, 0
+        self.spawn(self._finish())
+
+    def _finish(self) -> Script:
+        yield from self.wait_for(lambda: f"the admin waits for {self.admin.doing}" if self._errands else None)
+        yield from self._settle()
+        self.occurred["coordinator reloaded"] += check_reloading(self.hosts)
+        self.is_done = True
+
+    @abstractmethod
+    def _settle(self) -> Script:
+        """Stop the source, and wait until the group has done all its work."""
+
+    def wait_for(self, missing: Callable[[], str | None]) -> Script:
+        while (what := missing()) is not None:
+            self.doing = what
+            yield self.sleep(*RETRY_MS)

@@ -1,0 +1,143 @@
+"""Scripts of faults for a cluster with a consumer group, and for one with a share group."""
+
+from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgeType
+
+from simulation.groups.houses import HEARTBEAT_MS, LOCK_MS
+from simulation.groups.team import PLACES
+from simulation.scripted.group_scenario import ScriptedConsumerGroup, ScriptedShareGroup
+
+# Consumer groups.
+
+
+def coordinator_dies_during_a_hand_over(run: ScriptedConsumerGroup) -> None:
+    """The member that is to get a partition asks both coordinators for it, while its owner has not let go."""
+    owner = run.begin_a_hand_over()
+    run.let_pass(HEARTBEAT_MS)
+    run.restart_coordinator()
+    run.let_pass(2 * HEARTBEAT_MS)
+    run.member(0).clings = run.member(1).clings = False
+    run.wait_until(f"{owner.name} has let go", lambda: owner.belief.owned <= owner.assigned)
+    run.wait_until_settled()
+
+
+def member_never_lets_go(run: ScriptedConsumerGroup) -> None:
+    """It goes on sending heartbeats, and is removed after the rebalance time-out."""
+    owner = run.begin_a_hand_over()
+    wanted = owner.belief.owned - owner.assigned
+    run.wait_until(
+        "the successor has the partition", lambda: wanted <= run.member(2).belief.owned or not wanted & owner.belief.owned
+    )
+
+
+def member_comes_back_as_a_zombie(run: ScriptedConsumerGroup) -> None:
+    """It stands still until its partition has gone to another, and then commits."""
+    zombie = run.member(1)
+    zombie.is_stalled = True
+    run.wait_until(f"{zombie.name} is superseded", lambda: zombie.belief.superseded)
+    zombie.is_stalled = False
+    zombie.spawn(zombie.commit_everything())
+    run.wait_until_settled()
+
+
+def member_dies_with_its_coordinator(run: ScriptedConsumerGroup) -> None:
+    """The next coordinator never hears of it. Then the topic grows."""
+    run.member(1).end()
+    run.restart_coordinator()
+    run.team.replace(1)
+    run.wait_until_settled()
+    run.complete("added a partition", run.admin, run.team.grow())
+
+
+def static_member_is_started_twice(run: ScriptedConsumerGroup) -> None:
+    """The second process waits until the first has left."""
+    first = run.member(0)
+    run.team.replace(0)
+    run.wait_for_more("refusals", lambda: run.team.occurred["UNRELEASED_INSTANCE_ID"], 2)
+    first.leaving = True
+    run.wait_until_settled()
+
+
+def group_converts_there_and_back(run: ScriptedConsumerGroup) -> None:
+    """Member by member. The coordinator dies when the group has just become a classic one."""
+    for classic in (1, 0):
+        run.team.classic = classic
+        for place in reversed(range(PLACES)):
+            run.let_leave(place)
+            if classic and place == 0:
+                run.restart_coordinator()
+            run.team.replace(place)
+            run.wait_until_settled()
+
+
+# Share groups.
+
+
+def holder_keeps_a_record_beyond_its_lock(run: ScriptedShareGroup) -> None:
+    """It renews the lock for a while. Then another member gets the record, and the acknowledgement comes too late."""
+    member, hold = run.let_keep()
+    run.let_pass(LOCK_MS * 3 // 2)
+    member.renews = False
+    run.wait_for_delivery(hold)
+    member.keeps = False
+
+
+def holder_dies(run: ScriptedShareGroup) -> None:
+    """Its connection closes, so nobody waits for its lock."""
+    member, hold = run.let_keep()
+    member.end()
+    run.wait_for_delivery(hold)
+
+
+def leader_dies_with_a_hole_in_its_state(run: ScriptedShareGroup) -> None:
+    """A record is held, and one behind it is accepted. The share coordinator has died before."""
+    _, hold = run.let_keep()
+    run.restart_leader(run.state_partition(hold.index))
+    for member in run.team.members:
+        member.keeps = False
+    run.wait_for_more("accepted records", lambda: run.team.occurred["ACCEPT confirmed"], 10)
+    member, hold = run.let_keep()
+    run.wait_for_later_accept(hold)
+    run.restart_leader((run.team.topic_id, hold.index))
+    member.end()
+
+
+def leader_is_replaced_under_a_holder(run: ScriptedShareGroup) -> None:
+    """It does not know that, and still reaches the share coordinator. The record is accepted when another member has it."""
+    member, hold = run.let_keep(run.partition_apart())
+    key = (run.team.topic_id, hold.index)
+    leader = run.leader(key)
+    with run.without_quorum(leader):
+        run.wait_for_new_leader(key, leader)
+        for other in run.team.members:
+            other.brokers = tuple(host.name for host in run.others(leader))
+            other.routes.doubt(*key)
+        run.wait_for_delivery(hold)
+        member.keeps = False
+        run.let_pass(LOCK_MS)
+
+
+def records_are_released_until_they_are_archived(run: ScriptedShareGroup) -> None:
+    """Transactions commit and abort beside them."""
+    for member in run.team.members:
+        member.verdict = AcknowledgeType.RELEASE
+    run.wait_for_more("last deliveries", lambda: run.team.occurred["last delivery"], 5)
+    for member in run.team.members:
+        member.verdict = None
+    run.wait_for_more("aborted transactions", lambda: run.team.history.occurred["transaction aborted"])
+
+
+CONSUMER_GROUPS = (
+    coordinator_dies_during_a_hand_over,
+    member_never_lets_go,
+    member_comes_back_as_a_zombie,
+    member_dies_with_its_coordinator,
+    static_member_is_started_twice,
+    group_converts_there_and_back,
+)
+SHARE_GROUPS = (
+    holder_keeps_a_record_beyond_its_lock,
+    holder_dies,
+    leader_dies_with_a_hole_in_its_state,
+    leader_is_replaced_under_a_holder,
+    records_are_released_until_they_are_archived,
+)

@@ -1,0 +1,164 @@
+"""Bugs that are planted in consumer groups and share groups are found, each by an invariant that knows nothing of it."""
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+from tinykraft.group.consumer.group import ConsumerGroup
+from tinykraft.group.consumer.heartbeat import Heartbeats
+from tinykraft.group.consumer.member import AWAY_EPOCH, ConsumerMember
+from tinykraft.group.consumer.membership import ConsumerMembership
+from tinykraft.group.modern.membership import ModernMembership
+from tinykraft.group.shard import Shard
+from tinykraft.share import reading
+from tinykraft.share.partition import SharePartition
+from tinykraft.share.ports import UNSET
+from tinykraft.share.spans import ARCHIVED, AVAILABLE
+from tinykraft.share.state_shard import ShareStateShard
+from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgeType
+
+from .biting import Plant, assert_found, with_seeds
+
+pytestmark = pytest.mark.usefixtures("as_in_a_worker")
+
+# Consumer groups.
+
+
+def a_partition_is_assigned_before_its_owner_has_let_go(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(ConsumerGroup, "owner_of", lambda self, topic_id, partition: None)
+
+
+def a_second_process_replaces_a_static_member(patch: pytest.MonkeyPatch) -> None:
+    """As in a classic group, without waiting for it to leave."""
+    joining = Heartbeats._joining
+
+    def hasty(self: Heartbeats, group: ConsumerGroup, request: Any) -> ConsumerMember:
+        if (static := group.static_member(request.instance_id)) is not None:
+            group.members[static.member_id] = replace(static, epoch=AWAY_EPOCH)
+        return joining(self, group, request)
+
+    patch.setattr(Heartbeats, "_joining", hasty)
+
+
+def a_removed_member_may_commit(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(ConsumerGroup, "check_commit", lambda *arguments, **keywords: None)
+
+
+def a_member_may_cling_for_ever(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(ConsumerMembership, "_watch_revocation", lambda self, group, member: None)
+
+
+def a_new_coordinator_starts_no_sessions(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(ModernMembership, "on_loaded", lambda self, group: None)
+
+
+def a_load_takes_the_first_record_of_a_key(patch: pytest.MonkeyPatch) -> None:
+    replay = Shard.replay
+
+    def first(self: Shard, record: Any, producer_id: int) -> None:
+        if record.key not in self._undecoded:
+            replay(self, record, producer_id)
+
+    patch.setattr(Shard, "replay", first)
+
+
+def new_partitions_go_unnoticed(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(ModernMembership, "metadata_hash", lambda self, topics: len(topics))
+
+
+# Share groups.
+
+
+def a_renewed_lock_expires(patch: pytest.MonkeyPatch) -> None:
+    """The renewal is confirmed, and changes nothing."""
+    acknowledge = SharePartition.acknowledge
+
+    def deaf(self: SharePartition, member_id: str, batches: Any, now_ms: int) -> bool:
+        others = [batch for batch in batches if batch.acknowledge_types != [AcknowledgeType.RENEW]]
+        return acknowledge(self, member_id, others, now_ms)
+
+    patch.setattr(SharePartition, "acknowledge", deaf)
+
+
+def locks_never_end(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(SharePartition, "release", lambda self, member_id: None)
+    patch.setattr(SharePartition, "next_expiry_ms", None)
+    patch.setattr(SharePartition, "expire", lambda self, now_ms: 0)
+
+
+def a_new_leader_knows_only_the_start_offset(patch: pytest.MonkeyPatch) -> None:
+    load = SharePartition.__init__
+    patch.setattr(SharePartition, "__init__", lambda self, stored, rules: load(self, stored._replace(batches=()), rules))
+
+
+def a_new_leader_takes_what_was_locked_for_finished(patch: pytest.MonkeyPatch) -> None:
+    load = SharePartition.__init__
+
+    def skipping(self: SharePartition, stored: Any, rules: Any) -> None:
+        load(self, stored._replace(start_offset=stored.batches[0].first_offset) if stored.batches else stored, rules)
+
+    patch.setattr(SharePartition, "__init__", skipping)
+
+
+def a_replaced_leader_may_write(patch: pytest.MonkeyPatch) -> None:
+    led_by = ShareStateShard._led_by
+    patch.setattr(ShareStateShard, "_led_by", lambda self, key, leader_epoch: led_by(self, key, UNSET))
+
+
+def a_share_coordinator_loads_only_snapshots(patch: pytest.MonkeyPatch) -> None:
+    replay = ShareStateShard.replay
+
+    def compacted(self: ShareStateShard, record: Any, producer_id: int) -> None:
+        if all(record.key != known.update_key for known in self.states.values()):
+            replay(self, record, producer_id)
+
+    patch.setattr(ShareStateShard, "replay", compacted)
+
+
+def a_released_record_is_archived(patch: pytest.MonkeyPatch) -> None:
+    outcome = SharePartition._outcome
+    patch.setattr(SharePartition, "_outcome", lambda *said: ARCHIVED if outcome(*said) is AVAILABLE else outcome(*said))
+
+
+def deliveries_have_no_limit(patch: pytest.MonkeyPatch) -> None:
+    outcome = SharePartition._outcome
+    patch.setattr(
+        SharePartition,
+        "_outcome",
+        lambda self, span, kind: AVAILABLE if kind == AcknowledgeType.RELEASE else outcome(self, span, kind),
+    )
+
+
+def aborted_records_are_delivered(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(reading, "_without_aborted", lambda headers, aborted: headers)
+
+
+# The bug, the script of faults that brings it out, and what is said to be broken.
+BUGS = [
+    (a_partition_is_assigned_before_its_owner_has_let_go, "coordinator-dies-during-a-hand-over", "has two owners"),
+    (a_second_process_replaces_a_static_member, "static-member-is-started-twice", "has two owners"),
+    (a_removed_member_may_commit, "member-comes-back-as-a-zombie", "commits offsets after .* has gone to"),
+    (a_member_may_cling_for_ever, "member-never-lets-go", "waited in vain .* until the successor has the partition"),
+    (a_new_coordinator_starts_no_sessions, "member-dies-with-its-coordinator", "has no owner"),
+    (a_load_takes_the_first_record_of_a_key, "coordinator-dies-during-a-hand-over", "__consumer_offsets-.* loads differently"),
+    (new_partitions_go_unnoticed, "member-dies-with-its-coordinator", "events-3 has no owner"),
+    (a_renewed_lock_expires, "holder-keeps-a-record-beyond-its-lock", "has two holders"),
+    (locks_never_end, "holder-dies", "the group has not passed"),
+    (a_new_leader_knows_only_the_start_offset, "leader-dies-with-a-hole-in-its-state", "is delivered again"),
+    (a_new_leader_takes_what_was_locked_for_finished, "leader-dies-with-a-hole-in-its-state", "is lost"),
+    (a_replaced_leader_may_write, "leader-is-replaced-under-a-holder", "is delivered again"),
+    (
+        a_share_coordinator_loads_only_snapshots,
+        "leader-dies-with-a-hole-in-its-state",
+        "__share_group_state-.* loads differently",
+    ),
+    (a_released_record_is_archived, "holder-dies", "is lost"),
+    (deliveries_have_no_limit, "records-are-released-until-they-are-archived", "has the delivery count 5"),
+    (aborted_records_are_delivered, "records-are-released-until-they-are-archived", "is committed for .*, which gets it"),
+]
+
+
+@pytest.mark.parametrize(("plant", "script", "invariant", "seed"), with_seeds(BUGS))
+def test_it_is_found(plant: Plant, script: str, invariant: str, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    plant(monkeypatch)
+    assert_found(script, seed, invariant)
