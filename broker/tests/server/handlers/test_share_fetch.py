@@ -1,18 +1,20 @@
 """ShareFetch: what is read, who is woken and when, and what ends a session. The conformance tests have its refusals."""
 
 import pytest
+from tinykraft.log.transactions import TxnMarker
 from tinykraft.metadata.records import encode_record
+from tinykraft.server.handlers.share_fetch import BATCHES_PER_TURN
 from tinykraft.share.sessions import PARTITIONS_MAX
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages import alter_client_quotas as quotas
 from tinykraft_wire.protocol.messages.delete_records import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from tinykraft_wire.protocol.messages.metadata_records import PartitionChangeRecord
 from tinykraft_wire.protocol.messages.share_acknowledge import ShareAcknowledgeResponse
-from tinykraft_wire.protocol.messages.share_fetch import ForgottenTopic, ShareFetchResponse
+from tinykraft_wire.protocol.messages.share_fetch import ForgottenTopic, ShareFetchRequest, ShareFetchResponse
 from tinykraft_wire.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
 
 from ..guarded import GUARDED, acl, grant
-from ..world import Node, codes, running
+from ..world import Node, batch, codes, running
 from .sharing import ACCEPT, RELEASE, Coordinator, Member, acquired, configure, partitions
 from .test_fetch import delete, values
 
@@ -90,6 +92,29 @@ def test_what_compaction_has_removed_is_skipped_even_if_it_was_out_before(node: 
     response = member.fetch(max_records=1, share_acquire_mode=1)
     assert (acquired(response), values(partitions(response)[0])) == ([(4, 4, 1)], [b"4"])
     assert (member.acknowledge((4, 4, ACCEPT)), coordinator.written[-1].start_offset) == ("NONE", 5)
+
+
+def test_a_fetch_reads_on_past_any_number_of_aborted_batches(node: Node) -> None:
+    configure(node, isolation_level="read_committed")
+    replicas, partition, count = node.services.replicas, node.partition("t"), BATCHES_PER_TURN + 10
+    for sequence in range(count):
+        guard = replicas.start_verification(partition, 7, 0, sequence, supports_epoch_bump=False)
+        replicas.append(partition, batch(producer_id=7, producer_epoch=0, base_sequence=sequence, transactional=True), 1, guard)
+    replicas.append_marker(partition, TxnMarker(7, 0, coordinator_epoch=0, committed=False))
+    assert acquired(Member(node).fetch(max_records=1)) == [(count, count, 1)]
+
+
+def test_two_fetches_that_wait_for_the_disk_get_different_records(node: Node) -> None:
+    members = [Member(node, name) for name in "ab"]
+    for member in members:
+        member.fetch()
+    node.produce("t", bytes(10_000))
+    node.produce("t", bytes(10_000))
+    node.broker.world.storage.drop_caches()
+    for member in members:
+        member.send(member.fetch_request(max_records=1), 2)
+    assert not any(member.transport.written for member in members)
+    assert sorted(acquired(member.answer(ShareFetchRequest(), 2)) for member in members) == [[(0, 0, 1)], [(1, 1, 1)]]
 
 
 def test_many_partitions_are_opened_in_steps(node: Node) -> None:
