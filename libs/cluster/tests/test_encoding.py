@@ -17,6 +17,7 @@ CLUSTER = Cluster(
     groups_complete=True,
     transactions={"writer": Transaction("writer", "Ongoing", 1, 7, 2, 1000, 60_000, (("orders", 0),))},
     transactions_complete=True,
+    share_groups={"workers": Group("workers", "Stable", 2, (MEMBER,), (), "share", 4)},
 )
 
 
@@ -28,6 +29,11 @@ def test_a_cluster(cluster: Cluster) -> None:
 def test_a_cluster_that_was_written_without_transactions() -> None:
     found = cluster_of(["id", None, True, [], [["orders", 0, 1, 5, [1], [1], [], 0, 12, "id"]], []])
     assert (found.transactions, found.transactions_complete, found.partitions["orders", 0].last_stable) == ({}, False, None)
+
+
+def test_a_cluster_that_was_written_without_types_of_groups() -> None:
+    found = cluster_of(["id", None, True, [], [], [["readers", "Empty", 1, [], []]], [], True])
+    assert (found.groups["readers"].type, found.groups["readers"].epoch, found.share_groups) == ("classic", None, {})
 
 
 @pytest.mark.parametrize(

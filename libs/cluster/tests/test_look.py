@@ -36,12 +36,15 @@ def produce(broker: BrokerProcess, topic: str, partition: int, *ages_ms: int, va
         assert producer.flush(TIMEOUT_SECONDS) == 0
 
 
-def test_a_group_has_its_lag_in_records_and_seconds(kafka_broker: BrokerProcess, kafka_topic: Callable[..., str]) -> None:
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_a_group_has_its_lag_in_records_and_seconds(
+    kafka_broker: BrokerProcess, kafka_topic: Callable[..., str], protocol: str
+) -> None:
     topic = kafka_topic(partitions=3)
     produce(kafka_broker, topic, 0, 3 * HOUR_MS, 2 * HOUR_MS, HOUR_MS)
     produce(kafka_broker, topic, 1, HOUR_MS)
     settings = {"bootstrap.servers": kafka_broker.bootstrap_servers, "group.id": f"{topic}-readers", "client.id": "reader"}
-    consumer = Consumer({**settings, "enable.auto.commit": False})
+    consumer = Consumer({**settings, "enable.auto.commit": False, "group.protocol": protocol})
     consumer.subscribe([topic])
     wait_until(lambda: consumer.poll(0.1) is None and len(consumer.assignment()) == 3, "an assignment")
     consumer.commit(offsets=[TopicPartition(topic, 0, 1), TopicPartition(topic, 1, 1)], asynchronous=False)
@@ -49,6 +52,7 @@ def test_a_group_has_its_lag_in_records_and_seconds(kafka_broker: BrokerProcess,
     group = found.groups[f"{topic}-readers"]
     (member,) = group.members
     assert (group.state, member.client_id, member.host, found.groups_complete) == ("Stable", "reader", "/127.0.0.1", True)
+    assert (group.type, group.epoch is not None and group.epoch > 0) == (protocol, protocol == "consumer")
     assert member.assignment == tuple((topic, index) for index in range(3))
     assert [(one.partition, one.committed, one.log_end, one.lag) for one in group.positions] == [
         (0, 1, 3, 2),
@@ -104,7 +108,7 @@ def test_many_partitions_and_groups_take_as_few_requests_as_one(
     assert len(positions) == 2000
     assert all(one.lag == 1 and one.seconds_behind is not None for one in positions)
     # The first records are read in several requests when other tests have left large batches.
-    assert sorted(name for name in asked if name != "FetchRequest") == [
+    assert sorted(name for name in asked if name not in ("FetchRequest", "ConsumerGroupDescribeRequest")) == [
         "DescribeClusterRequest",
         "DescribeGroupsRequest",
         "DescribeQuorumRequest",
@@ -115,6 +119,8 @@ def test_many_partitions_and_groups_take_as_few_requests_as_one(
         "OffsetFetchRequest",
     ]
     assert asked.count("FetchRequest") < 10
+    # Another test may have left a group of that type.
+    assert asked.count("ConsumerGroupDescribeRequest") <= 1
 
 
 @pytest.mark.parametrize("leads", [False, True], ids=["follower", "controller"])

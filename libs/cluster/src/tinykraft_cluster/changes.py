@@ -147,13 +147,11 @@ def _partition(old: Partition, new: Partition) -> Iterator[PartitionChange]:
 
 
 def _groups(before: Cluster, after: Cluster) -> Iterator[GroupChange]:
-    if before.groups is after.groups:
-        return
-    names = before.groups.keys() & after.groups.keys()
-    if before.groups_complete and after.groups_complete:
-        names = before.groups.keys() | after.groups.keys()
-    for name in sorted(names):
-        yield from _group(name, before.groups.get(name), after.groups.get(name))
+    for old, new in ((before.groups, after.groups), (before.share_groups, after.share_groups)):
+        if old is not new:
+            names = old.keys() | new.keys() if before.groups_complete and after.groups_complete else old.keys() & new.keys()
+            for name in sorted(names):
+                yield from _group(name, old.get(name), new.get(name))
 
 
 def _group(name: str, old: Group | None, new: Group | None) -> Iterator[GroupChange]:

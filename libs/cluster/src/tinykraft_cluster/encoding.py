@@ -24,7 +24,8 @@ def plain(value: object) -> Json:
     """The fields in order; JSON has no keys that are pairs, and a change says what it is."""
     if isinstance(value, Cluster):
         maps = (tuple(one.values()) for one in (value.brokers, value.partitions, value.groups, value.transactions))
-        return (value.cluster_id, value.quorum, value.groups_complete, *maps, value.transactions_complete)
+        share_groups = tuple(value.share_groups.values())
+        return (value.cluster_id, value.quorum, value.groups_complete, *maps, value.transactions_complete, share_groups)
     fields = tuple(vars(value).values())
     return (type(value).__name__, *fields) if type(value).__name__ in KINDS else fields
 
@@ -32,8 +33,8 @@ def plain(value: object) -> Json:
 def cluster_of(found: Json) -> Cluster:
     try:
         cluster_id, quorum, groups_complete, brokers, partitions, groups, *later = found
-        # An earlier release has written nothing about transactions.
-        transactions, transactions_complete = later or ([], False)
+        # Earlier releases have written nothing about transactions, or about share groups.
+        transactions, transactions_complete, share_groups = (*later, *([], False, [])[len(later) :])
         return Cluster(
             cluster_id,
             {one[0]: Broker(*one) for one in brokers},
@@ -46,14 +47,15 @@ def cluster_of(found: Json) -> Cluster:
             groups_complete,
             {one[0]: Transaction(*one) for one in _frozen(transactions)},
             transactions_complete,
+            {one[0]: _group(*one) for one in share_groups},
         )
     except (TypeError, ValueError, LookupError) as error:
         raise ValueError(f"this is no cluster: {error}") from error
 
 
-def _group(group_id: str, state: str, coordinator: int, members: Json, positions: Json) -> Group:
+def _group(group_id: str, state: str, coordinator: int, members: Json, positions: Json, *later: Json) -> Group:
     found = tuple(_member(*one) for one in _frozen(members)), tuple(_position(*one) for one in positions)
-    return Group(group_id, state, coordinator, *found)
+    return Group(group_id, state, coordinator, *found, *later)
 
 
 def change_of(found: Json) -> Change:

@@ -148,6 +148,7 @@ class Watch:
             self._memory.of(picture.has_all_groups, partitions, *reports),
             self._memory.of(picture.with_transactions, partitions, *reports),
             self._memory.of(picture.has_all_transactions, partitions, *reports),
+            self._memory.of(picture.with_share_groups, partitions, *reports),
         )
 
     # Asking.

@@ -7,7 +7,7 @@ from functools import lru_cache
 from tinykraft_cluster.questions import Coordinated, Names, Overview
 from tinykraft_cluster.record_times import Place
 from tinykraft_cluster.transactions import NONE_OPEN, Opened
-from tinykraft_cluster.values import Group, Partition, Position, TopicPartition, Transaction
+from tinykraft_cluster.values import SHARE, Group, Partition, Position, TopicPartition, Transaction
 
 OFFSETS_TOPIC = "__consumer_offsets"
 TRANSACTIONS_TOPIC = "__transaction_state"
@@ -102,13 +102,26 @@ def with_groups(
     partitions: Mapping[TopicPartition, Partition], ages: Mapping[Place, float], *reports: Report
 ) -> dict[str, Group]:
     """`ages` are those of `next_records`, in seconds."""
+    found = _coordinated(partitions, reports)
+    return {name: _group(group, node_id, partitions, ages) for name, (group, node_id) in found if group.type != SHARE}
+
+
+def with_share_groups(partitions: Mapping[TopicPartition, Partition], *reports: Report) -> dict[str, Group]:
+    return {
+        name: Group(name, group.state, node_id, group.members, (), SHARE, group.epoch)
+        for name, (group, node_id) in _coordinated(partitions, reports)
+        if group.type == SHARE
+    }
+
+
+def _coordinated(
+    partitions: Mapping[TopicPartition, Partition], reports: tuple[Report, ...]
+) -> list[tuple[str, tuple[Coordinated, int]]]:
+    """By name: each group, and its coordinator."""
     coordinators = {one.leader for one in partitions.values() if one.topic == OFFSETS_TOPIC}
     # A broker that has hung reports its former groups until it learns that they have moved. The later report counts.
     ordered = sorted(reports, key=lambda report: report.node_id in coordinators)
-    found = {
-        group.group_id: _group(group, report.node_id, partitions, ages) for report in ordered for group in report.groups or ()
-    }
-    return dict(sorted(found.items()))
+    return sorted({group.group_id: (group, report.node_id) for report in ordered for group in report.groups or ()}.items())
 
 
 def with_skips(
@@ -138,4 +151,4 @@ def _group(
             age = ages.get(_next_record(partition, committed)) if committed < log_end else 0.0
         member, host = (None, None) if owner is None else (owner.member_id, owner.host)
         positions.append(Position(group.group_id, *key, committed, log_end, member, host, age))
-    return Group(group.group_id, group.state, coordinator, group.members, tuple(positions))
+    return Group(group.group_id, group.state, coordinator, group.members, tuple(positions), group.type, group.epoch)

@@ -2,15 +2,13 @@
 
 One request covers all partitions or groups of a broker, never one alone. A partition that has moved to another leader is missing
 in the answer. KafkaError when a broker cannot answer as a whole, such as a coordinator that is loading its groups.
-
-Not done: members of groups with the newer consumer protocol (KIP-848); their state and offsets are read.
 """
 
 import asyncio
 import contextlib
 from collections import defaultdict
-from collections.abc import Awaitable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Awaitable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from typing import Any
 
 from tinykraft_wire.client.consumer_protocol import PROTOCOL_TYPE, decode_assignment
@@ -19,8 +17,14 @@ from tinykraft_wire.client.retriable import error_of
 from tinykraft_wire.protocol.codec import MalformedMessage
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.message import Request
+from tinykraft_wire.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse
 from tinykraft_wire.protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
-from tinykraft_wire.protocol.messages.describe_groups import DescribedGroupMember, DescribeGroupsRequest, DescribeGroupsResponse
+from tinykraft_wire.protocol.messages.describe_groups import (
+    DescribedGroup,
+    DescribedGroupMember,
+    DescribeGroupsRequest,
+    DescribeGroupsResponse,
+)
 from tinykraft_wire.protocol.messages.describe_quorum import (
     DescribeQuorumRequest,
     DescribeQuorumResponse,
@@ -32,7 +36,7 @@ from tinykraft_wire.protocol.messages.describe_topic_partitions import (
     DescribeTopicPartitionsResponse,
     DescribeTopicPartitionsResponsePartition,
 )
-from tinykraft_wire.protocol.messages.list_groups import ListedGroup, ListGroupsRequest, ListGroupsResponse
+from tinykraft_wire.protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 from tinykraft_wire.protocol.messages.list_offsets import (
     ListOffsetsPartition,
     ListOffsetsRequest,
@@ -41,9 +45,10 @@ from tinykraft_wire.protocol.messages.list_offsets import (
 )
 from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataResponse
 from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse
+from tinykraft_wire.protocol.messages.share_group_describe import ShareGroupDescribeRequest, ShareGroupDescribeResponse
 
 from tinykraft_cluster.connection import Connection
-from tinykraft_cluster.values import Broker, Member, Partition, Quorum, TopicPartition, Voter
+from tinykraft_cluster.values import CLASSIC, SHARE, Broker, Member, Partition, Quorum, TopicPartition, Voter
 
 METADATA_TOPIC = "__cluster_metadata"
 LATEST, EARLIEST = -1, -2
@@ -61,6 +66,10 @@ DESCRIBE_QUORUM = DescribeQuorumRequest(
     topics=[TopicData(topic_name=METADATA_TOPIC, partitions=[PartitionData(partition_index=0)])]
 )
 LIST_GROUPS = ListGroupsRequest()
+# A group that was deleted or converted since it was listed, that reads a topic which this client may not see, or whose type the
+# cluster has turned off. It is shown as it was listed.
+NOT_DESCRIBED = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.UNSUPPORTED_VERSION)
+Descriptions = DescribeGroupsResponse | ConsumerGroupDescribeResponse | ShareGroupDescribeResponse
 
 
 @dataclass(frozen=True)
@@ -74,10 +83,12 @@ class Overview:
 
 @dataclass(frozen=True)
 class Names:
-    """The groups of a broker, and those of them whose members it describes."""
+    """The groups of a broker: `all` that commit offsets, and those of each type."""
 
     all: tuple[str, ...] = ()
     classic: tuple[str, ...] = ()
+    consumer: tuple[str, ...] = ()
+    share: tuple[str, ...] = ()
 
 
 NO_NAMES = Names()
@@ -91,6 +102,8 @@ class Coordinated:
     state: str
     members: tuple[Member, ...]
     committed: dict[TopicPartition, int]
+    type: str = CLASSIC
+    epoch: int | None = None
 
 
 async def overview(connection: Connection) -> Overview:
@@ -199,7 +212,7 @@ def _offsets(response: ListOffsetsResponse) -> dict[TopicPartition, int]:
 
 
 async def groups(connection: Connection, expected: Names = NO_NAMES) -> tuple[Names, tuple[Coordinated, ...]]:
-    """The consumer groups that this broker coordinates.
+    """The consumer groups and share groups that this broker coordinates.
 
     `expected` are those of an earlier answer: they are asked about without waiting for the list, which is right unless it is new.
     """
@@ -208,28 +221,39 @@ async def groups(connection: Connection, expected: Names = NO_NAMES) -> tuple[Na
     names = connection.memory.of(_names, listed)
     if names != expected:
         about = await asyncio.gather(*_about(connection, names))
-    return names, connection.memory.of(_coordinated, listed, *about) if names.all else ()
+    return names, connection.memory.of(_coordinated, listed, *about) if about else ()
 
 
 def _names(listed: ListGroupsResponse) -> Names:
-    found = _consumer_groups(listed)
-    return Names(tuple(found), tuple(name for name, group in found.items() if group.group_type.lower() != NEWER_PROTOCOL))
+    found = _listed(listed)
+    classic, consumer, share = (
+        tuple(one.group_id for one in found if one.type == kind) for kind in (CLASSIC, NEWER_PROTOCOL, SHARE)
+    )
+    return Names((*classic, *consumer), classic, consumer, share)
 
 
-def _consumer_groups(listed: ListGroupsResponse) -> dict[str, ListedGroup]:
-    """A group that only commits offsets has no protocol."""
-    return {group.group_id: group for group in listed.groups if group.protocol_type in (PROTOCOL_TYPE, "")}
+def _listed(listed: ListGroupsResponse) -> list[Coordinated]:
+    """A group that only commits offsets has no protocol, and brokers before Kafka 3.8 tell no type."""
+    return [
+        Coordinated(one.group_id, one.group_state, (), {}, kind)
+        for one in listed.groups
+        if (kind := one.group_type.lower() or CLASSIC) in (NEWER_PROTOCOL, SHARE)
+        or (kind == CLASSIC and one.protocol_type in (PROTOCOL_TYPE, ""))
+    ]
 
 
 def _about(connection: Connection, names: Names) -> list[Awaitable[Any]]:
-    """Positions, then members."""
+    """Positions, then the members of each type."""
     asked: list[Awaitable[Any]] = []
     if names.all:
         request: Request = connection.memory.of(_positions_request, names.all)
         asked.append(connection.ask(request, OffsetFetchResponse, version_max=OFFSET_FETCH_VERSION))
     if names.classic:
-        request = connection.memory.of(_members_request, names.classic)
-        asked.append(connection.ask(request, DescribeGroupsResponse))
+        asked.append(connection.ask(connection.memory.of(_members_request, names.classic), DescribeGroupsResponse))
+    if names.consumer:
+        asked.append(connection.ask(connection.memory.of(_consumers_request, names.consumer), ConsumerGroupDescribeResponse))
+    if names.share:
+        asked.append(connection.ask(connection.memory.of(_sharers_request, names.share), ShareGroupDescribeResponse))
     return asked
 
 
@@ -241,25 +265,46 @@ def _members_request(names: Iterable[str]) -> DescribeGroupsRequest:
     return DescribeGroupsRequest(groups=list(names))
 
 
-def _coordinated(
-    listed: ListGroupsResponse, positions: OffsetFetchResponse, described: DescribeGroupsResponse | None = None
-) -> tuple[Coordinated, ...]:
-    found = {} if described is None else _described_groups(described)
-    committed = _committed(positions)
+def _consumers_request(names: Iterable[str]) -> ConsumerGroupDescribeRequest:
+    return ConsumerGroupDescribeRequest(group_ids=list(names))
+
+
+def _sharers_request(names: Iterable[str]) -> ShareGroupDescribeRequest:
+    return ShareGroupDescribeRequest(group_ids=list(names))
+
+
+def _coordinated(listed: ListGroupsResponse, *answers: OffsetFetchResponse | Descriptions) -> tuple[Coordinated, ...]:
+    # The state belongs to the members, and may have changed since the list was made.
+    found = {one.group_id: one for one in _listed(listed)}
+    committed: dict[str, dict[TopicPartition, int]] = {}
+    for answer in answers:
+        if isinstance(answer, OffsetFetchResponse):
+            committed = _committed(answer)
+        else:
+            found |= {group_id: replace(found[group_id], **told) for group_id, told in _described_groups(answer)}
     return tuple(
-        # The state belongs to the members, and may have changed since the list was made.
-        Coordinated(group_id, *found.get(group_id, (group.group_state, ())), committed[group_id])
-        for group_id, group in _consumer_groups(listed).items()
-        if group_id in committed
+        replace(one, committed=committed.get(name, {})) for name, one in found.items() if name in committed or one.type == SHARE
     )
 
 
-def _described_groups(response: DescribeGroupsResponse) -> dict[str, tuple[str, tuple[Member, ...]]]:
-    """States and members, without groups that were deleted since they were listed."""
-    groups = [group for group in response.groups if group.error_code != ErrorCode.GROUP_ID_NOT_FOUND]
-    for group in groups:
+def _described_groups(response: Descriptions) -> Iterator[tuple[str, dict[str, Any]]]:
+    """Fields of `Coordinated`."""
+    for group in response.groups:
+        if group.error_code in NOT_DESCRIBED:
+            continue
         _check(group.error_code)
-    return {group.group_id: (group.group_state, tuple(_member(one) for one in group.members)) for group in groups}
+        if isinstance(group, DescribedGroup):
+            yield group.group_id, {"state": group.group_state, "members": tuple(map(_member, group.members))}
+        else:
+            members = tuple(
+                Member(one.member_id, one.client_id, one.client_host, _assigned(one.assignment.topic_partitions))
+                for one in group.members
+            )
+            yield group.group_id, {"state": group.group_state, "members": members, "epoch": group.group_epoch}
+
+
+def _assigned(topics: Iterable[Any]) -> tuple[TopicPartition, ...]:
+    return tuple(sorted((topic.topic_name, index) for topic in topics for index in topic.partitions))
 
 
 def _member(one: DescribedGroupMember) -> Member:

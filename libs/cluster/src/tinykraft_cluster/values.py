@@ -7,6 +7,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 TopicPartition = tuple[str, int]
+# Types of groups, as Kafka names them.
+CLASSIC, CONSUMER, SHARE = "classic", "consumer", "share"
 # States of a group.
 WITHOUT_MEMBERS = ("Empty", "Dead")
 # A controller that follows has all of the metadata but for what is on its way.
@@ -123,17 +125,22 @@ def total_lag(positions: Iterable[Position]) -> int | None:
 
 @dataclass(frozen=True)
 class Group:
-    """A consumer group, with a position for each partition that is committed or assigned."""
+    """A group, with a position for each partition that is committed or assigned; a share group has none.
+
+    `epoch` rises with each change of members or subscriptions. No API tells the generation of a classic group.
+    """
 
     group_id: str
     state: str
     coordinator: int
     members: tuple[Member, ...] = ()
     positions: tuple[Position, ...] = ()
+    type: str = CLASSIC
+    epoch: int | None = None
 
     @property
     def member_count(self) -> int | None:
-        """None when it has members that are not described: those of the newer protocol."""
+        """None when it has members that are not described, as to a client that may not see their topics."""
         return len(self.members) if self.members or self.state in WITHOUT_MEMBERS else None
 
 
@@ -159,7 +166,7 @@ class Cluster:
     """One look. `groups_complete` is False while a coordinator does not answer or loads: groups may be missing then.
 
     `transactions` are the open ones. `transactions_complete` is False for the same reasons, and when a coordinator cannot list
-    them or has too many.
+    them or has too many. `groups` are those with committed offsets, classic or not; `share_groups` are apart from them.
     """
 
     cluster_id: str = ""
@@ -170,6 +177,7 @@ class Cluster:
     groups_complete: bool = False
     transactions: Mapping[str, Transaction] = field(default_factory=dict)
     transactions_complete: bool = False
+    share_groups: Mapping[str, Group] = field(default_factory=dict)
 
     @property
     def alive(self) -> tuple[int, ...]:
