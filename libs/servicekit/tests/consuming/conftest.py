@@ -105,7 +105,8 @@ class Kafka:
 
 @pytest.fixture(scope="session")
 def kafka() -> Iterator[Kafka]:
-    with BrokerThread({"auto.create.topics.enable": "false"}) as broker:
+    quick = {"group.consumer.heartbeat.interval.ms": "200", "group.consumer.assignment.interval.ms": "0"}
+    with BrokerThread({"auto.create.topics.enable": "false", **quick}) as broker:
         yield Kafka(broker.bootstrap_servers)
 
 

@@ -47,6 +47,8 @@ def test_a_file_for_java_gives_each_kind_of_client_its_settings(tmp_path: Path) 
     [
         ("acks=1", "acks=1 is not allowed: .* set it to all"),
         ("enable.auto.commit=True", "could be skipped"),
+        ("group.protocol=newest", "group.protocol"),
+        ("group.protocol=consumer\nsession.timeout.ms=45000", "session.timeout.ms.* is not supported"),
         ("group.id=mine", "a value of its own; remove it"),
         ("securty.protocol=SSL", 'No such configuration property: "securty.protocol"'),
         ("max.in.flight.requests.per.connection=9", "max.in.flight"),

@@ -1,0 +1,73 @@
+"""Which protocol a group's consumer speaks, on clusters that offer the newer one and on others."""
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+from board_events import posts
+from confluent_kafka import ConsumerGroupType
+from servicekit.consuming import group_protocol
+from servicekit.consuming.runner import GroupConsumer
+from tinykraft.testing import BrokerThread
+from waiting import wait_until
+
+pytestmark = pytest.mark.full
+CLASSIC, CONSUMER = ConsumerGroupType.CLASSIC, ConsumerGroupType.CONSUMER
+
+
+def read_as(kafka: Any, name: str, diary: Any, expected: ConsumerGroupType) -> None:
+    """The running consumer has joined with this protocol, and reads and commits."""
+
+    def has_joined() -> bool:
+        listed = kafka.admin.list_consumer_groups().result(30).valid
+        return any((one.group_id, one.type) == (name, expected) for one in listed) and any(kafka.members(name).values())
+
+    wait_until(has_joined, f"a member of a {expected.name} group")
+    kafka.send(name, *posts(2))
+    ends = kafka.ends(name)
+    wait_until(lambda: diary.taken(name) == sum(ends.values()) and kafka.committed(name) == ends, "effects and offsets")
+
+
+def test_a_classic_group_keeps_its_offsets_when_it_changes(
+    kafka, topic, name, diary, running, settings: Any, tmp_path: Path
+) -> None:
+    """First the operator's file chooses."""
+    (tmp_path / "client.properties").write_text("group.protocol=CLASSIC\n")
+    settings.BOARD_KAFKA_CONFIG = tmp_path / "client.properties"
+    with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)):
+        read_as(kafka, name, diary, CLASSIC)
+    committed, settings.BOARD_KAFKA_CONFIG = kafka.committed(name), ""
+    with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)):
+        assert kafka.committed(name) == committed
+        read_as(kafka, name, diary, CONSUMER)
+
+
+def test_a_setting_of_the_classic_protocol_chooses_it(kafka, topic, name, diary, running) -> None:
+    with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary, {"session.timeout.ms": 45_000})):
+        read_as(kafka, name, diary, CLASSIC)
+
+
+@pytest.mark.parametrize(("first", "expected"), [(False, CLASSIC), (None, CONSUMER)], ids=["not offered", "no answer"])
+def test_only_a_cluster_that_did_not_answer_is_asked_again(
+    kafka, topic, name, diary, consumer, running, monkeypatch: pytest.MonkeyPatch, first: bool | None, expected: ConsumerGroupType
+) -> None:
+    answers = iter([first])
+    monkeypatch.setattr(group_protocol, "offers_consumer_groups", lambda *arguments: next(answers, True))
+    with running(consumer):
+        read_as(kafka, name, diary, expected)
+
+
+def test_brokers_that_have_it_turned_off_get_a_classic_consumer(kafka_at, name, diary, running) -> None:
+    """They have the API and the feature all the same."""
+    with BrokerThread({"group.coordinator.rebalance.protocols": "classic"}) as broker:
+        kafka = kafka_at(broker.bootstrap_servers)
+        kafka.create(name)
+        with running(GroupConsumer(kafka.bootstrap_servers, name, [name], diary)):
+            read_as(kafka, name, diary, CLASSIC)
+
+
+def test_a_missing_topic_is_named_and_read_when_it_exists(kafka, name, diary, running, caplog: pytest.LogCaptureFixture) -> None:
+    with running(GroupConsumer(kafka.bootstrap_servers, name, [name], diary, {"group.protocol": "consumer"})):
+        wait_until(lambda: f"Subscribed topic not available: {name}" in caplog.text, "the trouble to be told")
+        kafka.create(name)
+        read_as(kafka, name, diary, CONSUMER)

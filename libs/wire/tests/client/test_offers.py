@@ -1,0 +1,26 @@
+"""Whether a cluster offers consumer groups of KIP-848."""
+
+import socket
+
+import pytest
+from tinykraft.testing import BrokerThread
+from tinykraft_wire.client.offers import has_consumer_groups, offers_consumer_groups
+from tinykraft_wire.client.security import PLAINTEXT
+from tinykraft_wire.protocol.api_keys import ApiKey
+from tinykraft_wire.protocol.messages.api_versions import ApiVersion, ApiVersionsResponse, FinalizedFeatureKey
+
+
+@pytest.mark.parametrize(
+    ("version", "level", "offered"), [(1, 1, True), (1, 0, False), (1, None, False), (0, 1, False), (None, 1, False)]
+)
+def test_it_takes_the_api_and_the_feature(version: int | None, level: int | None, offered: bool) -> None:
+    apis = [] if version is None else [ApiVersion(api_key=ApiKey.CONSUMER_GROUP_HEARTBEAT, max_version=version)]
+    features = [] if level is None else [FinalizedFeatureKey(name="group.version", max_version_level=level)]
+    assert has_consumer_groups(ApiVersionsResponse(api_keys=apis, finalized_features=features)) is offered
+
+
+def test_a_broker_that_hangs_is_no_answer_and_hides_no_other() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as silent, BrokerThread() as broker:
+        hanging = f"127.0.0.1:{silent.getsockname()[1]}"
+        assert offers_consumer_groups(f"{hanging},127.0.0.1:port", PLAINTEXT, 0.1) is None
+        assert offers_consumer_groups(f"{hanging}, PLAINTEXT://{broker.bootstrap_servers}", PLAINTEXT, 60) is True
