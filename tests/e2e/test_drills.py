@@ -28,9 +28,10 @@ EXACT = {
     "popular-stops": {"taken": 5, "refused": 0, "read_later": 5},
     "one-address": {"addresses_learned": 3, "leader": 3},
     "one-group-stops": {"posts": 5, "shown": 5},
-    "four-consumers": {"consumers": 4, "records": 30, "read_twice": 0, "unread": 0},
+    "four-consumers": {"consumers": 4, "records": 30, "read_twice": 0, "unread": 0, "classic_revoked": 3, "consumer_revoked": 0},
     "three-copies": {"copies": 3, "brokers": "1, 2, 3"},
     "no-majority": {"minimum_2": "OK", "minimum_3": "NOT_ENOUGH_REPLICAS"},
+    "task-is-interrupted": {"steps_after": "1 2 3 4 5 6", "deliveries": 2, "tasks_left": 0},
     "worker-dies": {
         "uncommitted_while_open": "A B C x",
         "committed_while_open": "–",

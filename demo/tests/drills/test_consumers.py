@@ -94,6 +94,11 @@ def test_what_two_consumers_have_read_and_what_none_has() -> None:
     assert members.compare({b"a", b"b", b"c"}, [[b"a", b"b"], [b"b"], []]) == (1, 1)
 
 
+def test_a_pause_counts_when_it_ends_after_the_join() -> None:
+    read_at = [0.0, 5.0, 5.5, 7.5, 7.75]
+    assert [members.longest_pause(read_at, began) for began in (6.0, 7.6, 8.0)] == [2.0, 0.25, 0.0]
+
+
 def test_a_log_says_where_a_consumer_began_since_then(tmp_path: Path) -> None:
     path = tmp_path / "popular-worker.log"
 

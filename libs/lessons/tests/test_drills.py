@@ -41,8 +41,8 @@ def test_an_explanation_is_short(drill: Drill, language: str) -> None:
     assert 1 <= len(sentences) <= SENTENCES_MAX
 
 
-def test_seventeen_sentences_have_a_drill_each() -> None:
-    assert [lesson.number for lesson in LESSONS] == list(range(1, 18))
+def test_eighteen_sentences_have_a_drill_each() -> None:
+    assert [lesson.number for lesson in LESSONS] == list(range(1, 19))
     assert len({lesson.drill for lesson in LESSONS}) == len(LESSONS)
     assert {lesson.drill for lesson in LESSONS} <= DRILLS.keys()
     assert all(lesson.sentence.ko.endswith("다.") and lesson.sentence.en.endswith(".") for lesson in LESSONS)

@@ -10,6 +10,7 @@ ON_ANY_BOARD = frozenset(
     {
         *("one-post", "one-comment", "six-posts", "likes-in-turn", "deleted-post"),
         *("popular-stops", "popular-is-killed", "one-group-stops", "four-consumers", "worker-dies"),
+        "task-is-interrupted",
     }
 )
 

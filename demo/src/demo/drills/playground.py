@@ -1,14 +1,16 @@
 """Topics for what would hurt the board: `playground`, `playground-single` with one replica, `playground-strict` that needs three,
-`playground-orders` for transactions.
+`playground-orders` for transactions, and those of a Celery queue.
 
-They are created by the first drill that needs them, and keep their records for a day.
+They are created by the first drill that needs them, and keep their records for a day; the queue's, as long as its transport does.
 """
 
 import time
 
 from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient, NewTopic
-from lessons.drill import ORDERS, PLAYGROUND, SINGLE, STRICT
+from lessons.drill import ORDERS, PLAYGROUND, SINGLE, STRICT, TASKS_QUEUE
+from tinykraft_celery.options import Options
+from tinykraft_celery.topics import QueueTopics
 
 from demo import clients
 from demo.errors import DemoError
@@ -17,7 +19,7 @@ from demo.layout import BROKERS
 from demo.prepare import PARTITIONS
 
 NAME = PLAYGROUND
-TOPICS = (NAME, SINGLE, STRICT, ORDERS)
+TOPICS = (NAME, SINGLE, STRICT, ORDERS, *(one.name for one in QueueTopics.of(Options((), NAME), TASKS_QUEUE).always))
 RETENTION_MS = 24 * 3600 * 1000
 TIMEOUT_SECONDS = 20.0
 POLL_SECONDS = 0.1

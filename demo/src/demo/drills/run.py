@@ -7,7 +7,7 @@ from dataclasses import replace
 from confluent_kafka import KafkaException
 
 from demo.api import NoAnswer, Refused
-from demo.drills import brokers, consumers, members, migration, producers, records, texts, transactions
+from demo.drills import brokers, consumers, members, migration, producers, records, tasks, texts, transactions
 from demo.drills.drill import BACK_SECONDS, Drill, Outcome
 from demo.errors import DemoError
 
@@ -29,6 +29,7 @@ SCRIPTS: dict[str, Callable[[Drill], Outcome]] = {
     "controller-dies": brokers.controller_dies,
     "busy-and-broken": brokers.busy_and_broken,
     "worker-dies": transactions.worker_dies,
+    "task-is-interrupted": tasks.task_is_interrupted,
     "follower-falls-behind": brokers.follower_falls_behind,
     "coordinator-dies": brokers.coordinator_dies,
     "rolling-restart": brokers.rolling_restart,

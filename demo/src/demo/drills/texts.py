@@ -89,6 +89,18 @@ SHOWN_MEANWHILE = Text(
     "{group} showed {count} posts meanwhile, typically after {seconds:.2f} s",
 )
 SHARES = Text("맡은 파티션의 수: {shares}", "number of partitions: {shares}")
+ONLY_CLASSIC = Text(
+    "이 클러스터는 group.protocol=consumer를 지원하지 않아 classic만 측정합니다",
+    "this cluster does not offer group.protocol=consumer, so only classic is measured",
+)
+FOURTH_JOINS = Text(
+    "파티션마다 {milliseconds}ms에 하나씩 레코드를 쓰는 동안 네 번째 컨슈머가 들어옵니다",
+    "the fourth consumer joins, while each partition gets a record every {milliseconds} ms",
+)
+PAUSED = Text(
+    "{protocol} 프로토콜: 먼저 있던 컨슈머가 내놓은 파티션 {revoked}개, 레코드 사이의 가장 긴 간격 {milliseconds}ms",
+    "{protocol} protocol: the others gave up {revoked} partitions; their longest time between two records: {milliseconds} ms",
+)
 RECORDS_READ = Text("레코드 {written}개를 쓰고 나누어 읽었습니다: {read}", "{written} records were written and read: {read}")
 
 # Producers.
@@ -122,3 +134,8 @@ ORDERS_COMMITTED = Text(
 )
 STABLE = Text("마지막 안정 오프셋(LSO) {stable}, 끝 오프셋 {end}", "last stable offset {stable}, end offset {end}")
 READER_SAW = Text("{isolation} 컨슈머가 읽은 것: {values}", "the reader with {isolation} saw: {values}")
+
+# Tasks.
+WORKERS_START = Text("Celery 워커 둘을 켭니다. 큐: {queue}", "two Celery workers start on the queue {queue}")
+TASK_SENT = Text("{steps}단계짜리 태스크 하나를 보냈습니다", "one task of {steps} steps is sent")
+TASK_STEP = Text("{name}: {step}단계 (전달 횟수 {deliveries})", "{name}: step {step} (delivery {deliveries})")

@@ -12,6 +12,9 @@ SINGLE = "playground-single"
 STRICT = "playground-strict"
 # The topic of transactions. One that is left open holds up the readers of its partition, so no other drill uses it.
 ORDERS = "playground-orders"
+# A Celery queue in the namespace PLAYGROUND, and its topic, which is also the name of its share group.
+TASKS_QUEUE = "tasks"
+TASKS = f"{PLAYGROUND}.queue.{TASKS_QUEUE}"
 
 
 @dataclass(frozen=True)

@@ -39,6 +39,21 @@ FACTS = {
     "read_by_each": Text("컨슈머별로 읽은 레코드 {value}", "read by each consumer: {value}"),
     "read_twice": Text("두 번 읽은 레코드 {value}개", "{value} read twice"),
     "unread": Text("읽지 않은 레코드 {value}개", "{value} not read"),
+    "classic_revoked": Text(
+        "classic 프로토콜(range)에서 나머지 셋이 내놓은 파티션 {value}개",
+        "classic protocol (range): the other three gave up {value} partitions",
+    ),
+    "classic_pause_ms": Text(
+        "classic에서 그 셋이 레코드를 기다린 가장 긴 시간 {value} ms", "their longest wait for a record under classic: {value} ms"
+    ),
+    "consumer_revoked": Text(
+        "consumer 프로토콜에서 나머지 셋이 내놓은 파티션 {value}개",
+        "consumer protocol: the other three gave up {value} partitions",
+    ),
+    "consumer_pause_ms": Text(
+        "consumer에서 그 셋이 레코드를 기다린 가장 긴 시간 {value} ms",
+        "their longest wait for a record under consumer: {value} ms",
+    ),
     "partitions": Text("파티션 {value}개에 나뉨", "in {value} partitions"),
     "order_written": Text("파티션이 서로 다른 글 A와 B에 누른 순서: {value}", "likes of A and B, in two partitions: {value}"),
     "order": Text("읽은 순서: {value}", "in the order read: {value}"),
@@ -67,6 +82,11 @@ FACTS = {
     "stable_in_the_end": Text("커밋한 뒤 LSO는 {value}", "after the commit: last stable offset {value}"),
     "uncommitted_in_the_end": Text("read_uncommitted가 끝까지 읽은 것: {value}", "read_uncommitted saw in all: {value}"),
     "committed_in_the_end": Text("read_committed가 끝까지 읽은 것: {value}", "read_committed saw in all: {value}"),
+    "steps_before": Text("죽은 워커가 시작한 단계: {value}", "steps that the killed worker began: {value}"),
+    "steps_after": Text("다른 워커가 실행한 단계: {value}", "steps of the other worker: {value}"),
+    "takeover_ms": Text("죽인 뒤 다시 시작하기까지 {value} ms", "begun again {value} ms after the kill"),
+    "deliveries": Text("전달 횟수 {value}", "delivery count {value}"),
+    "tasks_left": Text("큐에 남은 태스크 {value}개", "tasks left in the queue: {value}"),
     "deleted_posts": Text(
         "뒷정리로 지운 실습용 글 {value}개 (쓸 때와 지울 때마다 article-topic의 끝 오프셋이 늘어납니다)",
         "practice posts deleted to clean up: {value} (both writing and deleting one add a record to article-topic)",

@@ -1,4 +1,4 @@
-"""The seventeen sentences: notes on Kafka as somebody took them, each with the drill that shows it on the running cluster."""
+"""The eighteen sentences: notes on Kafka as somebody took them, each with the drill that shows it on the running cluster."""
 
 from lessons.drill import Lesson
 from lessons.text import Text
@@ -71,6 +71,10 @@ _SENTENCES = {
     "worker-dies": Text(
         "read_committed 컨슈머는 트랜잭션(Transaction)으로 쓴 레코드를 모두 읽거나 하나도 읽지 않는다.",
         "A consumer with read_committed reads all records of a transaction, or none of them.",
+    ),
+    "task-is-interrupted": Text(
+        "공유 그룹(Share Group)에서는 컨슈머가 확인하지 못하고 죽은 레코드가 다른 컨슈머에게 다시 전달된다.",
+        "In a share group, a record whose consumer dies before it acknowledges is delivered to another one.",
     ),
 }
 

@@ -140,12 +140,19 @@ DRILLS = (
         ),
         claim=1,
         button=Text("컨슈머 넷 켜기", "Start four consumers"),
-        seconds=5,
+        seconds=10,
         why=Text(
-            "한 그룹 안에서는 파티션 하나를 컨슈머 하나만 읽습니다. 남는 컨슈머는 쉬다가, 다른 컨슈머가 죽으면 그 파티션을 "
-            "커밋된 오프셋부터 이어 읽습니다. 그래서 읽고도 커밋하지 못한 레코드는 한 번 더 읽힐 수 있습니다.",
-            "Within a group each partition has one consumer. A consumer without a partition waits, and when another one dies it "
-            "continues from the committed offset. Records that were read but not committed are then read again.",
+            "한 그룹 안에서는 파티션 하나를 컨슈머 하나만 읽으므로, 남는 컨슈머는 쉬다가 다른 컨슈머가 죽으면 커밋된 "
+            "오프셋부터 이어 읽습니다(커밋하지 못한 레코드는 한 번 더 읽힙니다). classic 프로토콜의 기본 할당 방식(range)에서는 "
+            "누가 들어오면 모두 파티션을 내놓고 마지막 컨슈머의 하트비트(여기서는 0.2초, 기본값은 3초 간격)를 기다리지만, "
+            "group.protocol=consumer에서는 classic의 cooperative-sticky처럼 옮겨 가는 파티션만 멈춥니다. 레코드는 20 ms마다 "
+            "썼으므로 멈추지 않은 컨슈머도 그만큼은 기다리고, 컴퓨터가 바쁘면 더 기다립니다.",
+            "Within a group each partition has one consumer, so the fourth waits until another one dies, and then continues from "
+            "the committed offset, reading again what was not committed. Under the classic protocol with its default assignor "
+            "(range), a join makes all give up their partitions and wait for the last one's heartbeat (every 0.2 s here, 3 s by "
+            "default), while under group.protocol=consumer only partitions that move pause, as with classic's "
+            "cooperative-sticky. A record was written every 20 ms, so a consumer that never paused waits that long too, and "
+            "longer on a busy machine.",
         ),
         otherwise=Text(
             "파티션이 다르게 나뉘었습니다. 토픽의 파티션이 넷 이상이면 네 번째 컨슈머도 일을 받고, 리밸런스가 끝나기 전에는 "
@@ -158,6 +165,8 @@ DRILLS = (
             CREATE,
             f"for n in 1 2 3 4; do {CONSUME} --group my-four --timeout-ms 30000 & done; sleep 15",
             f"{GROUPS} --group my-four --members",
+            f"for n in 1 2 3 4; do {CONSUME} --group my-new --command-property group.protocol=consumer --timeout-ms 40000 & done",
+            f"sleep 25; {GROUPS} --group my-new --members --verbose",
         ),
         topics=("playground",),
     ),
