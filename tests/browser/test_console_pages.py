@@ -25,6 +25,8 @@ PATHS = (
     "/console/topics/article-topic/0?offset=999999",
     "/console/groups",
     "/console/groups/read-view",
+    "/console/groups/board.queue.web-jobs",
+    "/console/queues",
     "/console/transactions",
     "/console/quorum",
     "/console/outbox",

@@ -22,7 +22,7 @@ from servicekit.envelope import format_time
 from servicekit.outbox import ledger
 from servicekit.outbox.faults import Fault
 from tinykraft_cluster.settings import topic_settings
-from tinykraft_cluster.values import Broker, Cluster, Group, Partition, Position, Quorum, Voter
+from tinykraft_cluster.values import Broker, Cluster, Group, Member, Partition, Position, Quorum, Voter
 
 RECORDS = "/console/topics/read_view-jobs/0"
 See = Callable[..., None]
@@ -129,12 +129,25 @@ def test_a_group_and_its_lag(log: Any, guest: Visitor) -> None:
 
 
 def test_a_group_whose_members_are_not_described(log: Any, seen: See, guest: Visitor) -> None:
-    """That of another protocol; a partition without a leader has an unknown lag."""
+    """It reads a topic that the console may not see; a partition without a leader has an unknown lag."""
     unknown = Position("newer", "user-topic", 0, 5, None)
     seen(groups={"newer": Group("newer", "Stable", 1, (), (unknown,))})
     page = guest.get("/console/groups/newer")
     assert "컨슈머 –" in page.text and "지금은 읽는 컨슈머가 없습니다" not in page.text
-    assert "newer Stable – – – 0" in guest.get("/console/groups").text
+    assert "newer classic – Stable – – – 0" in guest.get("/console/groups").text
+
+
+def test_groups_have_their_type_and_epoch(log: Any, seen: See, guest: Visitor) -> None:
+    member = Member("worker-1", "worker", "/127.0.0.1", (("user-topic", 0),))
+    seen(
+        groups={"newer": Group("newer", "Reconciling", 1, (member,), (), "consumer", 1234)},
+        share_groups={"shared": Group("shared", "Stable", 1, (member,), (), "share", 7)},
+    )
+    listed = guest.get("/console/groups").text
+    assert "newer consumer 1234 Reconciling 1" in listed and "shared share 7 Stable 1 – –" in listed
+    newer, shared = (guest.get(f"/console/groups/{name}").text for name in ("newer", "shared"))
+    assert "그룹 유형 consumer · 에포크 1234" in newer and "멈추지 않고" in newer
+    assert "그룹 유형 share · 에포크 7" in shared and "worker-1 /127.0.0.1 user-topic·0" in shared
 
 
 def test_a_group_whose_coordinator_moves(log: Any, seen: See, guest: Visitor) -> None:

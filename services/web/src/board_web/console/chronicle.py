@@ -46,7 +46,7 @@ def _told(cluster: Cluster) -> tuple[object, ...]:
     quorum = cluster.quorum
     voters = None if quorum is None else (quorum.leader, quorum.epoch, following(quorum, cluster))
     transactions = cluster.transactions, cluster.transactions_complete
-    return voters, cluster.brokers, cluster.partitions, cluster.groups_complete, transactions
+    return voters, cluster.brokers, cluster.partitions, cluster.groups_complete, transactions, cluster.share_groups
 
 
 def _positions(cluster: Cluster) -> list[tuple[object, ...]]:
@@ -54,7 +54,7 @@ def _positions(cluster: Cluster) -> list[tuple[object, ...]]:
     return [
         (
             name,
-            group.state,
+            (group.state, group.type, group.epoch),
             group.members,
             [(one.topic, one.partition, one.committed, one.log_end, one.lag) for one in group.positions],
         )
@@ -71,7 +71,8 @@ def next_look(last: Look | None, now_ms: int, cluster: Cluster | None, *, hangs:
     else:
         # The groups of a coordinator that is lost stay as they were until another one has loaded them.
         groups = cluster.groups if cluster.groups_complete else {**before.groups, **cluster.groups}
-        found, seen_ms = replace(cluster, brokers=_brokers(before, cluster), groups=groups), now_ms
+        shared = cluster.share_groups if cluster.groups_complete else {**before.share_groups, **cluster.share_groups}
+        found, seen_ms = replace(cluster, brokers=_brokers(before, cluster), groups=groups, share_groups=shared), now_ms
     happened = [one for one in last.happenings if now_ms - one.at_ms <= HAPPENINGS_MS] if last is not None else []
     quorum = found.quorum
     # What has changed while nobody looked did not happen now.

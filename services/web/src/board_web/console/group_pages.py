@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
 from servicekit.problems import Unavailable
-from tinykraft_cluster.values import Group, total_lag
+from tinykraft_cluster.values import SHARE, Group, total_lag
 
 from board_web.console import letters, looks, telling
 from board_web.console.access import readable
@@ -37,7 +37,8 @@ def show_all(request: HttpRequest) -> HttpResponse:
     """`?group=` shows those whose names contain it."""
     look, wanted = looks.shown(request), request.GET.get("group", "").strip()
     counts = letters.counts(look.cluster)
-    groups = [Summary(one, counts.get(name, 0)) for name, one in look.cluster.groups.items() if wanted.lower() in name.lower()]
+    every = sorted({**look.cluster.groups, **look.cluster.share_groups}.items())
+    groups = [Summary(one, counts.get(name, 0)) for name, one in every if wanted.lower() in name.lower()]
     context = {"look": look, "groups": groups, "wanted": wanted, "is_missing": bool(wanted) and not groups}
     return render(request, "console/groups.html", context)
 
@@ -45,12 +46,16 @@ def show_all(request: HttpRequest) -> HttpResponse:
 @readable
 def show(request: HttpRequest, group: str) -> HttpResponse:
     look = looks.shown(request)
-    found = look.cluster.groups.get(group)
+    found = look.cluster.groups.get(group) or look.cluster.share_groups.get(group)
     if found is None and not look.cluster.groups_complete:
         # Nobody has seen it yet, and its coordinator may be moving. Open pages try again for a while after this answer.
         raise Unavailable(f"the coordinator of {group} does not answer")
     if found is None:
         raise Http404
+    if found.type == SHARE:
+        members = sorted(found.members, key=lambda one: one.member_id)[:ROWS_MAX]
+        shared = {"look": look, "group": found, "members": members, "left_out": len(found.members) - len(members)}
+        return render(request, "console/share_group.html", shared)
     shown = sorted(found.positions, key=lambda one: -(one.lag or 0))[:ROWS_MAX]
     context = {
         "look": look,
@@ -60,6 +65,7 @@ def show(request: HttpRequest, group: str) -> HttpResponse:
         "letters": letters.counts(look.cluster).get(group, 0),
         # A group that is not stable hands its partitions out again; one without members reads nothing.
         "is_rebalancing": found.state.endswith("Rebalance"),
+        "is_reconciling": found.state in ("Assigning", "Reconciling"),
     }
     return render(request, "console/group.html", context)
 

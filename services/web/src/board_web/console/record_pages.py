@@ -15,7 +15,7 @@ from tinykraft_cluster.connection import Connection
 from tinykraft_cluster.records import Excerpt, before, offset_at
 from tinykraft_cluster.values import Cluster, Partition, TopicPartition
 
-from board_web.console import contents, looks
+from board_web.console import contents, looks, queues
 from board_web.console.access import is_staff, readable
 from board_web.console.brokers import ask_leader
 
@@ -50,10 +50,11 @@ def show(request: HttpRequest, topic: str, partition: int) -> HttpResponse:
         "is_live": is_live,
         "wanted": wanted,
         "read": read,
+        "has_tasks": queues.has_tasks(topic),
     }
     if read is not None:
         excerpt, nearest = read
-        for_staff = is_staff(request) and not is_live
+        for_staff = is_staff(request) and not is_live and not context["has_tasks"]
         entries = [_with_outcome(one, excerpt) for one in contents.entries(topic, excerpt.records, for_staff=for_staff)]
         context["held_at"] = excerpt.last_stable if excerpt.last_stable != excerpt.log_end else None
         context |= {"for_staff": for_staff, "nearest": nearest, "entries": entries[::-1], **_ways(excerpt)}

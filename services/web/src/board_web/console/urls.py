@@ -2,7 +2,16 @@
 
 from django.urls import path
 
-from board_web.console import group_pages, journey_pages, letter_pages, record_pages, topic_pages, transaction_pages, views
+from board_web.console import (
+    group_pages,
+    journey_pages,
+    letter_pages,
+    queue_pages,
+    record_pages,
+    topic_pages,
+    transaction_pages,
+    views,
+)
 
 urlpatterns = [
     path("console", views.show_map),
@@ -12,6 +21,7 @@ urlpatterns = [
     path("console/groups", group_pages.show_all),
     # The name of a group may contain any character.
     path("console/groups/<path:group>", group_pages.show),
+    path("console/queues", queue_pages.show),
     path("console/transactions", transaction_pages.show),
     path("console/quorum", group_pages.show_quorum),
     path("console/journey/<id:article_id>", journey_pages.show),

@@ -1,0 +1,98 @@
+"""The Celery queues of the board and of the lessons, found by the names of their topics, and the counts of their tasks.
+
+No look has the counts: what is held or retried stands in records, which the transport reads when a page asks. Viewers who
+ask at the same time share one count, and a page waits PATIENCE_SECONDS for it. No task's arguments leave this module.
+"""
+
+import logging
+import re
+import threading
+import weakref
+from concurrent.futures import Future, ThreadPoolExecutor, wait
+from dataclasses import dataclass
+
+from lessons.drill import PLAYGROUND
+from servicekit.kafka_config import client_file
+from servicekit.queues import NAMESPACE
+from tinykraft_celery.admin import Counts, Queue
+from tinykraft_celery.cluster import Cluster as Brokers
+from tinykraft_celery.errors import TransportError
+from tinykraft_celery.options import Options
+from tinykraft_cluster.values import Cluster, Group
+
+from board_web.console import brokers
+
+log = logging.getLogger(__name__)
+QUEUES_MAX, THREADS = 20, 4
+# The topics of `tinykraft_celery.topics`: namespace, kind and queue.
+_TOPIC = re.compile(rf"({NAMESPACE}|{PLAYGROUND})\.(queue\d?|delayed|dead|exchange)\.(.+)")
+
+
+@dataclass(frozen=True)
+class Row:
+    """A queue. `group` is None before its first worker, `counts` when they are not known."""
+
+    topic: str
+    group: Group | None
+    counts: Counts | None
+
+    @property
+    def scheduled(self) -> int | None:
+        """Delayed tasks that have not run yet."""
+        return None if self.counts is None else self.counts.delayed - self.counts.retried
+
+
+def has_tasks(topic: str) -> bool:
+    """Whether its records may have the arguments of tasks."""
+    return _TOPIC.fullmatch(topic) is not None
+
+
+class _Counter:
+    """Keeps what it has read of one queue, and so reads only what is new. Its connections are silent between two counts."""
+
+    def __init__(self, cluster: Cluster, namespace: str, name: str) -> None:
+        hosts = ((f"[{one.host}]" if ":" in one.host else one.host, one.port) for one in cluster.brokers.values())
+        servers = ",".join(f"{host}:{port}" for host, port in hosts)
+        self._url, self._name = f"tinykraft://{servers}/{namespace}", name
+        self._queue: Queue | None = None
+        self._counting: Future[Counts | None] | None = None
+
+    def ask(self) -> "Future[Counts | None]":
+        if self._counting is None or self._counting.done():
+            self._counting = _threads.submit(self._count)
+        return self._counting
+
+    def _count(self) -> Counts | None:
+        options = {"client_file": client_file(), "send_timeout": brokers.PATIENCE_SECONDS, "priorities": False, "create": False}
+        try:
+            if self._queue is None:
+                connections = Brokers(Options.parse(self._url, options))
+                weakref.finalize(self, connections.close)
+                self._queue = Queue(connections, self._name)
+            return self._queue.counts()
+        except TransportError as error:
+            log.warning("the queue %s cannot be counted: %s", self._name, error)
+            return None
+
+
+_threads = ThreadPoolExecutor(THREADS, "queues")
+_lock = threading.Lock()
+# By the name and the id of the queue's topic.
+_counters: dict[tuple[str, str], _Counter] = {}
+
+
+def counted(cluster: Cluster) -> list[Row]:
+    """The first QUEUES_MAX queues of this cluster, by name."""
+    topics = [(one.topic, one.topic_id) for one in cluster.partitions.values() if one.index == 0]
+    names = {key: found for key in sorted(topics) if (found := _TOPIC.fullmatch(key[0])) and found[2] == "queue"}
+    shown = list(names)[:QUEUES_MAX]
+    with _lock:
+        for gone in _counters.keys() - shown:
+            del _counters[gone]
+        for key in shown:
+            if key not in _counters:
+                _counters[key] = _Counter(cluster, names[key][1], names[key][3])
+        asked = {key[0]: _counters[key].ask() for key in shown if cluster.alive}
+    done, _ = wait(asked.values(), brokers.PATIENCE_SECONDS)
+    counts = {topic: future.result() for topic, future in asked.items() if future in done}
+    return [Row(topic, cluster.share_groups.get(topic), counts.get(topic)) for topic, _ in shown]
