@@ -318,8 +318,6 @@ class Layout:
             "group.initial.rebalance.delay.ms": "0",
             **CONSUMER_GROUP_SETTINGS,
             "share.coordinator.state.topic.num.partitions": str(SHARE_STATE_PARTITIONS),
-            "share.coordinator.state.topic.replication.factor": str(self.brokers),
-            "share.coordinator.state.topic.min.isr": str(max(1, self.brokers - 1)),
             # Apache Kafka deletes the segments before a cut only at this check, and a purge waits for that.
             "log.retention.check.interval.ms": "10000",
         }

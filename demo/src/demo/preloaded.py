@@ -17,10 +17,13 @@ MODULES = (
     "drf_spectacular.utils",
     "celery.apps.worker",
     "celery.app.amqp",
+    "celery.app.control",
     "celery.backends.base",
     "celery.beat",
     "celery.worker.consumer",
     "celery.worker.components",
+    "celery.worker.strategy",
+    "celery.events.dispatcher",
     "celery.fixups.django",
     "tinykraft_celery.transport",
     "tinykraft_wire.client.offers",
@@ -33,5 +36,14 @@ MODULES = (
     "urllib3",
     "waitress",
 )
-# For the fork server of the brokers.
-BROKER_MODULES = ("tinykraft.cli.main", "tinykraft.cli.start", "tinykraft.node.monitor")
+# For the fork server of the brokers. A broker loads a handler with its first request, and each of the board's gets these.
+_HANDLERS = (
+    *("api_versions", "consumer_group_heartbeat", "describe_cluster", "describe_configs", "describe_topic_partitions", "fetch"),
+    *("find_coordinator", "init_producer_id", "list_offsets", "metadata", "offset_commit", "produce", "share_fetch"),
+    *("share_group_heartbeat", "vote"),
+)
+BROKER_MODULES = (
+    *("tinykraft.cli.main", "tinykraft.cli.start", "tinykraft.node.monitor", "tinykraft.node.share_state"),
+    *("tinykraft.group.consumer.conversion", "tinykraft.group.share.membership", "tinykraft.share.manager"),
+    *(f"tinykraft.server.handlers.{name}" for name in _HANDLERS),
+)

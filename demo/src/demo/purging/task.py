@@ -5,7 +5,7 @@ stops no purge: what has to be erased is in the log and in the purge's record.
 """
 
 from collections.abc import Iterator
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from queue import Empty
 
 import tinykraft_celery  # noqa: F401 - it registers the scheme tinykraft://
@@ -33,16 +33,16 @@ def held(layout: Layout) -> Iterator[None]:
     url = f"tinykraft://{layout.bootstrap_servers}/{queues.NAMESPACE}"
     options = {"priorities": False, "client_file": layout.client_file()}
     app = Celery(QUEUE, broker=url, broker_transport_options=options, task_default_queue=QUEUE, set_as_current=False)
-    with ExitStack() as stack:
-        task, queue = None, Queue(stack.enter_context(closing(Cluster(Options.parse(url, options)))), QUEUE)
-        connection = stack.enter_context(app.connection_for_read())
-        with suppress(*UNUSABLE):
-            if not queue.counts().waiting:
+    with app.connection_for_read() as connection:
+        task = None
+        with suppress(*UNUSABLE), closing(Cluster(Options.parse(url, options))) as cluster:
+            counts = Queue(cluster, QUEUE).counts()
+            # Only one purge runs at a time, so a task that counts as held is that of one that has just died.
+            if not (counts.waiting or counts.held):
                 app.send_task(TASK, connection=connection, retry=False)
-            task = stack.enter_context(connection.SimpleQueue(app.amqp.queues[QUEUE])).get(timeout=TAKE_SECONDS)
+            tasks = connection.SimpleQueue(app.amqp.queues[QUEUE])
+            tasks.consumer.qos(prefetch_count=1)
+            task = tasks.get(timeout=TAKE_SECONDS)
         yield
-        with suppress(*UNUSABLE):
-            if task is not None:
-                task.ack()
-            # This purge has done the work of all that failed before it.
-            queue.purge()
+        if task is not None:
+            task.ack()
