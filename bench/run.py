@@ -18,6 +18,7 @@ import document  # noqa: E402
 import pages  # noqa: E402
 import since  # noqa: E402
 import table  # noqa: E402
+import tasks  # noqa: E402
 from peers.java import PeerMissing, libs  # noqa: E402
 from rich.console import Console  # noqa: E402
 from rich.table import Table  # noqa: E402
@@ -29,7 +30,7 @@ TITLES = {1: "One broker", 3: "Three brokers, replication factor 3, acks=all, mi
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="./board bench",
-        description="Compare the broker with Apache Kafka 4.3.1. See also `./board bench pages`, `console` and `since`.",
+        description="Compare the broker with Apache Kafka 4.3.1. See also `./board bench pages`, `console`, `tasks` and `since`.",
     )
     parser.add_argument("--brokers", type=int, choices=(1, 3), default=1, help="one broker a side, or three (default 1)")
     parser.add_argument(
@@ -106,6 +107,8 @@ def main() -> int:
         return pages.main(sys.argv[2:])
     if sys.argv[1:2] == ["console"]:
         return console_bench.main(sys.argv[2:])
+    if sys.argv[1:2] == ["tasks"]:
+        return tasks.main(sys.argv[2:])
     if sys.argv[1:2] == ["since"]:
         return since.main(sys.argv[2:])
     options = arguments()

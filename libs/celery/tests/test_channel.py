@@ -7,7 +7,9 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from celery.utils import worker_direct
 from kombu import Exchange, Queue
+from kombu.common import Broadcast
 from kombu.exceptions import ChannelError, DecodeError
 from tinykraft_celery.command import main
 from tinykraft_celery.errors import Refused, TaskTooLarge
@@ -182,6 +184,14 @@ def test_exchanges_route_to_lasting_queues_and_to_listeners(project):
     listeners = [project.consume(Queue(name, fanout, auto_delete=True)) for name in ("one", "two")]
     producer.publish("after")
     assert [listener.take().decode() for listener in listeners] == ["after", "after"]
+
+
+def test_a_broadcast_task_reaches_every_listener_and_a_direct_one_its_worker(project):
+    listeners = [project.consume(Broadcast("everybody")) for _ in range(2)]
+    project.send("work", "all", queue=Broadcast("everybody"))
+    assert [listener.finish(1) for listener in listeners] == [["all"], ["all"]]
+    project.send("work", "one", queue=worker_direct("celery@here"))
+    assert project.consume(worker_direct("celery@here")).finish(1) == ["one"]
 
 
 def test_threads_send_at_the_same_time(project):

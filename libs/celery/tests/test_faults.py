@@ -1,6 +1,7 @@
 """Brokers that fail, refuse or are secured."""
 
 import random
+import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -118,6 +119,23 @@ def test_tls_a_login_and_the_rights_that_the_readme_names(start_brokers, make_pr
     assert "celery: 0 waiting" in capsys.readouterr().out
     with pytest.raises(Refused, match="SCRAM-SHA-512"):
         Connection(f"tinykraft://worker:wrong@{brokers.bootstrap_servers}/shop?{query}", connect_timeout=120).connect()
+
+
+@pytest.mark.soak
+def test_workers_outlive_the_only_broker(start_brokers, make_project):
+    brokers = start_brokers(1)
+    project = make_project(brokers.bootstrap_servers)
+    workers = project.workers(2, "--task-events", worker_concurrency=2, worker_prefetch_multiplier=4)
+    for number in range(400):
+        project.send("work", number, 0.05)
+    project.wait_for("ended", 100)
+    brokers.kill(1)
+    time.sleep(8)  # longer than the workers try to send an event
+    brokers.start(1)
+    wait_until(lambda: len(set(project.names("ended"))) == 400, "every task to have run", 250)
+    project.wait_for_counts()
+    assert [worker.poll() for worker in workers] == [None, None]
+    assert len(project.app.control.ping(limit=2, timeout=120)) == 2
 
 
 @pytest.mark.timeout(1800)

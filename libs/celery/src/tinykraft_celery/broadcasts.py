@@ -18,7 +18,7 @@ from tinykraft_celery.topics import exchange_topic
 # Beyond these, the oldest message of a queue is dropped, and the oldest queue that nobody consumes.
 MESSAGES_MAX = 10_000
 QUEUES_MAX = 1000
-WAIT_S = 60.0
+WAIT_S = 20.0
 STOP_TIMEOUT_S = 1.0
 
 

@@ -1,7 +1,7 @@
 """kombu's channel: AMQP's words in terms of this package. kombu keeps the exchanges and bindings that were declared on it.
 
-A queue lasts, as a topic with a share group, unless it is exclusive, auto-deleted, or Celery's own for control or events.
-Those are mailboxes of the process (`broadcasts`).
+A queue lasts, as a topic with a share group, unless it is exclusive, for replies, Celery's own for control or events, or
+auto-deleted and bound to a topic or fanout exchange. Those are mailboxes of the process (`broadcasts`).
 """
 
 import os
@@ -29,10 +29,10 @@ from tinykraft_celery.topics import exchange_topic
 # A worker sends events and replies from its main loop, which has better things to do.
 BROADCAST_TIMEOUT_S = 5.0
 # Workers send the results of `rpc://` to queues that they never declare. Only the name tells them from others.
-_RESULT_QUEUE = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+_REPLY_QUEUE = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|amq\.gen-.*")
 
 
-class Message(virtual.Message):  # type: ignore[misc]
+class Received(virtual.Message):  # type: ignore[misc]
     """Notes that it could not be decoded, since Celery acknowledges such a message like a finished one."""
 
     delivery: Delivery | None = None
@@ -50,7 +50,7 @@ class Message(virtual.Message):  # type: ignore[misc]
 class Channel(virtual.Channel):  # type: ignore[misc]
     """See the module."""
 
-    Message = Message
+    Message = Received
     do_restore = False
     _tags = count(1)
 
@@ -59,8 +59,9 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         self._process = os.getpid()
         self._intake: Intake | None = None
         # By queue: whether it needs no acknowledgements, and who gets its messages.
-        self._receivers: dict[str, tuple[bool, Callable[[Message], None]]] = {}
-        self._unsettled: dict[str, Message] = {}
+        self._receivers: dict[str, tuple[bool, Callable[[Received], None]]] = {}
+        self._unsettled: dict[str, Received] = {}
+        self._auto_deleted: set[str] = set()
         self._bound_mailboxes: set[str] = set()
         self._prefetch_count = 0
 
@@ -77,11 +78,13 @@ class Channel(virtual.Channel):  # type: ignore[misc]
     def queue_declare(self, queue: str | None = None, passive: bool = False, **kwargs: Any) -> Any:
         """The topics of a queue are made when it is first used. Only a passive declaration counts its messages."""
         name = queue or f"amq.gen-{uuid()}"
-        is_celerys = name.endswith(".pidbox") or name.startswith("celeryev.")
-        if not passive and (kwargs.get("exclusive") or kwargs.get("auto_delete") or is_celerys):
+        if _REPLY_QUEUE.fullmatch(name):
             self.connection.passing_queues.add(name)
-            if _RESULT_QUEUE.fullmatch(name):
-                self._client.broadcasts.bind(name, "", name, name.__eq__)
+            self._client.broadcasts.bind(name, "", name, name.__eq__)
+        elif kwargs.get("exclusive") or name.endswith(".pidbox") or name.startswith("celeryev."):
+            self.connection.passing_queues.add(name)
+        elif kwargs.get("auto_delete"):
+            self._auto_deleted.add(name)
         if mailbox := self._mailbox(name):
             return queue_declare_ok_t(name, len(mailbox.messages), 0)
         if not passive:
@@ -93,6 +96,8 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         return queue_declare_ok_t(name, found.counts().waiting, 0)
 
     def queue_bind(self, queue: str, exchange: str | None = None, routing_key: str = "", arguments: Any = None, **_: Any) -> None:
+        if queue in self._auto_deleted and self.typeof(exchange).type != "direct":
+            self.connection.passing_queues.add(queue)
         if self._mailbox(queue) is None:
             super().queue_bind(queue, exchange, routing_key, arguments)
         elif exchange:
@@ -135,9 +140,9 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         client, value, headers = self._client, dumps(message).encode(), message.get("headers") or {}
         queues = self._lasting_queues_for(exchange, routing_key)
         is_fanout = bool(exchange) and self.typeof(exchange).type == "fanout"
-        if "task" in headers and not queues and not is_fanout:
-            raise Refused(f"no queue is known for exchange {exchange!r} and routing key {routing_key!r}; send with queue=NAME")
         try:
+            if "task" in headers and not queues and not is_fanout and not self._has_had_listeners(exchange):
+                raise Refused(f"no queue is known for exchange {exchange!r}, routing key {routing_key!r}; send with queue=NAME")
             for queue in queues:
                 client.sender.send(queue, value, headers, self._get_message_priority(message))
             if is_fanout or not queues:
@@ -149,12 +154,17 @@ class Channel(virtual.Channel):  # type: ignore[misc]
             # Not a connection error: kombu would send again, and the broker could not tell that it is the same message.
             raise OperationalError(f"the brokers did not confirm the message: {error}") from error
 
+    def _has_had_listeners(self, exchange: str) -> bool:
+        """Celery does not declare the exchange of a `Broadcast` queue when it sends there."""
+        cluster = self._client.cluster
+        return cluster.persist(lambda: cluster.find(exchange_topic(cluster.options, exchange))) is not None
+
     def _lasting_queues_for(self, exchange: str, routing_key: str) -> list[str]:
         if exchange:
             return list(self._lookup(exchange, routing_key))
         if routing_key in self.connection.lasting_queues:
             return [routing_key]
-        return [] if _RESULT_QUEUE.fullmatch(routing_key) else [routing_key]
+        return [] if _REPLY_QUEUE.fullmatch(routing_key) else [routing_key]
 
     # Receiving.
 
@@ -163,7 +173,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         if self._intake is not None:
             self._intake.limit_to(prefetch_count)
 
-    def basic_consume(self, queue: str, no_ack: bool, callback: Callable[[Message], None], consumer_tag: str, **_: Any) -> None:
+    def basic_consume(self, queue: str, no_ack: bool, callback: Callable[[Received], None], consumer_tag: str, **_: Any) -> None:
         self._receivers[queue] = no_ack, callback
         self._tag_to_queue[consumer_tag] = queue
         if mailbox := self._mailbox(queue):
@@ -185,7 +195,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         elif self._intake is not None:
             self._intake.cancel(queue)
 
-    def basic_get(self, queue: str, no_ack: bool = False, **kwargs: Any) -> Message | None:
+    def basic_get(self, queue: str, no_ack: bool = False, **kwargs: Any) -> Received | None:
         mailbox = self._mailbox(queue)
         if mailbox is None:
             raise Refused(f"queue {queue!r} cannot be polled with get(), since a share group must be joined first; consume it")
@@ -217,7 +227,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
             return True
         return False
 
-    def _from_mailbox(self, queue: str, mailbox: Mailbox, no_ack: bool) -> Message | None:
+    def _from_mailbox(self, queue: str, mailbox: Mailbox, no_ack: bool) -> Received | None:
         while (value := mailbox.take()) is not None:
             try:
                 message = self._message(queue, value, None)
@@ -230,7 +240,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
             return message
         return None
 
-    def _message(self, queue: str, value: bytes, deliveries: int | None) -> Message:
+    def _message(self, queue: str, value: bytes, deliveries: int | None) -> Received:
         envelope = loads(value)
         properties = envelope["properties"]
         properties["delivery_tag"] = str(next(self._tags))
@@ -238,7 +248,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         if deliveries is not None:
             route["redelivered"] = deliveries > 1
             envelope["headers"] = {**(envelope.get("headers") or {}), "x-delivery-count": deliveries}
-        return Message(envelope, channel=self)
+        return Received(envelope, channel=self)
 
     def basic_ack(self, delivery_tag: str, multiple: bool = False) -> None:
         if multiple:

@@ -49,7 +49,7 @@ class Reader:
         self.topic = topic
         self._topic_id: UUID | None = None
         self._link: Link | None = None
-        self._interrupted = False
+        self._interrupted = self._only_new = False
         self.position = 0
         # Whether the last `read` came to the end.
         self.at_end = False
@@ -57,6 +57,10 @@ class Reader:
     def skip_to_end(self) -> None:
         placement = self._cluster.place(self.topic)
         self._topic_id, self.position = placement.id, offset_of(self._cluster, placement, LATEST)
+        self._only_new = True
+
+    def rewind(self) -> None:
+        self._topic_id = None
 
     def read(self, wait_s: float = 0) -> list[Record]:
         """The next records."""
@@ -64,7 +68,10 @@ class Reader:
         placement = self._cluster.place(self.topic)
         found = self._fetch(placement, self.position, FETCH_BYTES, wait_s) if placement.id == self._topic_id else None
         if found is None or found.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
-            self._topic_id, self.position = placement.id, offset_of(self._cluster, placement, EARLIEST)
+            start = offset_of(self._cluster, placement, EARLIEST)
+            if self._only_new and found is not None and start <= self.position:
+                start = offset_of(self._cluster, placement, LATEST)  # the log has lost its end; old commands must not run again
+            self._topic_id, self.position = placement.id, start
             self.begin_again()
             return []
         check(found.error_code, "Read", f"topic {placement.name}")
@@ -73,7 +80,7 @@ class Reader:
             if not header.is_control:
                 records += [record for record in iter_records(batch, header) if record.offset >= self.position]
             self.position = max(self.position, header.next_offset)
-        self.at_end = self.position >= found.high_watermark
+        self.at_end = self.position >= found.high_watermark or not found.records
         return records
 
     def begin_again(self) -> None:

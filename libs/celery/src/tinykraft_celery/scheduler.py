@@ -25,7 +25,8 @@ LEASE_S = 5.0
 CLAIM_AGE_MAX_S = 60
 ROUND_TASKS_MAX = 200
 ROUND_BYTES_MAX = 4 << 20
-WAIT_MAX_S = 60.0
+# A leader that has fallen silent is noticed after this time.
+WAIT_MAX_S = 20.0
 # Between two reads, so that a busy topic does not keep every worker busy.
 PAUSE_S = 0.1
 # Workers claim at different moments, so that most see another's claim and write none.
@@ -84,7 +85,7 @@ class _Entries(Table[Entry]):
 
     def due(self) -> dict[int, bytes]:
         """The keys of one round, by offset."""
-        items = []
+        items: list[tuple[float, int, bytes]] = []
         while len(items) < ROUND_TASKS_MAX and self.seconds_to_next() <= 0:
             items.append(heapq.heappop(self._heap))
         for item in items:
@@ -157,9 +158,7 @@ class Scheduler:
                 is_whole = False
                 break
         if is_whole and due:
-            # Compaction took them, so newer records of these keys were missed.
-            for key in due.values():
-                del self._entries.rows[key]
+            self._entries.rewind()  # the log is not what was read of it
         for level, tasks in sorted(by_level.items(), reverse=True):
             tasks.sort(key=lambda task: records.number(task, "due"))
             again = [Outgoing(None, task.value, records.headers(deliveries=records.number(task, "deliveries"))) for task in tasks]

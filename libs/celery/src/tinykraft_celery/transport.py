@@ -29,13 +29,7 @@ TURN_S = 0.005
 class _MaskedUrl(str):
     """A URL whose text has no secrets. `inspect stats` sends a connection's host name, which here is the URL, to all who ask."""
 
-    whole: str
-
-    @classmethod
-    def of(cls, url: str) -> "_MaskedUrl":
-        masked = cls(without_secrets(url))
-        masked.whole = getattr(url, "whole", url)
-        return masked
+    whole: list[str]
 
 
 class Transport(virtual.Transport):  # type: ignore[misc]
@@ -50,8 +44,10 @@ class Transport(virtual.Transport):  # type: ignore[misc]
 
     def __init__(self, client: Any, **kwargs: Any) -> None:
         super().__init__(client, **kwargs)
-        client.hostname, client.alt = _MaskedUrl.of(client.hostname or ""), [_MaskedUrl.of(url) for url in client.alt]
-        self._urls = [url.whole for url in client.alt or [client.hostname]]
+        # kombu takes `a;b` for alternatives and would switch between them. Here they are brokers of one cluster.
+        self._urls: list[str] = getattr(client.hostname, "whole", None) or client.alt or [client.hostname or ""]
+        client.hostname, client.alt, client.cycle = _MaskedUrl(without_secrets(self._urls[0])), [], None
+        client.hostname.whole = self._urls
         self.lasting_queues: set[str] = set()
         self.passing_queues: set[str] = set()
         self._process = os.getpid()
@@ -61,7 +57,6 @@ class Transport(virtual.Transport):  # type: ignore[misc]
 
     @cached_property
     def _options(self) -> Options:
-        """kombu takes `a;b` for alternatives. Here they are brokers of one cluster."""
         connection = self.client
         if connection.ssl:
             raise BadOption("broker_use_ssl is not read; put security.protocol=SSL and the ssl.* settings in the URL")
@@ -77,7 +72,7 @@ class Transport(virtual.Transport):  # type: ignore[misc]
         return __version__
 
     def as_uri(self, uri: str, include_password: bool = False, mask: str = "**") -> str:
-        return self._urls[0] if include_password else without_secrets(self._urls[0], mask)
+        return ";".join(url if include_password else without_secrets(url, mask) for url in self._urls)
 
     def establish_connection(self) -> Any:
         with within(self.client.connect_timeout or self._options.send_timeout):

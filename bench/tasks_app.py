@@ -1,0 +1,20 @@
+"""The Celery application that `tasks.py` measures. Its task notes when it was sent, when it began, and in which worker."""
+
+import os
+import time
+
+import tinykraft_celery  # noqa: F401 - it registers the URL's scheme
+from celery import Celery
+
+app = Celery("bench", fixups=[])
+app.conf.update(task_acks_late=True, task_ignore_result=True)
+
+
+@app.task(name="note")
+def note(path: str, sent_at: float, seconds: float) -> None:
+    line = f"{sent_at} {time.monotonic()} {os.getpgrp()}\n"
+    journal = os.open(path, os.O_WRONLY | os.O_APPEND)
+    os.write(journal, line.encode())
+    os.close(journal)
+    if seconds:
+        time.sleep(seconds)
