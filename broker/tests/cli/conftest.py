@@ -50,6 +50,8 @@ def bootstrap(controller_address: str) -> Iterator[str]:
         "offsets.topic.num.partitions": "3",
         "transaction.state.log.num.partitions": "2",
         "group.min.session.timeout.ms": "100",
+        "group.consumer.heartbeat.interval.ms": "100",
+        "group.consumer.assignment.interval.ms": "0",
     }
     with BrokerProcess(settings) as broker:
         yield broker.bootstrap_servers

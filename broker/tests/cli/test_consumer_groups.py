@@ -126,7 +126,7 @@ def test_deleting_offsets(run: Run, group: str, topic: str) -> None:
         (("--reset-offsets", "--group", "g", "--topic", "nowhere", "--to-latest", "--dry-run"), "topic 'nowhere' does not exist"),
         (("--list", "--to-latest"), "--to-latest cannot be used with --list"),
         (("--list", "--timeout", "0"), "--timeout 0 is too small"),
-        (("--validate-regex", "x"), "--validate-regex is not supported"),
+        (("--validate-regex", "x", "--list"), "exactly one action is needed"),
     ],
 )
 def test_what_is_wrong_is_one_line(run: Run, arguments: tuple[str, ...], words: str) -> None:
@@ -142,3 +142,8 @@ def test_no_broker(run: Run) -> None:
     found = run("consumer-groups", "--list", server=address)
     assert found.status == 1
     assert f"no broker responds at {address}" in found.err
+
+
+def test_a_pattern_is_validated_without_a_broker(run: Run) -> None:
+    said = run("consumer-groups", "--validate-regex", "a(?=b)", server="nowhere")
+    assert (said.status, said.lines) == (0, ["The regular expression `a(?=b)` is invalid: RE2 has no such group, at position 1."])

@@ -11,7 +11,7 @@ from tinykraft.cli.membership import Member, MemberSettings
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.list_groups import ListedGroup, ListGroupsResponse
 
-from .conftest import Fresh, MakeTopic
+from .conftest import Fresh, MakeTopic, Run
 
 Join = Callable[..., Member]
 
@@ -49,7 +49,7 @@ def test_listing_by_state(cluster: Cluster, make_topic: MakeTopic, fresh: Fresh,
     listed = {group.group_id: group for group in list_groups(cluster)}
     assert (listed[stable].group_state, listed[stable].protocol_type) == ("Stable", "consumer")
     assert list(listed) == sorted(listed)
-    assert list_groups(cluster, types=["Consumer"]) == []
+    assert {group.group_id for group in list_groups(cluster, types=["Consumer"])} & {empty, stable} == set()
 
 
 def test_a_broker_that_loads_its_groups_is_asked_again(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -84,3 +84,13 @@ def test_a_group_that_does_not_exist(cluster: Cluster) -> None:
     with pytest.raises(KafkaError, match="group 'nobody' does not exist; --list shows those that do") as raised:
         describe_group(cluster, "nobody")
     assert raised.value.code is ErrorCode.GROUP_ID_NOT_FOUND
+
+
+def test_the_command_lists_type_and_protocol(run: Run, make_topic: MakeTopic, fresh: Fresh, join: Join) -> None:
+    group = fresh("listed")
+    join(group, make_topic(2))
+    line = f"{group} Classic consumer"
+    assert run("groups", "--list").lines[0] == "GROUP TYPE PROTOCOL"
+    assert line in run("groups", "--list", "--group-type", "Classic", "--protocol", "consumer").lines
+    assert line not in run("groups", "--list", "--protocol", "connect").lines
+    assert "cannot be used with" in run("groups", "--list", "--share", "--protocol", "share").err

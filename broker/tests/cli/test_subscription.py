@@ -7,8 +7,11 @@ import pytest
 from tinykraft.cli.cluster import Cluster
 from tinykraft.cli.fetcher import Fetcher, FetcherSettings
 from tinykraft.cli.group_offsets import committed
+from tinykraft.cli.groups import describe_group
 from tinykraft.cli.membership import MemberSettings
 from tinykraft.cli.subscription import GroupShare, OnePartition
+from tinykraft_wire.protocol.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse, MemberIdentity
+from waiting import wait_until
 
 from .conftest import Fresh, MakeTopic, Run
 
@@ -26,13 +29,15 @@ def group(fresh: Fresh) -> str:
 def share(bootstrap: str, group: str) -> Iterator[Share]:
     clusters: list[Cluster] = []
 
-    def make(topics: set[str], commit_interval_ms: int | None = 600_000, metadata_max_age_ms: int = 600_000) -> GroupShare:
+    def make(
+        topics: set[str], commit_interval_ms: int | None = 600_000, metadata_max_age_ms: int = 600_000, protocol: str = "classic"
+    ) -> GroupShare:
         cluster = Cluster(bootstrap, "tests")
         clusters.append(cluster)
         return GroupShare(
             cluster,
             group,
-            QUICK,
+            QUICK._replace(group_protocol=protocol),
             Fetcher(cluster, EARLIEST),
             lambda: set(topics),
             commit_interval_ms=commit_interval_ms,
@@ -125,6 +130,42 @@ def test_a_second_member_takes_over_where_the_first_was(
     assert poll_until(second, 3) == [b"0", b"1", b"2"]
     second.close()
     assert offsets(cluster, group) == [8]
+
+
+@pytest.mark.parametrize("commit_interval_ms", [None, 600_000])
+def test_with_the_consumer_protocol_a_kept_partition_goes_on_and_a_moved_one_from_its_commit(
+    run: Run, make_topic: MakeTopic, share: Share, commit_interval_ms: int | None
+) -> None:
+    topics = {make_topic(), make_topic()}
+    for topic in topics:
+        fill(run, topic, 3)
+    first, second = (share(topics, commit_interval_ms, protocol="consumer") for _ in range(2))
+    poll_until(first, 6)
+    again: list[list[object]] = [[], []]
+
+    def has_moved() -> bool:
+        for source, found in zip((first, second), again, strict=True):
+            found.extend(source.poll(10))
+        return len(first._fetcher.positions) == 1 and list(second._fetcher.positions.values()) == [3]
+
+    wait_until(has_moved, "a partition to move")
+    assert list(map(len, again)) == [0, 0 if commit_interval_ms else 3]
+    first.close()
+    second.close()
+
+
+def test_with_the_consumer_protocol_a_removed_member_joins_again(
+    cluster: Cluster, run: Run, make_topic: MakeTopic, share: Share, group: str
+) -> None:
+    topic = make_topic()
+    fill(run, topic, 1)
+    source = share({topic}, protocol="consumer")
+    poll_until(source, 1)
+    removed = [MemberIdentity(member_id=member.member_id) for member in describe_group(cluster, group).members]
+    cluster.coordinator(group).ask(LeaveGroupRequest(group_id=group, members=removed), LeaveGroupResponse)
+    assert poll_until(source, 1) == [b"0"]
+    source.close()
+    assert (describe_group(cluster, group).state, offsets(cluster, group)) == ("Empty", [1])
 
 
 def test_new_partitions_are_seen(run: Run, make_topic: MakeTopic, share: Share) -> None:

@@ -39,6 +39,7 @@ KNOWN = frozenset(
         "group.id",
         "group.instance.id",
         "group.protocol",
+        "group.remote.assignor",
         "auto.offset.reset",
         "enable.auto.commit",
         "auto.commit.interval.ms",
@@ -54,6 +55,8 @@ KNOWN = frozenset(
         "metadata.max.age.ms",
     }
 )
+# Settings that a protocol has no use for. With the newer one the coordinator sets the times.
+NOT_WITH_PROTOCOL = {"classic": ("group.remote.assignor",), "consumer": ("session.timeout.ms", "heartbeat.interval.ms")}
 FORMATTERS = frozenset({"org.apache.kafka.tools.consumer.DefaultMessageFormatter", "kafka.tools.DefaultMessageFormatter"})
 # At least this often heartbeats, time-outs and commits are looked at.
 POLL_MS = 500
@@ -125,7 +128,10 @@ def _settings(options: argparse.Namespace) -> dict[str, str]:
     """The consumer's settings, with what options say of them."""
     pairs = options.command_property + options.consumer_property
     settings = client_settings(options.command_config or options.consumer_config, pairs, KNOWN)
-    choice(settings, "group.protocol", "classic", {"classic"})
+    settings["group.protocol"] = settings.get("group.protocol", "classic").strip().lower()
+    protocol = choice(settings, "group.protocol", "classic", NOT_WITH_PROTOCOL)
+    if unused := [name for name in NOT_WITH_PROTOCOL[protocol] if name in settings]:
+        raise UsageError(f"{' and '.join(unused)} cannot be used with group.protocol={protocol}")
     reset = choice(settings, "auto.offset.reset", "earliest" if options.from_beginning else "latest", {*RESETS, "none"})
     if options.from_beginning and reset != "earliest":
         raise UsageError(f"--from-beginning and auto.offset.reset={reset} cannot be used together")
@@ -163,6 +169,8 @@ def member_settings(settings: dict[str, str]) -> MemberSettings:
         heartbeat_interval_ms=number(settings, "heartbeat.interval.ms", default.heartbeat_interval_ms, 1),
         max_poll_interval_ms=number(settings, "max.poll.interval.ms", default.max_poll_interval_ms, 1),
         group_instance_id=settings.get("group.instance.id"),
+        group_protocol=choice(settings, "group.protocol", default.group_protocol, NOT_WITH_PROTOCOL),
+        group_remote_assignor=settings.get("group.remote.assignor"),
     )
 
 

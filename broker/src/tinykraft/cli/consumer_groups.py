@@ -22,6 +22,7 @@ from tinykraft.cli.groups_reset import SCENARIOS, Plan, export_plans, print_plan
 from tinykraft.cli.offsets import TopicPartition
 from tinykraft.cli.options import Parser, client_settings, connect, make_parser, partitions_of, run
 from tinykraft.cli.tables import print_table
+from tinykraft.patterns.syntax import PatternError, translate
 
 NAME = "consumer-groups"
 ACTIONS = ("list", "describe", "delete", "reset_offsets", "delete_offsets")
@@ -79,7 +80,7 @@ def _parser() -> Parser:
     made.add_argument("--execute", action="store_true", help="commit the new offsets")
     made.add_argument("--export", action="store_true", help="show the new offsets as CSV")
     made.add_argument("--timeout", type=int, default=TIMEOUT_MS, metavar="MS", help=f"request time-out (default: {TIMEOUT_MS})")
-    made.refuse("--validate-regex", why="the broker does not support regular expressions in subscriptions")
+    made.add_argument("--validate-regex", metavar="REGEX", help="tell whether a consumer could subscribe with this pattern")
     return made
 
 
@@ -88,10 +89,13 @@ def _option(name: str) -> str:
 
 
 def _run(options: argparse.Namespace) -> int:
-    chosen = [name for name in ACTIONS if getattr(options, name)]
+    actions = (*ACTIONS, "validate_regex")
+    chosen = [name for name in actions if getattr(options, name) not in (None, False)]
     if len(chosen) != 1:
-        raise UsageError(f"exactly one action is needed: {', '.join(map(_option, ACTIONS))}")
+        raise UsageError(f"exactly one action is needed: {', '.join(map(_option, actions))}")
     _check_combination(options, chosen[0])
+    if options.validate_regex is not None:
+        return _validate_regex(options.validate_regex)
     if options.timeout < 1:
         raise UsageError(f"--timeout {options.timeout} is too small, at least 1 ms is needed")
     act: Callable[[Cluster, argparse.Namespace], int] = {
@@ -156,6 +160,17 @@ def _each(groups: list[str], act: Callable[[str], None]) -> int:
 
 
 # Actions.
+
+
+def _validate_regex(regex: str) -> int:
+    """As with Kafka's tool, either answer is a success."""
+    try:
+        translate(regex)
+    except PatternError as error:
+        print(f"The regular expression `{regex}` is invalid: {error}.")
+    else:
+        print(f"The regular expression `{regex}` is valid.")
+    return 0
 
 
 def _list(cluster: Cluster, options: argparse.Namespace) -> int:

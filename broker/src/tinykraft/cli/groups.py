@@ -1,20 +1,31 @@
-"""Groups as their coordinators know them: listing and describing."""
+"""Groups as their coordinators know them: listing and describing. `tinykraft groups` lists them as kafka-groups.sh does."""
 
-from collections.abc import Iterable
+import argparse
+from collections.abc import Iterable, Sequence
+from functools import partial
 from typing import NamedTuple
 
 from tinykraft_wire.client.consumer_protocol import PROTOCOL_TYPE, decode_assignment
 from tinykraft_wire.protocol.codec import MalformedMessage
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
-from tinykraft_wire.protocol.messages.describe_groups import DescribedGroup, DescribeGroupsRequest, DescribeGroupsResponse
+from tinykraft_wire.protocol.messages.consumer_group_describe import (
+    Assignment,
+    ConsumerGroupDescribeRequest,
+    ConsumerGroupDescribeResponse,
+)
+from tinykraft_wire.protocol.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
 from tinykraft_wire.protocol.messages.list_groups import ListedGroup, ListGroupsRequest, ListGroupsResponse
 
 from tinykraft.cli.cluster import Cluster, Node
-from tinykraft.cli.failures import check
+from tinykraft.cli.failures import UsageError, check
 from tinykraft.cli.group_offsets import asking_coordinator
 from tinykraft.cli.offsets import TopicPartition
+from tinykraft.cli.options import Parser, client_settings, connect, make_parser, run
 from tinykraft.cli.retrying import patiently
 
+NAME = "groups"
+TYPES = ("classic", "consumer", "share", "streams")
+COLUMN_WIDTH = 20
 CLASSIC, CONSUMER = "Classic", "Consumer"
 EMPTY, DEAD, STABLE = "Empty", "Dead", "Stable"
 STATES = ("PreparingRebalance", "CompletingRebalance", STABLE, DEAD, EMPTY, "Assigning", "Reconciling")
@@ -22,31 +33,44 @@ STATES = ("PreparingRebalance", "CompletingRebalance", STABLE, DEAD, EMPTY, "Ass
 GROUPS_NOT_LOADED = (ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.COORDINATOR_NOT_AVAILABLE)
 # Groups that only commit have no protocol type.
 CONSUMER_PROTOCOL_TYPES = frozenset({"", PROTOCOL_TYPE})
+# By the member type of ConsumerGroupDescribe, whose first version has none.
+UPGRADED = {0: False, 1: True}
 
 
 class GroupMember(NamedTuple):
-    """A member and what it was assigned."""
+    """A member and what it was assigned. Only in a consumer group it has the rest; `upgraded`: it uses the newer protocol."""
 
     member_id: str
     instance_id: str
     client_id: str
     host: str
     partitions: list[TopicPartition]
+    epoch: int | None = None
+    target: Sequence[TopicPartition] = ()
+    upgraded: bool | None = None
 
 
 class Group(NamedTuple):
-    """A classic group. `protocol` is the assignor, empty when there is none."""
+    """`protocol` is the assignor, empty when there is none. A classic group has no epochs."""
 
     group_id: str
     state: str
     protocol: str
     coordinator: Node
     members: list[GroupMember]
+    epoch: int | None = None
+    target_epoch: int | None = None
 
 
 def list_groups(cluster: Cluster, states: Iterable[str] = (), types: Iterable[str] = ()) -> list[ListedGroup]:
-    """The consumer groups of all brokers, by id. A broker that still loads some of its groups is asked again."""
-    request = ListGroupsRequest(states_filter=list(states), types_filter=list(types) or [CLASSIC, CONSUMER])
+    """The groups of consumers, with either protocol, by id."""
+    found = list_all_groups(cluster, states, list(types) or [CLASSIC, CONSUMER])
+    return [group for group in found if group.protocol_type in CONSUMER_PROTOCOL_TYPES]
+
+
+def list_all_groups(cluster: Cluster, states: Iterable[str] = (), types: Iterable[str] = ()) -> list[ListedGroup]:
+    """The groups of all brokers, by id. A broker that still loads some of its groups is asked again."""
+    request = ListGroupsRequest(states_filter=list(states), types_filter=list(types))
 
     def ask(node_id: int) -> list[ListedGroup]:
         response = cluster.node(node_id).ask(request, ListGroupsResponse)
@@ -56,16 +80,52 @@ def list_groups(cluster: Cluster, states: Iterable[str] = (), types: Iterable[st
     found = {}
     for node_id in cluster.node_ids():
         for group in patiently(lambda node_id=node_id: ask(node_id), GROUPS_NOT_LOADED):  # type: ignore[misc]
-            if group.protocol_type in CONSUMER_PROTOCOL_TYPES:
-                found[group.group_id] = group
+            found[group.group_id] = group
     return [found[group_id] for group_id in sorted(found)]
 
 
 def describe_group(cluster: Cluster, group_id: str) -> Group:
-    """KafkaError GROUP_ID_NOT_FOUND when there is none."""
-    found = asking_coordinator(cluster, group_id, lambda: _describe(cluster, group_id))
+    """KafkaError GROUP_ID_NOT_FOUND when there is no group of consumers with this id."""
+    # Each API knows one type, and the group may be converted between two questions.
+    for describe in (_consumer_group, _classic_group, _consumer_group):
+        try:
+            return asking_coordinator(cluster, group_id, partial(describe, cluster, group_id))
+        except KafkaError as error:
+            if error.code not in (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNSUPPORTED_VERSION):
+                raise
+    raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"group '{group_id}' does not exist; --list shows those that do")
+
+
+def _consumer_group(cluster: Cluster, group_id: str) -> Group:
+    request = ConsumerGroupDescribeRequest(group_ids=[group_id])
+    found = cluster.coordinator(group_id).ask(request, ConsumerGroupDescribeResponse).groups[0]
+    check(found.error_code, f"group '{group_id}'", found.error_message)
+    members = [
+        GroupMember(
+            member.member_id,
+            member.instance_id or "",
+            member.client_id,
+            member.client_host,
+            _partitions(member.assignment),
+            member.member_epoch,
+            _partitions(member.target_assignment),
+            UPGRADED.get(member.member_type),
+        )
+        for member in found.members
+    ]
+    node = cluster.coordinator_node(group_id)
+    return Group(group_id, found.group_state, found.assignor_name, node, members, found.group_epoch, found.assignment_epoch)
+
+
+def _partitions(assignment: Assignment) -> list[TopicPartition]:
+    return sorted((topic.topic_name, index) for topic in assignment.topic_partitions for index in topic.partitions)
+
+
+def _classic_group(cluster: Cluster, group_id: str) -> Group:
+    found = cluster.coordinator(group_id).ask(DescribeGroupsRequest(groups=[group_id]), DescribeGroupsResponse).groups[0]
+    check(found.error_code, f"group '{group_id}'", found.error_message)
     if found.group_state == DEAD and not found.members:
-        raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"group '{group_id}' does not exist; --list shows those that do")
+        raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND)
     members = [
         GroupMember(
             member.member_id,
@@ -79,19 +139,47 @@ def describe_group(cluster: Cluster, group_id: str) -> Group:
     return Group(group_id, found.group_state, found.protocol_data, cluster.coordinator_node(group_id), members)
 
 
-def _describe(cluster: Cluster, group_id: str) -> DescribedGroup:
-    response = cluster.coordinator(group_id).ask(DescribeGroupsRequest(groups=[group_id]), DescribeGroupsResponse)
-    found = response.groups[0]
-    if found.error_code == ErrorCode.GROUP_ID_NOT_FOUND:
-        text = f"group '{group_id}' does not exist; --list shows those that do"
-        raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, text)
-    check(found.error_code, f"group '{group_id}'", found.error_message)
-    return found
-
-
 def _assignment(data: bytes) -> list[TopicPartition]:
     """Nothing for bytes of another protocol."""
     try:
         return decode_assignment(data)
     except MalformedMessage:
         return []
+
+
+# The command.
+
+
+def main(argv: list[str]) -> int:
+    return run(_parser(), argv, _run)
+
+
+def _parser() -> Parser:
+    made = make_parser(NAME, "List the groups of all types, as kafka-groups.sh does.")
+    made.add_argument("--list", action="store_true", required=True)
+    made.add_argument("--group-type", type=str.lower, choices=TYPES, help="only groups of this type")
+    made.add_argument("--protocol", help="only groups with this protocol type, such as consumer or connect")
+    kind = made.add_mutually_exclusive_group()
+    kind.add_argument("--consumer", action="store_true", help="only groups of consumers, classic or not")
+    kind.add_argument("--share", action="store_true", help="only share groups")
+    kind.add_argument("--streams", action="store_true", help="only streams groups")
+    return made
+
+
+def _run(options: argparse.Namespace) -> int:
+    if (options.consumer or options.share or options.streams) and (options.group_type or options.protocol is not None):
+        raise UsageError("--consumer, --share and --streams cannot be used with --group-type or --protocol")
+    with connect(options, NAME, client_settings(options.command_config, [])) as cluster:
+        found = [group for group in list_all_groups(cluster) if _is_wanted(group, options)]
+    rows = [("GROUP", "TYPE", "PROTOCOL"), *((one.group_id, one.group_type.capitalize(), one.protocol_type) for one in found)]
+    width = max(COLUMN_WIDTH, *(len(cell) for row in rows for cell in row))
+    for row in rows:
+        print(" ".join(cell.ljust(width) for cell in row))
+    return 0
+
+
+def _is_wanted(group: ListedGroup, options: argparse.Namespace) -> bool:
+    if options.consumer:
+        return group.protocol_type in CONSUMER_PROTOCOL_TYPES
+    kind = "share" if options.share else "streams" if options.streams else options.group_type
+    return kind in (None, group.group_type.lower()) and options.protocol in (None, group.protocol_type)

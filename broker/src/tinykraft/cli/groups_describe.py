@@ -89,18 +89,28 @@ def print_members(group: Group, *, verbose: bool) -> None:
     if static:
         header.insert(2, "GROUP-INSTANCE-ID")
         widths.insert(2, 17)
+    converting = verbose and {member.upgraded for member in group.members} >= {False, True}
     if verbose:
-        # Epochs and targets are what members of the newer protocol have.
         header += ["CURRENT-EPOCH", "CURRENT-ASSIGNMENT", "TARGET-EPOCH", "TARGET-ASSIGNMENT"]
         widths += [15, 20, 15, 20]
+    if converting:
+        header.append("UPGRADED")
+        widths.append(0)
     rows = []
     for member in group.members:
         row: list[object] = [group.group_id, member.member_id]
         row += [member.instance_id] if static else []
         row += [member.host, member.client_id, len(member.partitions)]
-        row += [MISSING, assignment_text(member.partitions), MISSING, MISSING] if verbose else []
+        if verbose:
+            row += [_epoch_text(member.epoch), assignment_text(member.partitions)]
+            row += [_epoch_text(group.target_epoch), assignment_text(member.target)]
+        row += [str(member.upgraded).lower()] if converting else []
         rows.append(row)
     print_table(header, rows, widths)
+
+
+def _epoch_text(epoch: int | None) -> str:
+    return MISSING if epoch is None else str(epoch)
 
 
 def assignment_text(partitions: Sequence[TopicPartition]) -> str:
@@ -128,7 +138,7 @@ def print_state(group: Group, *, verbose: bool) -> None:
     if verbose:
         header[4:4] = ["GROUP-EPOCH", "TARGET-ASSIGNMENT-EPOCH"]
         widths[4:4] = [15, 25]
-        row[4:4] = [MISSING, MISSING]
+        row[4:4] = [_epoch_text(group.epoch), _epoch_text(group.target_epoch)]
     print_table(header, [row], widths)
 
 

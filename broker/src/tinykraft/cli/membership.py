@@ -53,6 +53,8 @@ class MemberSettings(NamedTuple):
     heartbeat_interval_ms: int = 3_000
     max_poll_interval_ms: int = 300_000
     group_instance_id: str | None = None
+    group_protocol: str = "classic"
+    group_remote_assignor: str | None = None
 
 
 class Rejoin(Exception):
@@ -75,6 +77,8 @@ class Member:
         self._generation_id = NO_GENERATION
         self._next_beat = 0.0
         self.leads = False
+        # The partitions that it has held throughout its last `join`: none, with the eager protocol.
+        self.kept: frozenset[TopicPartition] = frozenset()
 
     @property
     def joined(self) -> bool:
@@ -86,13 +90,16 @@ class Member:
         deadline = time.monotonic() + patience_s
         while True:
             try:
-                assigned = self._sync(self._join(topics))
-                self._next_beat = time.monotonic() + self._settings.heartbeat_interval_ms / 1000
-                return assigned
+                return self._join_once(topics)
             except Rejoin:
                 if time.monotonic() > deadline:
                     text = f"group '{self._group}' did not finish rebalancing in {patience_s:.0f} s"
                     raise KafkaError(ErrorCode.REBALANCE_IN_PROGRESS, text) from None
+
+    def _join_once(self, topics: set[str]) -> list[TopicPartition]:
+        assigned = self._sync(self._join(topics))
+        self._next_beat = time.monotonic() + self._settings.heartbeat_interval_ms / 1000
+        return assigned
 
     def _join(self, topics: set[str]) -> JoinGroupResponse:
         def request() -> JoinGroupRequest:
@@ -140,10 +147,11 @@ class Member:
 
     def beat(self) -> None:
         """A heartbeat when one is due. Rejoin when the group rebalances."""
-        now = time.monotonic()
-        if now < self._next_beat:
-            return
-        self._next_beat = now + self._settings.heartbeat_interval_ms / 1000
+        if time.monotonic() >= self._next_beat:
+            self._heartbeat()
+
+    def _heartbeat(self) -> None:
+        self._next_beat = time.monotonic() + self._settings.heartbeat_interval_ms / 1000
         request = HeartbeatRequest(
             group_id=self._group,
             generation_id=self._generation_id,
@@ -196,7 +204,7 @@ class Member:
                     self._member_id = answer.member_id
                     continue
                 if code not in STALE_COORDINATOR or time.monotonic() > deadline:
-                    self._check(code)
+                    self._check(code, getattr(answer, "error_message", None))
                     return answer
             except Unavailable:
                 if time.monotonic() > deadline:
@@ -204,11 +212,11 @@ class Member:
             self._cluster.forget_coordinator(self._group)
             time.sleep(PAUSE_S)
 
-    def _check(self, code: ErrorCode) -> None:
+    def _check(self, code: ErrorCode, message: str | None = None) -> None:
         if code in REJOIN:
             if code is not ErrorCode.REBALANCE_IN_PROGRESS:
                 self._generation_id = NO_GENERATION
             if code in FORGOTTEN:
                 self._member_id = NO_MEMBER
             raise Rejoin
-        check(code, f"group '{self._group}'")
+        check(code, f"group '{self._group}'", message)

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Protocol
 
 from tinykraft.cli.cluster import Cluster
+from tinykraft.cli.consumer_membership import ConsumerMember
 from tinykraft.cli.failures import Unavailable
 from tinykraft.cli.fetcher import UNAVAILABLE_S, Fetcher
 from tinykraft.cli.formatter import Consumed
@@ -62,7 +63,10 @@ class GroupShare:
         self._cluster, self._fetcher, self._topics = cluster, fetcher, topics
         self._commit_interval_s = None if commit_interval_ms is None else commit_interval_ms / 1000
         self._metadata_max_age_s = metadata_max_age_ms / 1000
-        self._member = Member(cluster, group, settings, self._count_partitions)
+        is_classic = settings.group_protocol == "classic"
+        self._member = (
+            Member(cluster, group, settings, self._count_partitions) if is_classic else ConsumerMember(cluster, group, settings)
+        )
         self._assigned = False
         self._wanted: set[str] = set()
         self._counts: Mapping[str, int] = {}
@@ -98,7 +102,8 @@ class GroupShare:
         self._wanted = self._topics()
         assigned = self._member.join(self._wanted)
         committed = self._member.committed()
-        self._fetcher.assign({partition: committed.get(partition) for partition in assigned})
+        positions = committed | {one: offset for one, offset in self._fetcher.positions.items() if one in self._member.kept}
+        self._fetcher.assign({partition: positions.get(partition) for partition in assigned})
         self._committed = {partition: committed[partition] for partition in assigned if partition in committed}
         self._assigned = True
         now = time.monotonic()

@@ -1,0 +1,110 @@
+"""A member of a consumer group (KIP-848): heartbeats alone join, bring assignments and confirm them.
+
+A heartbeat that brings another assignment raises Rejoin. The caller commits, and its next `join` confirms that assignment.
+Every heartbeat has all fields, so one that is lost needs no special care. Source: ``ConsumerHeartbeatRequestManager``.
+"""
+
+import contextlib
+import time
+from uuid import UUID, uuid4
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.consumer_group_heartbeat import (
+    Assignment,
+    ConsumerGroupHeartbeatRequest,
+    ConsumerGroupHeartbeatResponse,
+    TopicPartitions,
+)
+
+from tinykraft.cli.cluster import Cluster
+from tinykraft.cli.failures import Unavailable, check
+from tinykraft.cli.membership import ANSWER_S, NO_GENERATION, Member, MemberSettings, Rejoin
+from tinykraft.cli.offsets import TopicPartition
+
+JOIN_EPOCH, LEAVE_EPOCH, STATIC_LEAVE_EPOCH = 0, -1, -2
+# The member has lost its partitions, and joins again.
+FENCED = frozenset({ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.GROUP_ID_NOT_FOUND})
+Partitions = frozenset[tuple[UUID, int]]
+
+
+class ConsumerMember(Member):
+    """See the module. Its generation is its member epoch."""
+
+    def __init__(self, cluster: Cluster, group: str, settings: MemberSettings) -> None:
+        super().__init__(cluster, group, settings, lambda topics: {})
+        self._member_id = str(uuid4())
+        self._topics: list[str] = []
+        self._names: dict[UUID, str] = {}
+        self._owned: Partitions = frozenset()
+        self._assigned: Partitions = frozenset()
+        # Owned without a break since the last `join` returned.
+        self._kept: Partitions = frozenset()
+
+    def join(self, topics: set[str]) -> list[TopicPartition]:
+        self._topics = sorted(topics)
+        assigned = super().join(topics)
+        self.kept = frozenset(self._named(self._kept))
+        self._kept = self._owned
+        return assigned
+
+    def _join_once(self, topics: set[str]) -> list[TopicPartition]:
+        self._owned = self._assigned
+        self._kept &= self._assigned
+        self._heartbeat()
+        return self._named(self._owned)
+
+    def _heartbeat(self) -> None:
+        owned: dict[UUID, list[int]] = {}
+        for topic_id, index in sorted(self._owned):
+            owned.setdefault(topic_id, []).append(index)
+        request = ConsumerGroupHeartbeatRequest(
+            group_id=self._group,
+            member_id=self._member_id,
+            member_epoch=self._generation_id if self.joined else JOIN_EPOCH,
+            instance_id=self._settings.group_instance_id,
+            rebalance_timeout_ms=self._settings.max_poll_interval_ms,
+            subscribed_topic_names=self._topics,
+            server_assignor=self._settings.group_remote_assignor,
+            topic_partitions=[TopicPartitions(topic_id=topic_id, partitions=indexes) for topic_id, indexes in owned.items()],
+        )
+        response = self._ask(lambda: request, ConsumerGroupHeartbeatResponse, lambda answer: answer.error_code)
+        self._generation_id = response.member_epoch
+        self._next_beat = time.monotonic() + response.heartbeat_interval_ms / 1000
+        if response.assignment is not None:
+            self._assigned = self._known(response.assignment)
+        if self._assigned != self._owned:
+            raise Rejoin
+
+    def _known(self, assignment: Assignment) -> Partitions:
+        """Without topics whose names the brokers do not tell yet: the next heartbeat brings them again."""
+        if any(topic.topic_id not in self._names for topic in assignment.topic_partitions):
+            self._names |= {one.topic_id: one.name for one in self._cluster.metadata(self._topics).topics if one.name}
+        known = [topic for topic in assignment.topic_partitions if topic.topic_id in self._names]
+        return frozenset((topic.topic_id, index) for topic in known for index in topic.partitions)
+
+    def _named(self, partitions: Partitions) -> list[TopicPartition]:
+        return sorted((self._names[topic_id], index) for topic_id, index in partitions)
+
+    def leave(self) -> None:
+        """The partitions of a static member wait for it until its session is over."""
+        if not self.joined:
+            return
+        instance_id = self._settings.group_instance_id
+        request = ConsumerGroupHeartbeatRequest(
+            group_id=self._group,
+            member_id=self._member_id,
+            member_epoch=LEAVE_EPOCH if instance_id is None else STATIC_LEAVE_EPOCH,
+            instance_id=instance_id,
+        )
+        self._generation_id = NO_GENERATION
+        with contextlib.suppress(Unavailable, KafkaError):
+            self._cluster.coordinator(self._group).ask(request, ConsumerGroupHeartbeatResponse, timeout_s=ANSWER_S)
+
+    def _check(self, code: ErrorCode, message: str | None = None) -> None:
+        if code in FENCED and self.joined:
+            self._generation_id, self._assigned = NO_GENERATION, frozenset()
+            raise Rejoin
+        if code is ErrorCode.STALE_MEMBER_EPOCH:
+            # The response with its epoch was lost, and the next heartbeat brings it.
+            raise Rejoin
+        check(code, f"group '{self._group}'", message)
