@@ -8,6 +8,8 @@ import aiokafka
 import kafka
 import pytest
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from tinykraft.cli.cluster import Cluster as Connections
+from tinykraft.cli.groups import list_groups
 from tinykraft.cli.wire import Connection
 from tinykraft.testing import BrokerThread, Cluster
 from tinykraft.testing.topics import create_topic
@@ -140,6 +142,21 @@ def test_a_group_rebalances(broker, faults, topic, protocol) -> None:
         wait_until(lambda: consumer.poll(0.05) or len(events) == 3, "the second assignment")
         assert events == ["assign", "revoke", "assign"]
         assert consumer.assignment() == [TopicPartition(topic, 0)]
+
+
+def test_a_classic_member_of_a_consumer_group_rebalances(broker, faults, topic) -> None:
+    group, assignments = secrets.token_hex(4), []
+    settings = {"bootstrap.servers": broker.bootstrap_servers, "group.id": group}
+    with closing(Consumer(settings | {"group.protocol": "consumer"})) as other:
+        other.subscribe([f"{topic}-absent"])
+        with Connections(broker.bootstrap_servers, "test") as cluster:
+            wait_until(lambda: group in [one.group_id for one in list_groups(cluster)], "the group to be made")
+        with closing(Consumer(settings | {"heartbeat.interval.ms": 50})) as classic:
+            classic.subscribe([topic], on_assign=lambda _, partitions: assignments.extend(partitions))
+            wait_until(lambda: classic.poll(0.05) or assignments, "the first assignment")
+            faults.rebalance(group)
+            wait_until(lambda: classic.poll(0.05) or len(assignments) == 2, "the second assignment")
+    assert assignments == [TopicPartition(topic, 0)] * 2
 
 
 @pytest.mark.parametrize(

@@ -1,5 +1,6 @@
 """The broker's side of faults on demand: it stands before every handler of a broker that `tinykraft.testing` has started."""
 
+import contextlib
 import copy
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -186,8 +187,13 @@ class _Call:
             coordinator = self._broker.groups.runtime.find(self._request.group_id)
         except KafkaError:
             return
-        if (group := coordinator.shard.group(self._request.group_id)) is not None and group.members:
+        group_id = self._request.group_id
+        if (group := coordinator.shard.group(group_id)) is not None and group.members:
             coordinator.membership.rebalance.prepare_or_complete(group, REASON)
+        elif coordinator.for_classic_request(group_id) is not coordinator.membership:
+            # In a consumer group a new epoch makes the classic members join again.
+            with contextlib.suppress(KafkaError):
+                coordinator.consumers.refresh(coordinator.consumers.find(group_id), new_epoch=True)
 
     def _has_settled_owner(self) -> bool:
         """Whether this is a plain heartbeat of a member that has reached its target, and has partitions to lose."""
