@@ -21,7 +21,10 @@ OVERRIDES = {
     "transaction.state.log.num.partitions": "5",
     "transaction.abort.timed.out.transaction.cleanup.interval.ms": "200",
     "share.coordinator.state.topic.num.partitions": "5",
+    "group.consumer.assignment.interval.ms": "0",
+    "group.consumer.heartbeat.interval.ms": "100",
     # What the settings of a group may go down to.
+    "group.consumer.min.heartbeat.interval.ms": "100",
     "group.share.min.heartbeat.interval.ms": "100",
     "group.share.min.record.lock.duration.ms": "1000",
 }

@@ -14,6 +14,7 @@ import pytest
 from peers.apache_kafka import tool
 
 from .conftest import Target
+from .consumer_members import Group, fresh_group  # noqa: F401 - the fixture group
 from .test_confluent_kafka import Member, eventually, poll_until, send
 
 pytestmark = [pytest.mark.usefixtures("kafka_jars"), pytest.mark.timeout(300)]
@@ -205,6 +206,40 @@ def test_consumer_groups_of_members(target: Target, make_topic: MakeTopic) -> No
     assert "the current state is Stable" in busy.stderr
     for member in members:
         member.consumer.close()
+
+
+@pytest.mark.soak
+def test_both_consumers_with_the_consumer_protocol(target: Target, make_topic: MakeTopic) -> None:
+    topic, name = make_topic(), target.fresh("cli-protocol")
+    send(target, topic, [b"%d" % number for number in range(6)])
+    consume = ("--topic", topic, "--from-beginning", "--group", name, "--max-messages", "2")
+    for run, expected in ((ours, ["0", "1"]), (theirs, ["2", "3"]), (ours, ["4", "5"])):
+        assert output(run("console-consumer", target, *consume, "--command-property", "group.protocol=CONSUMER")) == expected
+    assert both("consumer-groups", target, "--list", "--state", "--type", about=f"{name} ") == [f"{name} Consumer Empty"]
+    reset = ("--reset-offsets", "--group", name, "--all-topics", "--shift-by", "-2", "--execute")
+    assert [output(run("consumer-groups", target, *reset))[1].split()[-1] for run in (ours, theirs)] == ["4", "2"]
+    assert "Successful" in both("consumer-groups", target, "--delete-offsets", "--group", name, "--topic", topic)[-1]
+    assert "successful" in output(ours("consumer-groups", target, "--delete", "--group", name))[0]
+
+
+def test_a_group_in_the_middle_of_its_upgrade(target: Target, group: Group) -> None:
+    classic, modern = group.classic(), group.modern("one")
+    classic.lead()
+    assert classic.commit(group.topic, 0) == "NONE"
+    modern.join(server_assignor="range")
+    describe = ("--describe", "--group", group.id)
+    assert len(both("consumer-groups", target, *describe, "--verbose")) == 5
+    assert both("consumer-groups", target, *describe, "--state", "--verbose")[1].endswith("range Reconciling 2 2 2")
+    members = both("consumer-groups", target, *describe, "--members", "--verbose")
+    assert sorted(line.split(" raw ")[1] for line in members[1:]) == [
+        f"0 2 - 2 {group.topic}:0,1 true",
+        f"4 1 {group.topic}:0,1,2,3 2 {group.topic}:2,3 false",
+    ]
+    name, listed = f"{group.id} ", [f"{group.id} Consumer consumer"]
+    assert both("consumer-groups", target, "--list", "--type", "consumer", about=name) == [f"{name}Consumer"]
+    for narrowing, expected in ((("--consumer",), listed), (("--share",), [])):
+        assert both("groups", target, "--list", *narrowing, about=name) == expected
+    assert both("consumer-groups", target, "--validate-regex", "a.*") == ["The regular expression `a.*` is valid."]
 
 
 def test_consumer_groups_reset(target: Target, make_topic: MakeTopic, tmp_path: Path) -> None:

@@ -1,0 +1,320 @@
+"""Conversion where Apache Kafka cannot be the judge: records, timers, policies, failovers, and groups in mid-rebalance.
+
+What clients see on the usual way is in tests/conformance/test_conversion_raw.py.
+"""
+
+import random
+from typing import Any
+
+import pytest
+from tinykraft_wire.client.consumer_protocol import decode_assignment, decode_subscription, encode_assignment, encode_subscription
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.heartbeat import HeartbeatRequest
+from tinykraft_wire.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
+from tinykraft_wire.protocol.messages.leave_group import LeaveGroupRequest, MemberIdentity
+from tinykraft_wire.protocol.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment
+
+from .scene import CLIENT, REBALANCE_MS, SESSION_MS, Scene, error, partitions
+
+ALL = {0, 1, 2, 3}
+OWN_SESSION_MS = 20_000
+REBALANCE = "REBALANCE_IN_PROGRESS"
+
+
+def new_scene(**settings: str) -> Scene:
+    return Scene(group_initial_rebalance_delay_ms="0", **settings)
+
+
+class Classic:
+    """`join` and `sync` return lists that get the response."""
+
+    def __init__(self, scene: Scene, instance_id: str | None = None) -> None:
+        self.scene, self.member_id, self.generation = scene, "", -1
+        self.who = {"group_id": "g", "group_instance_id": instance_id}
+
+    def join(self, owned: set[int] = frozenset(), metadata: bytes | None = None, version: int = 3) -> list[Any]:
+        metadata = metadata or encode_subscription(["t"], [("t", index) for index in owned])
+        request = JoinGroupRequest(
+            **self.who,
+            member_id=self.member_id,
+            session_timeout_ms=OWN_SESSION_MS,
+            rebalance_timeout_ms=REBALANCE_MS,
+            protocol_type="consumer",
+            protocols=[JoinGroupRequestProtocol(name="range", metadata=metadata)],
+        )
+        answers: list[Any] = []
+
+        def joined(response: Any) -> None:
+            answers.append(response)
+            if error(response) == "NONE":
+                self.member_id, self.generation = response.member_id, response.generation_id
+
+        self.scene.manager.join_group(request, version, CLIENT, joined)
+        self.scene.wait(0)
+        return answers
+
+    def sync(self, shares: dict[str, set[int]] | None = None) -> list[Any]:
+        request = SyncGroupRequest(**self.who, member_id=self.member_id, generation_id=self.generation)
+        for member_id, share in (shares or {}).items():
+            assignment = encode_assignment(("t", index) for index in share)
+            request.assignments.append(SyncGroupRequestAssignment(member_id=member_id, assignment=assignment))
+        answers: list[Any] = []
+        self.scene.manager.sync_group(request, answers.append)
+        return answers
+
+    def rejoin(self, owned: set[int] = frozenset()) -> set[int]:
+        self.join(owned)
+        return share_in(self.sync()[0])
+
+    def heartbeat(self) -> str:
+        answers: list[Any] = []
+        request = HeartbeatRequest(**self.who, member_id=self.member_id, generation_id=self.generation)
+        self.scene.manager.heartbeat(request, answers.append)
+        return error(answers[0])
+
+    def leave(self) -> None:
+        request = LeaveGroupRequest(group_id="g", members=[MemberIdentity(member_id=self.member_id)] * 2)
+        self.scene.manager.leave_group(request, 3, lambda response: None)
+
+
+def share_in(synced: Any) -> set[int]:
+    assert error(synced) == "NONE", synced
+    return {index for _, index in decode_assignment(synced.assignment)}
+
+
+def leader(scene: Scene, instance_id: str | None = None) -> Classic:
+    member = Classic(scene, instance_id)
+    member.join()
+    member.sync({member.member_id: ALL})
+    return member
+
+
+def mixed(scene: Scene) -> Classic:
+    """With member "a" it is stable in epoch 2."""
+    classic = leader(scene)
+    scene.join("a")
+    assert classic.rejoin() | partitions(scene.beat("a", 2)) == ALL
+    return classic
+
+
+def test_each_conversion_is_one_batch_in_kafkas_order() -> None:
+    scene = new_scene()
+    mixed(scene)
+    assert scene.written()[1] == [-2, 5, 3, 7, 6, 8]
+    scene.beat("a", -1)
+    assert scene.written()[-1] == [-8, -7, -5, -8, -7, -5, -6, -4, -3, 2]
+
+
+def test_a_new_coordinator_goes_on_with_an_upgrade() -> None:
+    scene = new_scene()
+    classic = leader(scene)
+    scene.join("a")
+    scene.load()
+    assert (classic.heartbeat(), scene.beat("a", 2).assignment) == (REBALANCE, None)
+    assert classic.rejoin() | partitions(scene.beat("a", 2)) == ALL
+    scene.load()
+    scene.wait(OWN_SESSION_MS)
+    assert list(scene.group.members) == ["a"]
+
+
+def test_a_new_coordinator_knows_that_a_downgraded_group_has_to_rebalance() -> None:
+    scene = new_scene()
+    classic = mixed(scene)
+    scene.beat("a", -1)
+    scene.load()
+    assert (scene.group.type, classic.heartbeat()) == ("classic", REBALANCE)
+    classic.join()
+    classic.sync({classic.member_id: ALL})
+    scene.load()
+    assert classic.heartbeat() == "NONE"
+
+
+def test_the_end_of_the_last_new_members_session_downgrades() -> None:
+    scene = new_scene()
+    classic = mixed(scene)
+    for _ in range(3):
+        assert (scene.group.type, classic.heartbeat()) == ("consumer", "NONE")
+        scene.wait(SESSION_MS // 3)
+    assert (scene.group.type, classic.heartbeat()) == ("classic", REBALANCE)
+
+
+def test_a_classic_member_that_beats_but_does_not_join_again_is_removed() -> None:
+    scene = new_scene()
+    classic = leader(scene)
+    scene.join("a")
+    for _ in range(2):
+        assert classic.heartbeat() == REBALANCE
+        scene.wait(REBALANCE_MS // 2)
+    assert (classic.heartbeat(), partitions(scene.beat("a", 2))) == ("UNKNOWN_MEMBER_ID", ALL)
+
+
+@pytest.mark.parametrize("policy", ["disabled", "downgrade"])
+def test_a_policy_forbids_the_upgrade(policy: str) -> None:
+    scene = new_scene(group_consumer_migration_policy=policy)
+    classic = leader(scene)
+    refused = scene.join("a")
+    assert (error(refused), classic.heartbeat()) == ("GROUP_ID_NOT_FOUND", "NONE")
+    assert "online upgrade is disabled" in refused.error_message
+    classic.leave()
+    assert partitions(scene.join("a")) == ALL
+    assert error(Classic(scene).join()[0]) == ("INCONSISTENT_GROUP_PROTOCOL" if policy == "disabled" else "NONE")
+
+
+def test_without_the_downgrade_classic_members_alone_keep_a_consumer_group_going() -> None:
+    scene = new_scene(group_consumer_migration_policy="upgrade")
+    classic = mixed(scene)
+    scene.beat("a", -1)
+    assert (classic.heartbeat(), classic.rejoin(), scene.group.type) == (REBALANCE, ALL, "consumer")
+    scene.topic("t", scene.image.topics["t"].topic_id, 5)
+    assert (classic.heartbeat(), classic.rejoin()) == (REBALANCE, ALL | {4})
+
+
+def test_the_limits_of_both_types_hold() -> None:
+    scene = new_scene(group_consumer_max_size="1")
+    leader(scene)
+    assert (error(scene.join("a")), scene.group.type) == ("GROUP_MAX_SIZE_REACHED", "classic")
+    scene = new_scene(group_max_size="1")
+    classic = mixed(scene)
+    Classic(scene).join()
+    scene.beat("a", -1)
+    assert scene.group.type == "consumer"
+    classic.leave()
+    assert scene.group.type == "classic"
+
+
+def test_a_refused_write_converts_nothing() -> None:
+    scene = new_scene()
+    classic = leader(scene)
+    scene.log.refuse = ErrorCode.NOT_ENOUGH_REPLICAS
+    assert (error(scene.join("a")), classic.heartbeat(), scene.group.type) == ("COORDINATOR_NOT_AVAILABLE", "NONE", "classic")
+
+
+def test_a_member_leaves_even_if_the_downgrade_cannot_be_written() -> None:
+    scene = new_scene()
+    classic = mixed(scene)
+    scene.log.refuse = ErrorCode.MESSAGE_TOO_LARGE
+    assert (error(scene.beat("a", -1)), scene.group.type) == ("NONE", "consumer")
+    assert (classic.heartbeat(), classic.rejoin(), scene.group.type) == (REBALANCE, ALL, "classic")
+
+
+def test_what_a_cooperative_member_is_still_giving_up_goes_to_nobody() -> None:
+    scene = new_scene()
+    classic = leader(scene)
+    classic.join(ALL)
+    assert share_in(classic.sync({classic.member_id: {0, 1}})[0]) == {0, 1}
+    assert partitions(scene.join("a")) == set()
+    assert classic.rejoin({0, 1}) == {0, 1}
+    assert partitions(scene.beat("a", 3)) == {2, 3}
+
+
+def test_a_static_member_that_upgrades_in_mid_rebalance_gets_what_nobody_had() -> None:
+    scene = new_scene()
+    first, second = leader(scene, "one"), Classic(scene)
+    second.join()
+    first.join()
+    first.sync({first.member_id: {0, 1}, second.member_id: {2, 3}})
+    second.leave()
+    assert partitions(scene.join("a", instance_id="one")) == ALL
+
+
+def test_a_static_member_that_downgrades_in_mid_reconciliation_starts_a_rebalance() -> None:
+    scene = new_scene()
+    classic = leader(scene)
+    scene.join("a", instance_id="one")
+    back = Classic(scene, "one")
+    back.join()
+    assert (scene.group.type, error(back.sync()[0]), classic.heartbeat()) == ("classic", REBALANCE, "ILLEGAL_GENERATION")
+
+
+def test_a_group_is_upgraded_before_its_first_generation() -> None:
+    scene = Scene()
+    waiting = Classic(scene).join()
+    assert len(partitions(scene.join("a"))) == 2
+    assert error(waiting[0]) == REBALANCE
+
+
+def test_a_subscription_is_answered_in_its_version_or_refused() -> None:
+    scene = new_scene()
+    scene.join("a")
+    old = Classic(scene)
+    assert error(old.join(metadata=b"\0")[0]) == "INCONSISTENT_GROUP_PROTOCOL"
+    old.join(metadata=b"\0\0" + b"\0\0\0\1\0\1t" + b"\xff\xff\xff\xff")
+    assert old.sync()[0].assignment[:2] == b"\0\0"
+
+
+class Cooperative(Classic):
+    """Each `step` is what a cooperative consumer does next. As the leader it takes away first, and gives in the next round."""
+
+    def __init__(self, scene: Scene) -> None:
+        super().__init__(scene)
+        self.reads: set[int] = set()
+        self.must_join, self.joining, self.syncing = True, None, None
+
+    def step(self) -> None:
+        if self.syncing:
+            synced, self.syncing = self.syncing[0], None
+            if self._is_fine(error(synced)):
+                self.must_join, self.reads = bool(self.reads - share_in(synced)), share_in(synced)
+        elif self.joining:
+            joined, self.joining = self.joining[0], None
+            if self._is_fine(error(joined)):
+                self.syncing = self.sync(self._shares(joined.members))
+        elif self.joining is None and self.syncing is None and self.must_join:
+            self.must_join, self.joining = False, self.join(self.reads, version=4) if self.member_id else self._first_join()
+        elif self.joining is None and self.syncing is None:
+            self._is_fine(self.heartbeat())
+
+    def _first_join(self) -> list[Any]:
+        self.member_id = self.join(version=4)[0].member_id
+        return self.join(version=4)
+
+    def _is_fine(self, code: str) -> bool:
+        if code not in ("NONE", REBALANCE):
+            self.reads, self.member_id = set(), "" if code == "UNKNOWN_MEMBER_ID" else self.member_id
+        self.must_join = code != "NONE"
+        return code == "NONE"
+
+    @staticmethod
+    def _shares(members: list[Any]) -> dict[str, set[int]]:
+        owned = {one.member_id: decode_subscription(one.metadata).owned_partitions for one in members}
+        owners = {index: member_id for member_id, topics in owned.items() for topic in topics for index in topic.partitions}
+        return {
+            member_id: {index for index in ALL if index % len(owned) == number and owners.get(index, member_id) == member_id}
+            for number, member_id in enumerate(sorted(owned))
+        }
+
+
+class Modern:
+    def __init__(self, scene: Scene, member_id: str) -> None:
+        self.scene, self.member_id, self.epoch = scene, member_id, 0
+        self.reads: set[int] = set()
+
+    def step(self) -> None:
+        response = self.scene.beat(self.member_id, self.epoch, self.reads) if self.epoch else self.scene.join(self.member_id)
+        self.epoch = response.member_epoch
+        self.reads = set() if response.error_code else self.reads if response.assignment is None else partitions(response)
+
+    def leave(self) -> None:
+        self.scene.beat(self.member_id, -1)
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_however_members_come_and_go_each_partition_has_one_reader_at_most_and_in_the_end(seed: int) -> None:
+    scene, chance = new_scene(), random.Random(seed)
+    members: list[Any] = [Cooperative(scene)]
+
+    def step() -> None:
+        chance.choice(members).step()
+        read = [index for member in members for index in member.reads]
+        assert len(read) == len(set(read)), [member.reads for member in members]
+
+    for number in range(300):
+        if chance.random() < 0.05 and len(members) < 4:
+            members.append(Cooperative(scene) if chance.random() < 0.5 else Modern(scene, f"m{number}"))
+        elif chance.random() < 0.05 and len(members) > 1:
+            members.pop(chance.randrange(len(members))).leave()
+        step()
+    for _ in range(300):
+        step()
+    assert set().union(*(member.reads for member in members)) == ALL
+    assert all(member.reads for member in members)

@@ -1,0 +1,124 @@
+"""Subscriptions by pattern: when they are matched, what is written, and that no turn of the loop takes it all."""
+
+from dataclasses import replace
+from typing import Any
+from uuid import UUID
+
+import pytest
+from tinykraft.group.consumer.heartbeat import WAITING_INTERVAL_MS, check_heartbeat
+from tinykraft.group.consumer.regexes import MIN_INTERVAL_MS
+from tinykraft.metadata.image import TopicImage
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
+
+from .scene import CLIENT, Scene, T, U, partitions
+
+V = UUID(int=3)
+
+
+def join(scene: Scene, member_id: str, regex: str) -> Any:
+    return scene.join(member_id, subscribed_topic_names=[], subscribed_topic_regex=regex)
+
+
+def beat_later(scene: Scene, milliseconds: int = MIN_INTERVAL_MS, hidden: str = "") -> set[UUID]:
+    """The topics that "a" has then. Its principal may not describe the topic `hidden`."""
+    scene.wait(milliseconds)
+    request = ConsumerGroupHeartbeatRequest(group_id="g", member_id="a", member_epoch=scene.group.members["a"].epoch)
+    request.topic_partitions = []
+    scene.coordinator.heartbeats.handle(request, CLIENT, lambda response: None, lambda topic: topic != hidden)
+    return set(scene.group.members["a"].assigned)
+
+
+def many_topics(scene: Scene) -> None:
+    more = {f"{'x' * 40}{number}": TopicImage("", UUID(int=100 + number), {}) for number in range(2000)}
+    scene.image = replace(scene.image, topics={**more, **scene.image.topics})
+
+
+def test_with_few_topics_the_join_brings_the_partitions() -> None:
+    scene = Scene()
+    joined = join(scene, "a", "[s-t]")
+    assert (joined.member_epoch, partitions(joined), partitions(joined, U)) == (2, {0, 1, 2, 3}, set())
+    assert scene.written() == [[3], [5], [16, 3], [7, 6], [8]]
+    assert scene.group.is_subscribed_to("t")
+
+
+def test_topics_that_come_and_go_are_followed_but_not_at_every_heartbeat() -> None:
+    scene = Scene()
+    join(scene, "a", "t.*")
+    scene.topic("tv", V, 1)
+    assert beat_later(scene, MIN_INTERVAL_MS - 1) == {T}
+    assert beat_later(scene, 1) == {T, V}
+    scene.topic("t", T, 0)
+    assert (beat_later(scene), scene.group.resolved_regexes["t.*"].topics) == ({V}, {"tv"})
+    before = len(scene.log.batches)
+    scene.topic("other", UUID(int=4), 1)
+    assert (beat_later(scene), scene.written(before)) == ({V}, [])
+
+
+def test_rights_count_when_acls_change_and_after_the_refresh_interval() -> None:
+    scene = Scene(group_consumer_regex_refresh_interval_ms="10000")
+    join(scene, "a", ".")
+    assert beat_later(scene, 9999, hidden="u") == {T, U}
+    assert beat_later(scene, 1, hidden="u") == {T}
+    scene.image = replace(scene.image, offset=scene.image.offset + 1, acls={V: None})
+    assert beat_later(scene) == {T, U}
+
+
+def test_a_new_coordinator_knows_the_matches_and_finds_what_came_meanwhile() -> None:
+    scene = Scene()
+    join(scene, "a", "t.*")
+    scene.topic("tv", V, 1)
+    scene.load()
+    assert scene.group.subscribed_topics == {"t"}
+    assert beat_later(scene, 0) == {T, V}
+
+
+def test_the_record_of_a_pattern_goes_with_its_last_member() -> None:
+    scene = Scene()
+    join(scene, "a", "t")
+    assert join(scene, "b", "t").member_epoch == 3
+    scene.beat("a", -1)
+    scene.beat("b", -1)
+    assert scene.written()[-2:] == [[-8, -7, -5, 3], [-8, -7, -5, -16, 3]]
+
+
+def test_a_member_whose_new_pattern_matches_nothing_leaves_its_partitions_to_the_others() -> None:
+    scene = Scene()
+    join(scene, "a", "t")
+    scene.join("b")
+    scene.wait(MIN_INTERVAL_MS)
+    scene.beat("a", 2, set(), subscribed_topic_regex="nothing")
+    assert partitions(scene.beat("b", 3)) == {0, 1, 2, 3}
+
+
+def test_many_topics_are_matched_in_the_background_even_by_a_pattern_that_stalls_re() -> None:
+    scene = Scene()
+    many_topics(scene)
+    joined = join(scene, "a", "(x+x+)+y|t")
+    assert (partitions(joined), joined.heartbeat_interval_ms, scene.group.is_matching) == (set(), WAITING_INTERVAL_MS, True)
+    assert beat_later(scene, WAITING_INTERVAL_MS) == {T}
+
+
+def test_nothing_is_written_for_a_member_that_has_left_meanwhile() -> None:
+    scene = Scene()
+    many_topics(scene)
+    join(scene, "a", ".*")
+    scene.beat("a", -1)
+    before = len(scene.log.batches)
+    scene.wait(MIN_INTERVAL_MS)
+    assert (scene.written(before), scene.group.is_matching) == ([], False)
+
+
+def test_a_stored_pattern_that_only_kafka_understands_matches_nothing(caplog: pytest.LogCaptureFixture) -> None:
+    scene = Scene()
+    assert partitions(join(scene, "a", r"\p{Greek}|t")) == set()
+    assert "matches no topic" in caplog.text
+
+
+@pytest.mark.parametrize(("regex", "why"), [("(a", "a ) is missing"), ("a" * 30_000, "more than 2000")], ids=["open", "long"])
+def test_an_invalid_pattern_is_refused_with_the_reason(regex: str, why: str) -> None:
+    request = ConsumerGroupHeartbeatRequest(group_id="g", member_id="a", member_epoch=1, subscribed_topic_regex=regex)
+    with pytest.raises(KafkaError) as refused:
+        check_heartbeat(request, 1, ["uniform"])
+    assert refused.value.code is ErrorCode.INVALID_REGULAR_EXPRESSION
+    assert why in refused.value.message[:1000]

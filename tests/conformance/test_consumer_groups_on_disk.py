@@ -1,0 +1,72 @@
+"""What a group leaves on disk while it is upgraded and downgraded, as Kafka's dump-log prints it: the same for both brokers."""
+
+import json
+import re
+from collections.abc import Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+from peers.apache_kafka import ApacheKafka
+from repeats import soak_after
+from tinykraft.testing import BrokerProcess
+from tinykraft.testing.topics import create_topic
+from waiting import wait_until
+
+from .conftest import OVERRIDES, Target
+from .consumer_members import PARTITIONS, Group, ready_group
+from .dump_log import dump_log_problems
+from .test_conversion_raw import mixed
+from .test_transactions_on_disk import dumped
+
+pytestmark = pytest.mark.usefixtures("kafka_jars")
+SETTINGS = OVERRIDES | {"offsets.topic.num.partitions": "1"}
+RECORD = re.compile(r" key: (\{.*?\})(?: payload: (\{.*\}|<DELETE>))?$", re.M)
+
+
+def convert_there_and_back(group: Group) -> None:
+    _, modern = mixed(group)
+    modern.confirm(subscribed_topic_regex="more.*")
+    wait_until(lambda: modern.confirm() and len(modern.by_topic) == 2, "the pattern to be matched")
+    modern.beat(member_epoch=-1)
+    assert group.listed()[0] == "classic"
+
+
+@pytest.fixture(scope="module", params=soak_after(1, ["ours", "apache_kafka"]))
+def data(request: pytest.FixtureRequest, kafka_jars: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+    """The directory of a broker that has stopped."""
+    with ExitStack() as stack:
+        is_ours = request.param == "ours"
+        made = (
+            BrokerProcess(SETTINGS, directory=tmp_path_factory.mktemp("groups")) if is_ours else ApacheKafka(overrides=SETTINGS)
+        )
+        broker = stack.enter_context(made)
+        create_topic(broker.bootstrap_servers, "more", 1, {})
+        topic = create_topic(broker.bootstrap_servers, "t", PARTITIONS, {})
+        with ready_group(Target("", broker.bootstrap_servers), topic) as group:
+            convert_there_and_back(group)
+        broker.stop()
+        yield broker.data if is_ours else broker.data_directory()
+
+
+def test_it_is_clean(data: Path) -> None:
+    assert dump_log_problems(data) == []
+
+
+def test_the_records_of_both_conversions(data: Path) -> None:
+    """Each by its type; that of a tombstone is negative."""
+    found = RECORD.findall(dumped(data, "__consumer_offsets-0/*.log", "--offsets-decoder"))
+    records = [(json.loads(key), json.loads(value)["data"] if value.startswith("{") else None) for key, value in found]
+    records = [(int(key["type"]) * (1 if value else -1), value) for key, value in records if "probe" not in str(key)]
+    types = [number for number, _ in records]
+    start = types.index(-2)
+    assert types[start : start + 6] == [-2, 5, 3, 7, 6, 8]
+    member, epoch, _, _, current = (value for _, value in records[start + 1 : start + 6])
+    assert (len(member["subscribedTopicNames"]), member["classicMemberMetadata"]["sessionTimeoutMs"]) == (1, 120_000)
+    assert (epoch["epoch"], current["memberEpoch"], current["assignedPartitions"][0]["assignmentEpochs"]) == (1, 1, [1] * 4)
+    (matched,) = records[types.index(16)][1]["topics"]
+    assert (matched.startswith("more"), types[types.index(16) + 1]) == (True, 3)
+    assert sorted(types[-11:-2]) == [-16, -8, -8, -7, -7, -6, -5, -5, -4]
+    assert types[-2:] == [-3, 2]
+    classic = records[-1][1]
+    assert (classic["generation"], classic["protocol"], len(classic["members"])) == (3, "range", 1)
