@@ -60,7 +60,8 @@ class Side:
             command = [sys.executable, "-m", "celery", "-q", "-A", "tasks_app", "-b", self._url, "worker"]
             command += [f"--concurrency={PROCESSES}", f"--prefetch-multiplier={PREFETCH // PROCESSES}"]
             command += [f"--hostname={next(self._numbers)}", "--without-gossip", "--without-mingle", "--without-heartbeat"]
-            self._workers.append(subprocess.Popen(command, cwd=Path(__file__).parent, start_new_session=True))
+            environment = os.environ | {"PYTHONWARNINGS": "ignore"}
+            self._workers.append(subprocess.Popen(command, cwd=Path(__file__).parent, env=environment, start_new_session=True))
             self._stack.callback(kill, self._workers[-1])
         wait_until(lambda: len(self._app.control.ping(limit=WORKERS)) == WORKERS, "the workers to start")
 

@@ -42,6 +42,8 @@ from tinykraft_celery.reader import FETCH_BYTES, batches_in
 
 # It also bounds the healing on Apache Kafka, which notices a closed connection only when it has answered the waiting fetch.
 HOLDING_WAIT_S = 0.25
+# After a fetch that emptied the queue, the worker's own thread gets the interpreter before the next fetch does.
+HEAD_START_S = 0.002
 _NOT_HELD = (ErrorCode.INVALID_RECORD_STATE, ErrorCode.INVALID_REQUEST)
 
 
@@ -118,15 +120,15 @@ class Session:
         try:
             if self.fetching is None:
                 self._acknowledge(acks, now)
-            else:
-                self._fetch(self.fetching, acks, now)
+                return 0
+            asked = self.fetching.records
+            return HEAD_START_S if 0 < self._fetch(self.fetching, acks, now) < asked else 0
         except Exception:
             with self._mutex:
                 self.fetching, self.promising = None, False
                 self.membership.holder.fetched(self, [])
             self._on_failure()
             raise
-        return 0
 
     def _wait_s(self, credit: Credit, acks: list[Ack], now: float) -> float:
         """A record that has just come may be done at once; one that has taken long will not mind waiting a little."""
@@ -134,7 +136,8 @@ class Session:
             return min(credit.wait_s, HOLDING_WAIT_S, max(LINGER_S, now - self._locks.acquired_at))
         return min(credit.wait_s, HOLDING_WAIT_S) if acks else credit.wait_s
 
-    def _fetch(self, credit: Credit, acks: list[Ack], sent_at: float) -> None:
+    def _fetch(self, credit: Credit, acks: list[Ack], sent_at: float) -> int:
+        """How many records came."""
         epoch, self._epoch = self._epoch, INITIAL_EPOCH  # until it is known that the broker has counted this request
         answer = self._link.ask(self._fetch_request(epoch, credit, acks), ShareFetchResponse, wait_s=credit.wait_s)
         self._check(answer.error_code, answer.error_message)
@@ -150,6 +153,7 @@ class Session:
             self._check(partition.error_code, partition.error_message)
             if partition.acknowledge_error_code not in _NOT_HELD:
                 self._check(partition.acknowledge_error_code, partition.acknowledge_error_message)
+        return len(records)
 
     def _fetch_request(self, epoch: int, credit: Credit, acks: list[Ack]) -> ShareFetchRequest:
         batches = _batches(acks)

@@ -1,0 +1,52 @@
+"""The README's first section, followed in a new environment and a new Django project."""
+
+import os
+import re
+import shlex
+import signal
+import subprocess
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+from waiting import wait_until
+from wheels import build, foreign_environment, install, must
+
+README = (Path(__file__).resolve().parents[1] / "README.md").read_text("utf-8")
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(900)
+def test_a_countdown_runs_once_after_all_workers_were_killed(ours, tmp_path):
+    programs = install(tmp_path, "django", *build(tmp_path, "libs/celery")).parent
+    must(tmp_path, programs / "django-admin", "startproject", "shop")
+    site, log, readme = tmp_path / "shop", tmp_path / "log", README.replace("localhost:9092", ours.bootstrap_servers)
+    for path, text in re.findall(r"^```python\n# (?:add to )?(shop/\S+)\n(.*?)^```$", readme, re.DOTALL | re.MULTILINE):
+        with (site / path).open("a") as file:
+            file.write(text)
+
+    def command(beginning):
+        (line,) = (line for line in readme.splitlines() if line.startswith(beginning))
+        program, *arguments = shlex.split(line, comments=True)
+        return [programs / program, *arguments]
+
+    def start_workers(stack):
+        output = stack.enter_context(log.open("a"))
+        ready = log.read_text().count(" ready.")
+        for name in ("one", "two", "three", "four"):
+            arguments = [name if word == "one" else word for word in command("celery -A shop worker")]
+            worker = subprocess.Popen(arguments, cwd=site, env=foreign_environment(), stderr=output, start_new_session=True)
+            stack.callback(worker.wait)
+            stack.callback(os.killpg, worker.pid, signal.SIGKILL)
+        wait_until(lambda: log.read_text().count(" ready.") == ready + 4, "four workers to start")
+
+    status = command("tinykraft-celery tinykraft://")
+    with ExitStack() as stack:
+        start_workers(stack)
+        must(site, *command("python manage.py shell"))
+        assert must(site, *status) == "celery: 0 waiting, 0 held, 1 delayed, 0 retried, 0 dead\n"
+    with ExitStack() as stack:
+        start_workers(stack)
+        wait_until(lambda: "Hello, Ada" in log.read_text(), "the task to run")
+        wait_until(lambda: "0 waiting, 0 held, 0 delayed" in must(site, *status), "the queue to be empty")
+    assert log.read_text().count("Hello, Ada") == 1
