@@ -48,6 +48,7 @@ def bootstrap(controller_address: str) -> Iterator[str]:
         "listeners": f"PLAINTEXT://127.0.0.1:0,CONTROLLER://{controller_address}",
         "controller.quorum.voters": f"1@{controller_address}",
         "offsets.topic.num.partitions": "3",
+        "share.coordinator.state.topic.num.partitions": "2",
         "transaction.state.log.num.partitions": "2",
         "group.min.session.timeout.ms": "100",
         "group.consumer.heartbeat.interval.ms": "100",

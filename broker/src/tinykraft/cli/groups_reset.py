@@ -1,4 +1,4 @@
-"""What `tinykraft consumer-groups --reset-offsets` plans: new offsets for partitions of an inactive group.
+"""What `--reset-offsets` of `consumer-groups` and `share-groups` plans: new offsets for partitions of an inactive group.
 
 Offsets beyond a log's ends are set to them, with a warning. The plan comes from one of eight scenarios.
 """
@@ -8,7 +8,7 @@ import csv
 import io
 import sys
 import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from datetime import UTC, datetime, timedelta
 
 from tinykraft_wire.client.properties import BLANKS
@@ -39,33 +39,34 @@ def reset_offsets(cluster: Cluster, group: str, options: argparse.Namespace) -> 
     if state not in (EMPTY, DEAD):
         text = f"Assignments can only be reset if the group '{group}' is inactive, but the current state is {state}."
         raise KafkaError(ErrorCode.NON_EMPTY_GROUP, f"{text} Stop its members first.")
-    plan = _plan(cluster, group, options)
+    plan = plan_offsets(cluster, group, options, lambda: {key: one.offset for key, one in committed(cluster, group).items()})
     if options.execute:
         commit(cluster, group, plan)
     return plan
 
 
-def _plan(cluster: Cluster, group: str, options: argparse.Namespace) -> Plan:
+def plan_offsets(cluster: Cluster, group: str, options: argparse.Namespace, current: Callable[[], Plan]) -> Plan:
+    """`current()` asks for the group's offsets; -1 is none."""
     if options.from_file is not None:
         plans = read_plan(options.from_file, options.group or [])
         if group not in plans:
             raise UsageError(f"No reset plan for group {group} found in {options.from_file}.")
         return within_ends(cluster, plans[group])
-    wanted = _partitions(cluster, group, options)
+    wanted = sorted(current()) if options.all_topics else _partitions(cluster, options)
     if options.to_offset is not None:
         return within_ends(cluster, dict.fromkeys(wanted, options.to_offset))
     if options.to_earliest or options.to_latest:
         return list_offsets(cluster, wanted, EARLIEST if options.to_earliest else LATEST)
     if options.to_current or options.shift_by is not None:
-        return _from_current(cluster, group, wanted, options.shift_by)
+        return _from_current(cluster, current(), wanted, options.shift_by)
     if options.to_datetime is not None:
         return _at_time(cluster, wanted, moment_ms(options.to_datetime))
     return _at_time(cluster, wanted, time.time_ns() // 1_000_000 - duration_ms(options.by_duration))
 
 
-def _from_current(cluster: Cluster, group: str, wanted: list[TopicPartition], shift_by: int | None) -> Plan:
+def _from_current(cluster: Cluster, offsets: Plan, wanted: list[TopicPartition], shift_by: int | None) -> Plan:
     """--shift-by, or --to-current without it: where nothing is committed, the log's end."""
-    current = {partition: one.offset for partition, one in committed(cluster, group).items()}
+    current = {partition: offset for partition, offset in offsets.items() if offset >= 0}
     absent = [partition for partition in wanted if partition not in current]
     there = {partition: current[partition] for partition in wanted if partition in current}
     if shift_by is None:
@@ -76,10 +77,8 @@ def _from_current(cluster: Cluster, group: str, wanted: list[TopicPartition], sh
     return within_ends(cluster, {partition: offset + shift_by for partition, offset in there.items()})
 
 
-def _partitions(cluster: Cluster, group: str, options: argparse.Namespace) -> list[TopicPartition]:
-    """The partitions of --topic, or those the group has offsets for. KafkaError names one that does not exist."""
-    if options.all_topics:
-        return sorted(committed(cluster, group))
+def _partitions(cluster: Cluster, options: argparse.Namespace) -> list[TopicPartition]:
+    """The partitions of --topic. KafkaError names one that does not exist."""
     wanted = []
     for text in options.topic:
         topic, indexes = partitions_of(text)

@@ -14,6 +14,7 @@ COMMANDS = {
     "console-producer": "send lines as records",
     "console-consumer": "print records",
     "consumer-groups": "list, describe, reset and delete groups and their offsets",
+    "share-groups": "list, describe, reset and delete share groups and their offsets",
     "groups": "list groups of all types",
     "metadata-quorum": "describe the metadata quorum",
     "features": "describe, raise and lower feature levels, such as transaction.version",

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 from tinykraft.authorizer.port import Authorizer
-from tinykraft.server.handlers.consumer_group_heartbeat import SUBSCRIBED_TOPICS_MAX
+from tinykraft.server.subscriptions import SUBSCRIBED_TOPICS_MAX
 from tinykraft_wire.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from tinykraft_wire.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, TopicPartitions
 from tinykraft_wire.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest

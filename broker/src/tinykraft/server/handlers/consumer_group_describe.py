@@ -13,12 +13,11 @@ from tinykraft_wire.protocol.messages.consumer_group_describe import (
     DescribedGroup,
 )
 
-from tinykraft.authorizer.port import DESCRIBE_GROUP, DESCRIBE_TOPIC
+from tinykraft.authorizer.port import DESCRIBE_GROUP
 from tinykraft.group.consumer.describe import described
 from tinykraft.metadata.features import why_no_consumer_groups
 from tinykraft.server.services import BrokerServices, RequestContext
-
-HIDDEN_TOPICS = "The group has described topic(s) that the client is not authorized to describe."
+from tinykraft.server.subscriptions import check_described
 
 
 def handle(
@@ -46,8 +45,7 @@ def _describe(group_id: str, context: RequestContext, broker: BrokerServices) ->
         raise KafkaError(ErrorCode.INVALID_GROUP_ID)
     consumers = broker.groups.runtime.find(group_id).consumers
     group = described(consumers.find(group_id), consumers.assignors, broker.metadata.image)
-    if not all(broker.authorizer.allows(context, DESCRIBE_TOPIC, name) for name in dict.fromkeys(_topics(group))):
-        raise KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED, HIDDEN_TOPICS)
+    check_described(_topics(group), context, broker)
     return group
 
 

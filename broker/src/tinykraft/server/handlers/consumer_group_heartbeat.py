@@ -13,9 +13,7 @@ from tinykraft.group.consumer.heartbeat import check_heartbeat, heartbeat_error
 from tinykraft.group.membership import Client
 from tinykraft.metadata.features import why_no_consumer_groups
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
-
-# Each name is authorized, sorted and written in one turn of the loop.
-SUBSCRIBED_TOPICS_MAX = 50_000
+from tinykraft.server.subscriptions import check_subscribed
 
 
 def handle(
@@ -25,7 +23,7 @@ def handle(
         broker.missing.note(context, why)
         return heartbeat_error(KafkaError(ErrorCode.UNSUPPORTED_VERSION, why))
     try:
-        _check_topics(request.subscribed_topic_names or [], context, broker)
+        check_subscribed(request.subscribed_topic_names or [], context, broker)
         check_heartbeat(request, context.api_version, broker.config.value("group.consumer.assignors"))
         heartbeats = broker.groups.runtime.find(request.group_id).heartbeats
     except KafkaError as error:
@@ -33,11 +31,3 @@ def handle(
     client = Client(context.client_id or "", f"/{context.client_host}")
     heartbeats.handle(request, client, context.respond, partial(broker.authorizer.allows, context, DESCRIBE_TOPIC, quiet=True))
     return DEFERRED
-
-
-def _check_topics(names: list[str], context: RequestContext, broker: BrokerServices) -> None:
-    if len(names) > SUBSCRIBED_TOPICS_MAX:
-        why = f"SubscribedTopicNames has {len(names)} topics; at most {SUBSCRIBED_TOPICS_MAX} are allowed."
-        raise KafkaError(ErrorCode.INVALID_REQUEST, why)
-    if not all(broker.authorizer.allows(context, DESCRIBE_TOPIC, name) for name in names):
-        raise KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
