@@ -85,7 +85,11 @@ class Membership:
             return ErrorCode.NONE
         if group.type is not GroupType.CONSUMER or not group.is_empty:
             return ErrorCode.INCONSISTENT_GROUP_PROTOCOL
-        return self._shard.journal.write(group.tombstones()) if request.member_id == "" else ErrorCode.NONE
+        if request.member_id != "":
+            return ErrorCode.NONE
+        # The join may never complete, and Apache Kafka shows no offsets of a group whose last record is a tombstone.
+        empty = group_record(group.group_id, ClassicGroup(group.group_id).to_value())
+        return self._shard.journal.write([*group.tombstones(), empty])
 
     def _has_room(self, group: ClassicGroup, member_id: str) -> bool:
         if group.state in (GroupState.EMPTY, GroupState.DEAD):

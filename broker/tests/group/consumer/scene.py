@@ -1,7 +1,10 @@
 """A coordinator on a log in memory, with members that speak to it as clients do."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from typing import Any
+from unittest.mock import patch
 from uuid import UUID
 
 from tinykraft.clock.randomness import Randomness
@@ -15,7 +18,7 @@ from tinykraft.group.manager import GroupManager
 from tinykraft.group.membership import Client
 from tinykraft.group.records import record_type
 from tinykraft.metadata.image import MetadataImage, PartitionImage, TopicImage
-from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, TopicPartitions
 from tinykraft_wire.protocol.messages.offset_commit import (
     OffsetCommitRequest,
@@ -58,6 +61,12 @@ class Scene:
 
     def wait(self, milliseconds: int) -> None:
         self.clock.run_until(self.clock.now_ms + milliseconds)
+
+    @contextmanager
+    def outage(self) -> Iterator[None]:
+        """The log refuses every write."""
+        with patch.object(self.log, "append", side_effect=KafkaError(ErrorCode.NOT_ENOUGH_REPLICAS)):
+            yield
 
     @property
     def coordinator(self) -> Any:

@@ -30,6 +30,7 @@ class Classic:
 
     def __init__(self, scene: Scene, instance_id: str | None = None) -> None:
         self.scene, self.member_id, self.generation = scene, "", -1
+        self.assignors = ["range"]
         self.who = {"group_id": "g", "group_instance_id": instance_id}
 
     def join(self, owned: set[int] = frozenset(), metadata: bytes | None = None, version: int = 3) -> list[Any]:
@@ -40,7 +41,7 @@ class Classic:
             session_timeout_ms=OWN_SESSION_MS,
             rebalance_timeout_ms=REBALANCE_MS,
             protocol_type="consumer",
-            protocols=[JoinGroupRequestProtocol(name="range", metadata=metadata)],
+            protocols=[JoinGroupRequestProtocol(name=name, metadata=metadata) for name in self.assignors],
         )
         answers: list[Any] = []
 
@@ -224,6 +225,30 @@ def test_a_static_member_that_downgrades_in_mid_reconciliation_starts_a_rebalanc
     back = Classic(scene, "one")
     back.join()
     assert (scene.group.type, error(back.sync()[0]), classic.heartbeat()) == ("classic", REBALANCE, "ILLEGAL_GENERATION")
+
+
+def test_a_static_member_that_downgrades_is_told_the_assignor_that_its_sync_must_name() -> None:
+    scene = new_scene()
+    scene.join("a", instance_id="one")
+    for member in (Classic(scene), Classic(scene)):
+        member.assignors = ["range", "sticky"]
+        member.join()
+    back = Classic(scene, "one")
+    back.assignors = ["sticky", "range"]
+    assert (back.join()[0].protocol_name, scene.group.protocol_name) == ("range", "range")
+
+
+def test_a_classic_member_is_not_removed_because_its_joins_cannot_be_written() -> None:
+    scene = new_scene()
+    classic = leader(scene)
+    scene.join("a")
+    assert classic.heartbeat() == REBALANCE
+    with scene.outage():
+        for _ in range(OWN_SESSION_MS // 4000 + 1):
+            assert error(classic.join()[0]) == "COORDINATOR_NOT_AVAILABLE"
+            scene.wait(4000)
+    scene.wait(1000)
+    assert classic.heartbeat() == REBALANCE
 
 
 def test_a_group_is_upgraded_before_its_first_generation() -> None:

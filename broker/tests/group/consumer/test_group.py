@@ -99,7 +99,7 @@ def test_the_id_and_the_offsets_pass_between_the_types(scene: Scene) -> None:
         assert (scene.group.type, scene.group.epoch, len(fetched(scene).topics)) == ("consumer", 2, 1)
         scene.beat("a", -1)
         join_classic(scene)
-        assert (scene.group.type, scene.written()[-1]) == ("classic", [-6, -4, -3])
+        assert (scene.group.type, scene.written()[-1]) == ("classic", [-6, -4, -3, 2])
         scene.load()
         assert (scene.group.type, len(fetched(scene).topics)) == ("classic", 1)
 

@@ -7,7 +7,7 @@ from uuid import UUID
 
 import pytest
 from tinykraft.group.consumer.heartbeat import WAITING_INTERVAL_MS
-from tinykraft.group.modern.membership import REMOVAL_RETRY_MS
+from tinykraft.group.modern.membership import REMOVAL_RETRY_MS, STEPS_AT_ONCE
 from tinykraft.metadata.image import GROUP_RESOURCE
 from tinykraft_wire.protocol.errors import ErrorCode
 
@@ -107,6 +107,41 @@ def test_a_removal_that_cannot_be_written_is_tried_again(scene: Scene) -> None:
     assert list(scene.group.members) == ["a"]
     scene.wait(REMOVAL_RETRY_MS)
     assert scene.group.members == {}
+
+
+def test_no_member_is_removed_because_its_heartbeats_cannot_be_written(scene: Scene) -> None:
+    scene.join("a")
+    scene.join("b")
+    kept = partitions(scene.beat("a", 2))
+    scene.topic("t", T, 5)
+    with scene.outage():
+        for _ in range(SESSION_MS // 4000 + 1):
+            assert error(scene.beat("a", 2, kept)) == error(scene.beat("b", 3)) == "COORDINATOR_NOT_AVAILABLE"
+            scene.wait(4000)
+    scene.wait(REMOVAL_RETRY_MS)
+    assert error(scene.beat("a", 2, kept)) == error(scene.beat("b", 3)) == "NONE"
+
+
+def test_topics_are_hashed_only_if_they_exist_and_may_have_changed(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
+    hashed: list[set[str]] = []
+    monkeypatch.setattr(scene.coordinator.consumers, "metadata_hash", lambda topics: hashed.append(set(topics)) or 1)
+    scene.join("a", subscribed_topic_names=["t", *map(str, range(100))])
+    scene.image = replace(scene.image, offset=scene.image.offset + 1)
+    scene.beat("a", 2)
+    assert hashed == [{"t"}]
+
+
+def test_many_different_subscriptions_are_read_in_steps(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("tinykraft.group.modern.target.WORK_PER_STEP", 1)
+    for number in range(2 * STEPS_AT_ONCE):
+        scene.join(f"m{number}", subscribed_topic_names=["t", f"own{number}"])
+    assert scene.group.is_assigning
+    scene.beat("m0", -1)
+    for _ in range(2):
+        scene.join("m1")
+        scene.wait(1)
+    assert sorted(index for target in scene.group.targets.values() for index in target.get(T, ())) == sorted(ALL)
+    assert scene.group.assignment_epoch == scene.group.epoch
 
 
 def test_a_member_learns_only_what_is_committed(scene: Scene) -> None:

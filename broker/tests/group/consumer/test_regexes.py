@@ -38,6 +38,7 @@ def test_with_few_topics_the_join_brings_the_partitions() -> None:
     scene = Scene()
     joined = join(scene, "a", "[s-t]")
     assert (joined.member_epoch, partitions(joined), partitions(joined, U)) == (2, {0, 1, 2, 3}, set())
+    assert scene.manager.rebalances == {"consumer": 1}
     assert scene.written() == [[3], [5], [16, 3], [7, 6], [8]]
     assert scene.group.is_subscribed_to("t")
 

@@ -240,3 +240,12 @@ def test_at_level_0_nothing_is_served_and_no_topic_is_made(node: Node) -> None:
 def test_a_request_that_names_too_much_is_refused(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(share_admin, "NAMED_MAX", -1)
     assert refusals(node) == ["INVALID_REQUEST"] * 4
+
+
+def test_a_heartbeat_that_cannot_be_written_still_renews_the_session(node: Node) -> None:
+    epoch = node.ask(beat()).member_epoch
+    node.clock.run_until(node.clock.now_ms + 30_000)
+    too_large = beat(epoch=epoch, topics=[f"{number:0>30000}" for number in range(40)])
+    assert codes([node.ask(too_large)]) == ["UNKNOWN_SERVER_ERROR"]
+    node.clock.run_until(node.clock.now_ms + 30_000)
+    assert codes([node.ask(beat(epoch=epoch))]) == ["NONE"]

@@ -57,14 +57,15 @@ class ClassicMembers:
         before = self._joining(group, request, member_id)
         described = with_classic(before, joining_member(member_id, request, client), subscription)
         owned = by_topic_id(subscription.owned_partitions, consumers.node.image())
-        member = consumers.advance(group, before, before if described == before else described, owned)
-        consumers.heard(group, member)
         self._joins.cancel(group.group_id, member_id)
+        self._syncs.cancel(group.group_id, member_id)
+        member = consumers.advance(group, before, before if described == before else described, owned)
         self._syncs.set(group.group_id, member_id, member.rebalance_timeout_ms)
-        # It may have taken the place of the last member with the consumer protocol.
-        consumers.downgrade(group, [])
+        # It may have taken the place of the last member with the consumer protocol. Then its SyncGroup goes to a classic group.
+        classic = consumers.downgrade(group, [])
+        protocol_name = _protocol_name(member) if classic is None else classic.protocol_name
         response = JoinGroupResponse(
-            generation_id=member.epoch, protocol_type=CONSUMER_PROTOCOL, protocol_name=_protocol_name(member), member_id=member_id
+            generation_id=member.epoch, protocol_type=CONSUMER_PROTOCOL, protocol_name=protocol_name, member_id=member_id
         )
         self._reply_when_committed(reply, response, lambda code: join_error(code, request.member_id))
 

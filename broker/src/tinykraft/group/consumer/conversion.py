@@ -79,9 +79,9 @@ def upgrade_records(classic: ClassicGroup, image: MetadataImage, hash_of: Callab
     except MalformedMessage:
         raise refusal(classic.group_id, "the embedded consumer protocol is malformed") from None
     group, epoch = ConsumerGroup(classic.group_id), max(classic.generation, FIRST_EPOCH)
-    topics = group.topics_of_all(member.subscription for member in members)
+    topics = group.existing_topics((member.subscription for member in members), image)
     assigned = sum(len(indexes) for member in members for indexes in member.assigned.values())
-    existing = sum(len(image.topics[name].partitions) for name in topics if name in image.topics)
+    existing = sum(len(image.topics[name].partitions) for name in topics)
     # A hash that does not fit calls for an assignment, also when the member that joins only takes a static member's place.
     is_settled = classic.state is GroupState.STABLE and assigned == existing
     return [

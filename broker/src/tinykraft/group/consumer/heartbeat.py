@@ -114,7 +114,6 @@ class Heartbeats:
             before = consumers.known_member(group, request.member_id, request.instance_id)
             _check_epoch(before, request.member_epoch, owned)
         member = consumers.advance(group, before, _as_described(before, request, client), owned, is_visible)
-        consumers.heard(group, member)
         interval = consumers.setting(group, "heartbeat.interval.ms")
         regex = member.subscribed_topic_regex
         if (regex and regex not in group.resolved_regexes) or member.state is MemberState.UNRELEASED_PARTITIONS:

@@ -13,7 +13,7 @@ from tinykraft.group.classic_group import ClassicGroup
 from tinykraft.group.consumer.conversion import DOWNGRADING, UPGRADING, downgraded, refusal, upgrade_records
 from tinykraft.group.consumer.group import ConsumerGroup, ConsumerGroupState
 from tinykraft.group.consumer.member import AWAY_EPOCH, ConsumerMember
-from tinykraft.group.consumer.reconciliation import Owned, reconciled
+from tinykraft.group.consumer.reconciliation import Owned, is_revoking, reconciled
 from tinykraft.group.consumer.regexes import Regexes, Visible
 from tinykraft.group.group import Surroundings
 from tinykraft.group.membership import Membership
@@ -66,29 +66,29 @@ class ConsumerMembership(ModernMembership[ConsumerGroup, ConsumerMember]):
         self._classic.give_up(classic)
         return group
 
-    def downgrade(self, group: ConsumerGroup, leaving: Sequence[ConsumerMember]) -> bool:
-        """Make a classic group of it if only classic members stay; whether it did. Else it serves them as it is."""
+    def downgrade(self, group: ConsumerGroup, leaving: Sequence[ConsumerMember]) -> ClassicGroup | None:
+        """Make a classic group of it if only classic members stay. After None it serves them as it is."""
         gone = {member.member_id for member in leaving}
         if self.migration_policy not in DOWNGRADING or not all(
             one.is_classic or key in gone for key, one in group.members.items()
         ):
-            return False
+            return None
         staying = [member for member_id, member in group.members.items() if member_id not in gone]
         if not 0 < len(staying) <= self.node.config.value("group.max.size"):
-            return False
+            return None
         classic = downgraded(group, staying, self.node.image(), self.node.clock.wall_ms())
         unbalanced = bool(leaving) or group.state is not ConsumerGroupState.STABLE
         value = classic.to_value()
         # No record says that a classic group is rebalancing, so this tells the next coordinator.
         value.leader = None if unbalanced else value.leader
         if self.shard.journal.write([*group.tombstones(), group_record(group.group_id, value)]) is not ErrorCode.NONE:
-            return False
+            return None
         log.info("downgraded group %r with %d members to a classic group", group.group_id, len(staying))
         for member_id in [*classic.members, *(member.member_id for member in leaving)]:
             self.cancel_timers(group.group_id, member_id)
         self.shard.groups[group.group_id] = classic
         self._classic.take_over(classic, unbalanced=unbalanced)
-        return True
+        return classic
 
     # Who is a member.
 
@@ -122,7 +122,7 @@ class ConsumerMembership(ModernMembership[ConsumerGroup, ConsumerMember]):
         return new
 
     def remove_members(self, group: ConsumerGroup, members: Sequence[ConsumerMember], why: str) -> None:
-        if not self.downgrade(group, members):
+        if self.downgrade(group, members) is None:
             super().remove_members(group, members, why)
 
     def step_out(self, group: ConsumerGroup, member: ConsumerMember) -> None:
@@ -137,6 +137,11 @@ class ConsumerMembership(ModernMembership[ConsumerGroup, ConsumerMember]):
         self, group: ConsumerGroup, old: ConsumerMember, new: ConsumerMember, owned: Owned, is_visible: Visible | None = None
     ) -> ConsumerMember:
         """All that follows from a request in which the member `old`, known or not, has described itself as `new`."""
+        if old.member_id in group.members:
+            self.heard(group, old)
+        if old.revoking and not is_revoking(old, owned):
+            # It has done its part. Should that not be written, it has its whole time to say so again.
+            self._watch_revocation(group, old)
         if new is not old:
             self.subscribe(group, old, new)
         if new.subscribed_topic_regex:

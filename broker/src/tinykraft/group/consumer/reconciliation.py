@@ -29,8 +29,7 @@ def reconciled(
         if owned is None or owned:
             raise KafkaError(ErrorCode.FENCED_MEMBER_EPOCH, f"The consumer group member is in a unknown state. {MUST_REJOIN}")
         member = replace(member, epoch=group.assignment_epoch)
-    is_revoking = member.state is MemberState.UNREVOKED_PARTITIONS and _has_any(owned, member.revoking)
-    stays = is_revoking or member.is_reconciled_to(group.assignment_epoch)
+    stays = is_revoking(member, owned) or member.is_reconciled_to(group.assignment_epoch)
     if stays and not resubscribed:
         return member
     topics = group.topics_of(member.subscription)
@@ -43,6 +42,11 @@ def reconciled(
     # The target may be older than the subscription.
     target = group.targets.get(member.member_id, NO_ASSIGNMENT)
     return _towards(group, member, {topic_id: one for topic_id, one in target.items() if is_subscribed(topic_id)}, owned)
+
+
+def is_revoking(member: ConsumerMember, owned: Owned) -> bool:
+    """Whether it has yet to confirm that it has given partitions up, even after it has said `owned`."""
+    return member.state is MemberState.UNREVOKED_PARTITIONS and _has_any(owned, member.revoking)
 
 
 def _towards(group: ConsumerGroup, member: ConsumerMember, target: Mapping[UUID, frozenset[int]], owned: Owned) -> ConsumerMember:

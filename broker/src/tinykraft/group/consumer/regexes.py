@@ -84,9 +84,12 @@ class Regexes:
         if known is not None and known.topics == resolved.topics:
             return
         others = [one._replace(regex="") if one.regex == regex else one for one in group.subscriptions]
-        epoch = group.epoch_record(group.epoch + 1, self._metadata_hash(group.topics_of_all(others) | resolved.topics))
+        topics = group.existing_topics(others, self._node.image()) | resolved.topics
+        epoch = group.epoch_record(group.epoch + 1, self._metadata_hash(topics))
         code = self._shard.journal.write([group.regex_record(regex, resolved), epoch])
-        if code is not ErrorCode.NONE:
+        if code is ErrorCode.NONE:
+            self._node.rebalances[group.type] += 1
+        else:
             log.warning(
                 "failed to write the %d topics of %r for group %r: %s", len(resolved.topics), regex, group.group_id, code.name
             )

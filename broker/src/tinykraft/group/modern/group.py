@@ -18,6 +18,7 @@ from tinykraft.coordinator.ports import KeyValue
 from tinykraft.group.assignors import Assignment
 from tinykraft.group.group import GroupType
 from tinykraft.group.records import encode_record
+from tinykraft.metadata.image import MetadataImage
 
 # The member epochs with which a heartbeat joins and leaves.
 JOIN_EPOCH, LEAVE_EPOCH = 0, -1
@@ -116,7 +117,7 @@ class ModernGroup(ABC, Generic[M]):
         # How many members have each. Mostly there is only one.
         self.subscriptions: Counter[Subscription] = Counter()
         self._subscribed_topics: frozenset[str] | None = None
-        # Not stored: the offset of the metadata image that `metadata_hash` was compared with, and whether an assignor runs.
+        # Not stored: which change of the metadata `metadata_hash` was compared with, and whether an assignor runs.
         self.refreshed_at: int | None = None
         self.is_assigning = False
 
@@ -147,11 +148,15 @@ class ModernGroup(ABC, Generic[M]):
     @property
     def subscribed_topics(self) -> frozenset[str]:
         if self._subscribed_topics is None:
-            self._subscribed_topics = self.topics_of_all(self.subscriptions)
+            self._subscribed_topics = frozenset[str]().union(*map(self.topics_of, self.subscriptions))
         return self._subscribed_topics
 
-    def topics_of_all(self, subscriptions: Iterable[Subscription]) -> frozenset[str]:
-        return frozenset[str]().union(*map(self.topics_of, subscriptions))
+    def existing_topics(self, subscriptions: Iterable[Subscription], image: MetadataImage) -> frozenset[str]:
+        """A subscription costs no more than the cluster has topics, however many names its member has made up."""
+        found: set[str] = set()
+        for names in map(self.topics_of, subscriptions):
+            found |= names.intersection(image.topics) if len(image.topics) < len(names) else image.topics.keys() & names
+        return frozenset(found)
 
     def is_subscribed_to(self, topic: str) -> bool:
         return topic in self.subscribed_topics

@@ -88,19 +88,19 @@ class ModernMembership(Generic[G, M]):
 
     def refresh(self, group: G, *, new_epoch: bool = False) -> None:
         """Begin a new epoch if a subscribed topic was made, deleted or has grown; with `new_epoch` in any case."""
-        if new_epoch or group.refreshed_at != self.node.image().offset:
+        if new_epoch or group.refreshed_at != self._hashes.changed_at(self.node.image()):
             self._change(group, [], [], [], new_epoch=new_epoch)
 
     def _change(self, group: G, records: list[KeyValue], leaving: Sequence[M], joining: Sequence[M], *, new_epoch: bool) -> None:
         """The new epoch is in the batch of its cause: no failover parts them."""
         subscriptions = group.subscriptions_after(leaving, joining)
         records += group.needless_records(subscriptions)
-        metadata_hash = self.metadata_hash(group.topics_of_all(subscriptions))
+        metadata_hash = self.metadata_hash(group.existing_topics(subscriptions, self.node.image()))
         new_epoch |= metadata_hash != group.metadata_hash
         if new_epoch:
             records.append(group.epoch_record(group.epoch + 1, metadata_hash))
         self.write(records)
-        group.refreshed_at = self.node.image().offset
+        group.refreshed_at = self._hashes.changed_at(self.node.image())
         self.node.rebalances[group.type] += new_epoch
 
     # The target assignment.
@@ -133,7 +133,7 @@ class ModernMembership(Generic[G, M]):
     # Deadlines.
 
     def heard(self, group: G, member: M) -> None:
-        """Its session begins again."""
+        """Its session begins again. A heartbeat does this before it writes: a refused write is not the member's fault."""
         self.sessions.set(group.group_id, member.member_id, self.setting(group, "session.timeout.ms"))
 
     def deadlines(self, why: str) -> MemberTimers:

@@ -17,6 +17,12 @@ class MetadataHashes:
         self._image = MetadataImage()
         self._racks: dict[int, str] = {}
         self._by_name: dict[str, int] = {}
+        self._changed_at = self._image.offset
+
+    def changed_at(self, image: MetadataImage) -> int:
+        """The offset of the first image that was seen with these topics and brokers. Most images bring only a no-op record."""
+        self._follow(image)
+        return self._changed_at
 
     def of(self, topics: Iterable[str], image: MetadataImage) -> int:
         """A signed number of 64 bits; 0 when none of the topics exists."""
@@ -30,6 +36,8 @@ class MetadataHashes:
 
     def _follow(self, image: MetadataImage) -> None:
         before, self._image = self._image, image
+        if image.brokers is not before.brokers or image.topics is not before.topics:
+            self._changed_at = image.offset
         if image.brokers is not before.brokers:
             racks = {number: broker.rack for number, broker in image.brokers.items() if broker.rack is not None}
             if racks != self._racks:

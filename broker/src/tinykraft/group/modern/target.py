@@ -12,7 +12,7 @@ from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft.clock.port import Clock
 from tinykraft.clock.slices import Steps
 from tinykraft.coordinator.runtime import RECORDS_PER_STEP
-from tinykraft.group.assignors import Assignment, Assignor, Subscriber
+from tinykraft.group.assignors import WORK_PER_STEP, Assignment, Assignor, Subscriber
 from tinykraft.group.modern.group import NO_ASSIGNMENT, ModernGroup, Subscription
 from tinykraft.group.shard import Shard
 from tinykraft.metadata.image import MetadataImage
@@ -21,7 +21,7 @@ from tinykraft.metadata.image import MetadataImage
 def assign(shard: Shard, group: ModernGroup[Any], assignor: Assignor, image: MetadataImage, clock: Clock) -> Steps[ErrorCode]:
     """Returns NONE, or why the records were refused."""
     epoch = group.epoch
-    subscribers, partition_counts = _subscribers(group, image)
+    subscribers, partition_counts = yield from _subscribers(group, image)
     targets = yield from assignor(subscribers, partition_counts)
     records = {}
     for member_id, target in targets.items():
@@ -43,17 +43,23 @@ def assign(shard: Shard, group: ModernGroup[Any], assignor: Assignor, image: Met
     return shard.journal.write([*batch, group.target_epoch_record(epoch, now)], apply=apply)
 
 
-def _subscribers(group: ModernGroup[Any], image: MetadataImage) -> tuple[dict[str, Subscriber], dict[UUID, int]]:
+def _subscribers(group: ModernGroup[Any], image: MetadataImage) -> Steps[tuple[dict[str, Subscriber], dict[UUID, int]]]:
     """The members as an assignor sees them, and the sizes of their topics."""
+    members, targets = dict(group.members), dict(group.targets)
     partition_counts: dict[UUID, int] = {}
     ids: dict[Subscription, frozenset[UUID]] = {}
-    for subscription in group.subscriptions:
-        topics = [image.topics[name] for name in sorted(group.topics_of(subscription)) if name in image.topics]
+    work = 0
+    for subscription in list(group.subscriptions):
+        if work >= WORK_PER_STEP:
+            work = 0
+            yield
+        topics = [image.topics[name] for name in sorted(group.existing_topics([subscription], image))]
+        work += 1 + len(topics)
         partition_counts.update((topic.topic_id, len(topic.partitions)) for topic in topics)
         ids[subscription] = frozenset(topic.topic_id for topic in topics)
     subscribers = {
-        member_id: Subscriber(ids[member.subscription], group.targets.get(member_id, NO_ASSIGNMENT), member.instance_id)
-        for member_id, member in group.members.items()
+        member_id: Subscriber(ids[member.subscription], targets.get(member_id, NO_ASSIGNMENT), member.instance_id)
+        for member_id, member in members.items()
     }
     return subscribers, partition_counts
 

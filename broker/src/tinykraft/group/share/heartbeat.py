@@ -94,9 +94,10 @@ class Heartbeat:
             before = group.member(request.member_id)
             _check_epoch(before, request.member_epoch)
         member = _as_described(before, request, self._client)
+        if member.member_id in group.members:
+            shares.heard(group, before)
         if member != before:
             shares.update_member(group, member, new_epoch=member.subscription != before.subscription)
-        shares.heard(group, member)
         shares.follow_topics(group)
         if joins and group.group_id in shares.initializing:
             self._wait(group)
