@@ -12,7 +12,7 @@ BATCHES = st.lists(st.builds(StoredBatch, OFFSETS, OFFSETS, st.sampled_from((0, 
 
 
 def by_offset(batches: list[StoredBatch], start: int) -> dict[int, tuple[int, int]]:
-    ranked = sorted(batches, key=lambda one: (one.delivery_count, one.delivery_state))
+    ranked = sorted(batches, key=lambda one: (one.delivery_state != 0, one.delivery_count, one.delivery_state))
     return {offset: one[2:] for one in ranked for offset in range(max(one.first_offset, start), one.last_offset + 1)}
 
 
@@ -23,6 +23,11 @@ def test_each_offset_has_its_highest_count_and_state_in_the_fewest_batches(batch
     assert all(one.first_offset <= one.last_offset for one in merged)
     for left, right in pairwise(merged):
         assert right.first_offset > left.last_offset + (left[2:] == right[2:])
+
+
+def test_a_late_release_with_a_higher_count_does_not_bring_back_what_was_accepted() -> None:
+    accepted, released = StoredBatch(5, 5, 2, 1), StoredBatch(4, 5, 0, 2)
+    assert merge([accepted, released], 0) == [(4, 4, 0, 2), accepted]
 
 
 def test_a_batch_costs_the_same_however_many_offsets_it_has() -> None:

@@ -7,25 +7,27 @@ from collections.abc import Iterable
 from heapq import heappop, heappush
 
 from tinykraft.share.ports import StoredBatch
+from tinykraft.share.spans import AVAILABLE
 
 
 def merge(batches: Iterable[StoredBatch], start_offset: int) -> list[StoredBatch]:
     """Sorted batches from `start_offset` on, in which no two overlap and equal neighbours are one.
 
-    Each offset gets the highest delivery count that a batch has for it, and with that count the highest state.
+    Each offset gets the highest delivery count that a batch has for it, and with that count the highest state. Unlike in Kafka,
+    what is finished stays so: a leader that has loaded again may count from less than a write of its own that is still under way.
     """
     ahead = sorted((one for one in batches if one.last_offset >= start_offset), reverse=True)
     merged: list[StoredBatch] = []
     # A heap of the batches that begin at `offset` or before it; the one that wins is first.
-    begun: list[tuple[int, int, StoredBatch]] = []
+    begun: list[tuple[bool, int, int, StoredBatch]] = []
     offset = start_offset
     while ahead or begun:
         if not begun:
             offset = max(offset, ahead[-1].first_offset)
         while ahead and ahead[-1].first_offset <= offset:
             batch = ahead.pop()
-            heappush(begun, (-batch.delivery_count, -batch.delivery_state, batch))
-        _, last, state, count = begun[0][2]
+            heappush(begun, (batch.delivery_state == AVAILABLE, -batch.delivery_count, -batch.delivery_state, batch))
+        _, last, state, count = begun[0][-1]
         if last < offset:
             heappop(begun)
             continue
