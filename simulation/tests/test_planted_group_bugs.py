@@ -4,6 +4,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
+from tinykraft.group.consumer import conversion
 from tinykraft.group.consumer.group import ConsumerGroup
 from tinykraft.group.consumer.heartbeat import Heartbeats
 from tinykraft.group.consumer.member import AWAY_EPOCH, ConsumerMember
@@ -64,6 +65,10 @@ def a_load_takes_the_first_record_of_a_key(patch: pytest.MonkeyPatch) -> None:
 
 def new_partitions_go_unnoticed(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(ModernMembership, "metadata_hash", lambda self, topics: len(topics))
+
+
+def an_upgrade_forgets_what_classic_members_own(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(conversion, "_assigned", lambda classic, member: [])
 
 
 # Share groups.
@@ -142,6 +147,7 @@ BUGS = [
     (a_new_coordinator_starts_no_sessions, "member-dies-with-its-coordinator", "has no owner"),
     (a_load_takes_the_first_record_of_a_key, "coordinator-dies-during-a-hand-over", "__consumer_offsets-.* loads differently"),
     (new_partitions_go_unnoticed, "member-dies-with-its-coordinator", "events-3 has no owner"),
+    (an_upgrade_forgets_what_classic_members_own, "group-converts-there-and-back", "has two owners"),
     (a_renewed_lock_expires, "holder-keeps-a-record-beyond-its-lock", "has two holders"),
     (locks_never_end, "holder-dies", "the group has not passed"),
     (a_new_leader_knows_only_the_start_offset, "leader-dies-with-a-hole-in-its-state", "is delivered again"),

@@ -79,11 +79,15 @@ class ScriptedConsumerGroup(ScriptedTeam):
         member.leaving = True
         self.wait_until(f"{member.name} has left", lambda: member.left)
 
+    def wait_until_the_others_own_everything(self) -> None:
+        beliefs = [member.belief for member in self.team.living]
+        self.wait_until("the others own everything", lambda: sum(len(one.owned) for one in beliefs) == self.team.partitions)
+
     def begin_a_hand_over(self) -> ConsumerMember:
         """The last member leaves, and its successor waits for a partition; returns the member that clings to that."""
         self.let_leave(2)
+        self.wait_until_the_others_own_everything()
         staying = [self.member(0), self.member(1)]
-        self.wait_until("two own everything", lambda: sum(len(one.belief.owned) for one in staying) == self.team.partitions)
         for member in staying:
             member.clings = True
         self.team.replace(2)

@@ -65,6 +65,7 @@ def group_converts_there_and_back(run: ScriptedConsumerGroup) -> None:
             run.let_leave(place)
             if classic and place == 0:
                 run.restart_coordinator()
+            run.wait_until_the_others_own_everything()
             run.team.replace(place)
             run.wait_until_settled()
 
