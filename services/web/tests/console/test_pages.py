@@ -144,7 +144,7 @@ def test_groups_have_their_type_and_epoch(log: Any, seen: See, guest: Visitor) -
         share_groups={"shared": Group("shared", "Stable", 1, (member,), (), "share", 7)},
     )
     listed = guest.get("/console/groups").text
-    assert "newer consumer 1234 Reconciling 1" in listed and "shared share 7 Stable 1 – –" in listed
+    assert "newer consumer 1234 Reconciling 1" in listed and "shared share 7 Stable 1 – – –" in listed
     newer, shared = (guest.get(f"/console/groups/{name}").text for name in ("newer", "shared"))
     assert "그룹 유형 consumer · 에포크 1234" in newer and "멈추지 않고" in newer
     assert "그룹 유형 share · 에포크 7" in shared and "worker-1 /127.0.0.1 user-topic·0" in shared

@@ -37,7 +37,7 @@ def show_all(request: HttpRequest) -> HttpResponse:
     """`?group=` shows those whose names contain it."""
     look, wanted = looks.shown(request), request.GET.get("group", "").strip()
     counts = letters.counts(look.cluster)
-    every = sorted({**look.cluster.groups, **look.cluster.share_groups}.items())
+    every = (*look.cluster.groups.items(), *look.cluster.share_groups.items())
     groups = [Summary(one, counts.get(name, 0)) for name, one in every if wanted.lower() in name.lower()]
     context = {"look": look, "groups": groups, "wanted": wanted, "is_missing": bool(wanted) and not groups}
     return render(request, "console/groups.html", context)
