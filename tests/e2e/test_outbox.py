@@ -17,6 +17,7 @@ from typing import Any
 import pytest
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient
+from demo.layout import CONSUMER_GROUP_SETTINGS
 from tinykraft.testing import BrokerProcess
 from waiting import wait_until
 from wheels import TIMEOUT_S, build, foreign_environment, install, must, run
@@ -117,7 +118,8 @@ def kafka() -> Iterator[str]:
     if "BOARD_OUTBOX_KAFKA" in os.environ:
         yield os.environ["BOARD_OUTBOX_KAFKA"]
         return
-    with BrokerProcess() as broker:
+    # With Kafka's defaults the successor of a killed worker would wait for 45 s.
+    with BrokerProcess(CONSUMER_GROUP_SETTINGS) as broker:
         yield broker.bootstrap_servers
 
 
