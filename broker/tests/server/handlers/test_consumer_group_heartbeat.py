@@ -1,9 +1,12 @@
 """ConsumerGroupHeartbeat and ConsumerGroupDescribe over their versions: what is refused before it reaches a group."""
 
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from tinykraft.authorizer.port import Authorizer
+from tinykraft.clock.slices import finish
+from tinykraft.server.handlers import consumer_group_describe
 from tinykraft.server.subscriptions import SUBSCRIBED_TOPICS_MAX
 from tinykraft_wire.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from tinykraft_wire.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, TopicPartitions
@@ -75,6 +78,14 @@ def test_a_topic_that_may_not_be_described_hides_the_group(ready: Node, monkeypa
     (group,) = ready.ask(ConsumerGroupDescribeRequest(group_ids=["g"])).groups
     assert codes([ready.ask(joining(member_id="n")), group]) == ["TOPIC_AUTHORIZATION_FAILED"] * 2
     assert group.members == []
+
+
+def test_many_groups_are_described_in_steps(ready: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    seen: list[str] = []
+    monkeypatch.setattr(Authorizer, "allows", lambda self, caller, permission, name: seen.append(name) or name != "c")
+    steps = consumer_group_describe.handle(ConsumerGroupDescribeRequest(group_ids=["a", "b", "c"]), Mock(), ready.services)
+    assert (next(steps), seen) == (None, ["a"])
+    assert codes(finish(steps).groups) == ["GROUP_AUTHORIZATION_FAILED", "GROUP_ID_NOT_FOUND", "GROUP_ID_NOT_FOUND"]
 
 
 def test_at_level_0_the_log_says_how_to_raise_it(ready: Node, caplog: pytest.LogCaptureFixture) -> None:
