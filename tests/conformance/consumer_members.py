@@ -11,6 +11,7 @@ from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from tinykraft_wire.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, TopicPartitions
 from tinykraft_wire.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
+from tinykraft_wire.protocol.messages.leave_group import LeaveGroupRequest, MemberIdentity
 from tinykraft_wire.protocol.messages.list_groups import ListGroupsRequest
 from waiting import wait_until
 
@@ -125,6 +126,9 @@ def ready_group(target: Target, topic: str) -> Iterator[Group]:
         try:
             yield group
         finally:
+            # Other tests describe all groups, and some of these have assignments that no tool can read.
+            members = [MemberIdentity(member_id=member.member_id) for member in group.made if member.member_id]
+            raw.ask(LeaveGroupRequest(group_id=group.id, members=members))
             for member in group.made:
                 member.raw.__exit__(None, None, None)
 

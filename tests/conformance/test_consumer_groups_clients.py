@@ -18,6 +18,11 @@ PARTITIONS = 6
 MODERN = {"group.protocol": "consumer"}
 EAGER = {"heartbeat.interval.ms": 100, "partition.assignment.strategy": "range"}
 CLASSIC = {"eager": EAGER, "cooperative": EAGER | {"partition.assignment.strategy": "cooperative-sticky"}}
+# What librdkafka reports and gets over by itself: a JoinGroup that an upgrade has ended, and a topic that was deleted.
+PASSING = (
+    *(KafkaError.REBALANCE_IN_PROGRESS, KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError.UNKNOWN_TOPIC_ID),
+    *(KafkaError._UNKNOWN_PARTITION, KafkaError._UNKNOWN_TOPIC),
+)
 SOURCE = Path(__file__).with_name("java") / "ConsumerGroups.java"
 
 
@@ -74,7 +79,9 @@ class Readers:
         def poll() -> object:
             for consumer in self.consumers.values():
                 for message in consumer.consume(100, 0.005):
-                    assert message.error() is None, message.error()
+                    if message.error() is not None:
+                        assert message.error().code() in PASSING, message.error()
+                        continue
                     self.read.append(int(message.value()))
                     self._uncommitted[message.topic(), message.partition()] = message.offset() + 1
             return done()
@@ -195,5 +202,6 @@ def test_java(target: Target, scenario: str) -> None:
     arguments = (scenario, target.bootstrap_servers, target.fresh("java"))
     done = run_program("ConsumerGroups", *arguments, classes=[compiled(SOURCE)], timeout_seconds=240)
     assert done.returncode == 0, done.stdout + done.stderr
-    # The client's own log has the time first.
-    assert [line for line in done.stdout.splitlines() if not line.startswith("[")] == JAVA[scenario]
+    # The client's own log comes between the findings.
+    first_words = tuple(finding.split()[0] for finding in JAVA[scenario])
+    assert [line for line in done.stdout.splitlines() if line.startswith(first_words)] == JAVA[scenario]

@@ -66,7 +66,7 @@ def test_the_records_of_both_conversions(data: Path) -> None:
     assert (epoch["epoch"], current["memberEpoch"], current["assignedPartitions"][0]["assignmentEpochs"]) == (1, 1, [1] * 4)
     (matched,) = records[types.index(16)][1]["topics"]
     assert (matched.startswith("more"), types[types.index(16) + 1]) == (True, 3)
-    assert sorted(types[-11:-2]) == [-16, -8, -8, -7, -7, -6, -5, -5, -4]
-    assert types[-2:] == [-3, 2]
-    classic = records[-1][1]
+    end = types.index(-3)
+    assert (sorted(types[end - 9 : end]), types[end + 1]) == ([-16, -8, -8, -7, -7, -6, -5, -5, -4], 2)
+    classic = records[end + 1][1]
     assert (classic["generation"], classic["protocol"], len(classic["members"])) == (3, "range", 1)

@@ -95,3 +95,13 @@ def test_at_level_0_the_log_says_how_to_raise_it(ready: Node, caplog: pytest.Log
     (group,) = ready.ask(ConsumerGroupDescribeRequest(group_ids=["g"])).groups
     assert codes([ready.ask(joining()), ready.ask(joining()), group]) == ["UNSUPPORTED_VERSION"] * 3
     assert caplog.text.count("upgrade --feature group.version=1") == 1
+
+
+def test_a_pattern_matches_only_what_the_principal_may_describe(ready: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    ready.topic("t")
+    ready.topic("u")
+    monkeypatch.setattr(Authorizer, "allows", lambda self, caller, permission, name, quiet=False: name != "t")
+    ready.ask(joining(subscribed_topic_names=[], subscribed_topic_regex="[tu]"))
+    group = ready.services.groups.runtime.find("g").consumers.find("g")
+    ready.until(lambda: bool(group.resolved_regexes))
+    assert group.subscribed_topics == {"u"}
