@@ -12,8 +12,8 @@ import warnings
 from typing import Any
 
 import tinykraft_celery  # noqa: F401 - it tells Celery of the scheme tinykraft://
-from celery import Celery
-from celery.exceptions import SecurityWarning
+from celery import Celery  # type: ignore[import-untyped]
+from celery.exceptions import SecurityWarning  # type: ignore[import-untyped]
 from kombu.exceptions import OperationalError
 from lessons.drill import TASKS_QUEUE
 

@@ -34,7 +34,8 @@ def cluster_of(found: Json) -> Cluster:
     try:
         cluster_id, quorum, groups_complete, brokers, partitions, groups, *later = found
         # Earlier releases have written nothing about transactions, or about share groups.
-        transactions, transactions_complete, share_groups = (*later, *([], False, [])[len(later) :])
+        transactions, transactions_complete = later[:2] or ([], False)
+        (share_groups,) = later[2:] or ([],)
         return Cluster(
             cluster_id,
             {one[0]: Broker(*one) for one in brokers},
