@@ -38,6 +38,7 @@ SEAM = (
     "node/runtime.py",
     # Clients outside a broker: their socket, their nonces, their token endpoint.
     "client/blocking.py",
+    "client/offers.py",
     "client/security.py",
     "client/access_tokens.py",
     # A client's stores, which a broker reads through its storage; and the file in memory from which OpenSSL takes a key.
