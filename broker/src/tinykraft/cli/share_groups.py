@@ -2,6 +2,7 @@
 
 import argparse
 import sys
+from collections.abc import Sequence
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
@@ -78,7 +79,7 @@ def _print_members(group: Group, *, verbose: bool) -> None:
         "MEMBER-EPOCH": 13,
         "ASSIGNMENT": 0,
     }
-    rows: list[list[object]] = [
+    rows = [
         [group.group_id, one.member_id, one.host, one.client_id, len(one.partitions), one.epoch, assignment_text(one.partitions)]
         for one in sorted(group.members, key=lambda member: member.member_id)
     ]
@@ -92,7 +93,7 @@ def _print_state(group: Group, *, verbose: bool) -> None:
     _print(columns, [row], verbose=verbose)
 
 
-def _print(columns: dict[str, int], rows: list[list[object]], *, verbose: bool) -> None:
+def _print(columns: dict[str, int], rows: Sequence[Sequence[object]], *, verbose: bool) -> None:
     """`columns` are names and widths. Those of epochs need `verbose`."""
     shown = {place: name for place, name in enumerate(columns) if verbose or not name.endswith("EPOCH")}
     if rows:
