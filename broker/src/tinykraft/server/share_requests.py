@@ -3,7 +3,7 @@
 The acknowledgements of a partition succeed or fail together, and are answered when they are stored. Source: ``KafkaApis``.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
@@ -18,14 +18,16 @@ from tinykraft_wire.protocol.messages.share_acknowledge import (
 from tinykraft_wire.protocol.messages.share_fetch import ShareFetchRequest
 
 from tinykraft.authorizer.port import READ_GROUP, READ_TOPIC
+from tinykraft.group.share.heartbeat import MEMBER_ID_MAX
 from tinykraft.metadata.features import why_no_share_groups
 from tinykraft.server.services import BrokerServices, RequestContext
 from tinykraft.share.ports import SharePartitionKey
 from tinykraft.share.sessions import PARTITIONS_MAX, ShareSession
 
-MEMBER_ID_MAX = 36
 # Of one request. A member holds at most 10,000 records of a partition, and neighbours share a batch.
 ACKNOWLEDGEMENT_BATCHES_MAX = 20_000
+# A large request is taken in steps of about so many acknowledge types. A partition counts as some of them.
+WORK_PER_STEP, WORK_OF_PARTITION = 2_000, 20
 Named = Mapping[SharePartitionKey, Sequence[AcknowledgementBatch]]
 Outcomes = dict[SharePartitionKey, KafkaError | None]
 
@@ -47,11 +49,11 @@ class ShareRequest:
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"a request names at most {PARTITIONS_MAX} partitions")
         self.group_id, self.member_id = request.group_id, request.member_id
         self._request, self._context, self._broker = request, context, broker
-        self.named: Named = {
-            SharePartitionKey(self.group_id, topic.topic_id, one.partition_index): one.acknowledgement_batches
-            for topic in request.topics
-            for one in topic.partitions
-        }
+        self.named: dict[SharePartitionKey, list[AcknowledgementBatch]] = {}
+        for topic in request.topics:
+            for one in topic.partitions:
+                key = SharePartitionKey(self.group_id, topic.topic_id, one.partition_index)
+                self.named.setdefault(key, []).extend(one.acknowledgement_batches)
         if sum(map(len, self.named.values())) > ACKNOWLEDGEMENT_BATCHES_MAX:
             why = f"a request has at most {ACKNOWLEDGEMENT_BATCHES_MAX} batches of acknowledgements"
             raise KafkaError(ErrorCode.INVALID_REQUEST, why)
@@ -82,6 +84,11 @@ class ShareRequest:
 
     def acknowledge(self, session: ShareSession, named: Named, done: Callable[[Outcomes], None]) -> None:
         """`done` gets the outcome of each partition, maybe at once. With the final epoch the session ends before that."""
+        steps = self._acknowledge(session, named, done)
+        if next(steps, steps) is None:
+            self._broker.slices.add(steps)
+
+    def _acknowledge(self, session: ShareSession, named: Named, done: Callable[[Outcomes], None]) -> Iterator[None]:
         manager = self._broker.share_partitions
         outcomes: Outcomes = dict.fromkeys(named)
         # This call counts as one of them.
@@ -95,7 +102,12 @@ class ShareRequest:
             if not unsettled:
                 done(outcomes)
 
+        work = 0
         for key, batches in named.items():
+            if work >= WORK_PER_STEP:
+                work = 0
+                yield
+            work += WORK_OF_PARTITION + sum(len(batch.acknowledge_types) for batch in batches)
             try:
                 topic = self.topic_of(key)
                 _validate(batches, may_renew=self._request.is_renew_ack)
@@ -105,7 +117,7 @@ class ShareRequest:
                     settle(key, None)
             except KafkaError as error:
                 settle(key, error)
-        if self._request.share_session_epoch == FINAL_EPOCH:
+        if self._request.share_session_epoch == FINAL_EPOCH and session in manager.sessions:
             manager.end_session(session)
         settle(None, None)
 

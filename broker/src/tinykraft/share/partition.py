@@ -15,7 +15,7 @@ from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgementBatch, AcknowledgeType
 from tinykraft_wire.protocol.messages.share_fetch import AcquiredRecords
 
-from tinykraft.share.ports import ShareState, StoredBatch
+from tinykraft.share.ports import IN_FLIGHT_MAX, ShareState, StoredBatch
 from tinykraft.share.spans import ACKNOWLEDGED, ACQUIRED, ARCHIVED, AVAILABLE, FINISHED, RecordState, Span, Spans
 
 # The stored count of finished records has 32 bits, and compaction can leave larger gaps.
@@ -180,7 +180,7 @@ class SharePartition:
             if not demand.is_exact:
                 count = min(count, max(demand.batch_size, 1))
             wanted = min(first + count - 1, last)
-            span = self.spans.append(found.batch_end(wanted), AVAILABLE)
+            span = self.spans.append(min(found.batch_end(wanted), self.spans.start + IN_FLIGHT_MAX - 1), AVAILABLE)
             taken += self.spans.cut(first, wanted) if demand.is_exact else [span]
             left -= taken[-1].size
             if taken[-1].last < self.spans.end - 1:

@@ -23,9 +23,8 @@ from tinykraft_wire.protocol.types import UUID
 
 from tinykraft.clock.port import Clock
 from tinykraft.share.coordinator import ShareCoordinator
-from tinykraft.share.ports import NO_STATE, UNSET, OnState, SharePartitionKey, ShareState
+from tinykraft.share.ports import BATCHES_MAX, NO_STATE, UNSET, OnState, SharePartitionKey, ShareState
 from tinykraft.share.state_requests import make_request, read_response
-from tinykraft.share.state_shard import BATCHES_MAX
 
 # No try begins later than this after a call. It outlasts the election that follows a silent broker's death.
 DEADLINE_MS = 15_000

@@ -8,6 +8,10 @@ from tinykraft_wire.protocol.types import UUID, uuid_to_base64
 
 # A start offset, a count or an epoch that was never set.
 UNSET = -1
+# The widest window. Not even a larger batch of the log goes out beyond it: each record may need a range of its own when stored.
+IN_FLIGHT_MAX = 10_000
+# Of one write: those ranges, and one for the offsets without records behind them.
+BATCHES_MAX = IN_FLIGHT_MAX + 1
 
 
 class SharePartitionKey(NamedTuple):

@@ -61,6 +61,9 @@ class ShareSessions:
         self.groups: dict[str, dict[str, ShareSession]] = {}
         self.count = self.partition_count = 0
 
+    def __contains__(self, session: ShareSession) -> bool:
+        return self.groups.get(session.group_id, {}).get(session.member_id) is session
+
     def open(self, group_id: str, member_id: str, on_close: OnClose) -> ShareSession:
         """In place of the member's last one. KafkaError when there are too many."""
         if before := self.groups.get(group_id, {}).get(member_id):

@@ -20,14 +20,12 @@ from tinykraft.coordinator.ports import CoordinatorLog, Done
 from tinykraft.coordinator.runtime import RECORDS_PER_STEP
 from tinykraft.metadata.image import MetadataImage
 from tinykraft.share import state_records
-from tinykraft.share.ports import NO_STATE, UNSET, OnState, SharePartitionKey, ShareState, StoredBatch
+from tinykraft.share.ports import BATCHES_MAX, NO_STATE, UNSET, OnState, SharePartitionKey, ShareState, StoredBatch
 from tinykraft.share.state_batches import merge
 from tinykraft.share.state_records import SNAPSHOT, UPDATE, encode_key, encode_value, from_wire, to_wire
 
 # After so many records that are not needed the log is trimmed, whatever the intervals say: a new coordinator reads them all.
 SPARE_RECORDS_MAX = 5_000
-# Of one write, and of the updates between two snapshots. It is the most records that a share partition can have in flight.
-BATCHES_MAX = 10_000
 
 
 class ShareStateLog(CoordinatorLog, Protocol):

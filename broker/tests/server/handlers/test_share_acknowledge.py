@@ -1,11 +1,13 @@
 """ShareAcknowledge: when it is answered, and what happens while it is being stored. The conformance tests have its refusals."""
 
 import pytest
+from tinykraft.server import share_requests, transfer
+from tinykraft.share.ports import IN_FLIGHT_MAX
 from tinykraft_wire.protocol.errors import ErrorCode
-from tinykraft_wire.protocol.messages.share_acknowledge import FINAL_EPOCH, ShareAcknowledgeRequest
+from tinykraft_wire.protocol.messages.share_acknowledge import FINAL_EPOCH, AcknowledgePartition, ShareAcknowledgeRequest
 
 from ..world import Node, codes
-from .sharing import ACCEPT, RELEASE, RENEW, Coordinator, Member, acquired, configure, partitions
+from .sharing import ACCEPT, REJECT, RELEASE, RENEW, Coordinator, Member, acquired, configure, partitions
 
 
 @pytest.fixture
@@ -102,3 +104,52 @@ def test_the_last_session_leaves_nothing_in_memory_and_everything_stored(
     manager = node.services.share_partitions
     assert (list(manager.leaders()), manager.sessions.count, manager.sessions.partition_count) == ([], 0, 0)
     assert [change.batches for change in coordinator.written[-2:]] == [[(0, 0, 2, 1)], [(1, 2, 0, 1)]]
+
+
+def test_a_partition_that_is_named_twice_loses_no_acknowledgement(coordinator: Coordinator, holder: Member) -> None:
+    request = holder.acknowledge_request((0, 0, ACCEPT))
+    request.topics = [*request.topics, *holder.acknowledge_request((1, 2, ACCEPT)).topics]
+    assert (codes(partitions(holder.ask(request, 2))), coordinator.written[-1].start_offset) == (["NONE"], 3)
+
+
+def test_a_batch_of_any_size_can_be_acknowledged_record_by_record(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    """With the real share coordinator, which refuses a write of too many ranges."""
+    monkeypatch.setattr(transfer, "COPIED_BYTES_MAX", transfer.PIECE_BYTES)
+    configure(node, auto_offset_reset="earliest")
+    count = IN_FLIGHT_MAX + 100
+    node.produce(node.topic("t"), *[b""] * count)
+    initialized: list[object] = []
+    node.services.persister.initialize("g", 1, {(node.topic_id("t"), 0): -1}, initialized.append)
+    node.until(lambda: bool(initialized))
+    member, given = Member(node), 0
+    while given < count:
+        ((first, last, _),) = acquired(member.fetch())
+        assert (first, member.acknowledge((first, last, *[ACCEPT, REJECT] * ((last + 1 - first) // 2)))) == (given, "NONE")
+        given = last + 1
+
+
+@pytest.mark.parametrize("comes_back", [False, True])
+def test_many_acknowledgements_are_taken_in_steps(node: Node, monkeypatch: pytest.MonkeyPatch, comes_back: bool) -> None:
+    """Between two steps the member may open another session, which the last request of the old one must not end."""
+    monkeypatch.setattr(share_requests, "WORK_PER_STEP", 1)
+    configure(node, auto_offset_reset="earliest")
+    node.topic("t", 2)
+    coordinator, member = Coordinator(node), Member(node, indexes=(0, 1))
+    member.fetch()
+    for index in (0, 1):
+        node.produce("t", b"v", index=index)
+    assert acquired(member.fetch()) == [(0, 0, 1)] * 2
+    request = member.acknowledge_request((0, 0, ACCEPT), share_session_epoch=FINAL_EPOCH)
+    (topic,) = request.topics
+    batches = topic.partitions[0].acknowledgement_batches
+    topic.partitions = [AcknowledgePartition(partition_index=index, acknowledgement_batches=batches) for index in (0, 1)]
+    manager, steps = node.services.share_partitions, []
+    with monkeypatch.context() as held:
+        held.setattr(node.services.slices, "add", steps.append)
+        member.send(request, 2)
+    if comes_back:
+        Member(node).fetch()
+    assert sorted(coordinator.starts.values()) == ([0, 1] if comes_back else [0, 0])
+    node.services.slices.add(*steps)
+    assert (outcome(member), list(coordinator.starts.values())) == (["NONE"] * 2, [1, 1])
+    assert manager.sessions.count == comes_back

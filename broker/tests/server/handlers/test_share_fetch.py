@@ -161,6 +161,15 @@ def test_nothing_is_acquired_until_min_bytes_are_there(node: Node) -> None:
     assert acquired(patient.woken()) == [(1, 2, 1)]
 
 
+def test_the_end_of_a_segment_is_no_reason_to_wait_for_min_bytes(node: Node) -> None:
+    node.produce("t", b"v")
+    node.partition("t").log.roll(node.clock.wall_ms())
+    node.produce("t", bytes(5000))
+    member = Member(node)
+    member.send(member.fetch_request(min_bytes=2000), 2)
+    assert acquired(member.woken()) == [(0, 0, 1)]
+
+
 def test_a_request_behind_a_waiting_fetch_ends_the_wait(node: Node) -> None:
     node.produce("t", b"v")
     member = Member(node)

@@ -190,6 +190,8 @@ class PendingShareFetch:
                 self._fail(leader.key, read)
         found = [(leader, read) for leader, read in reads if isinstance(read, Read)]
         is_enough = sum(len(read.batches) for _, read in found) >= min(self._request.min_bytes, self._max_bytes)
+        # A read ends with its segment, and only the last one grows.
+        is_enough |= any(read.found.last < leader.partition.log.active.base_offset for leader, read in found)
         is_due = self._is_due or not self._leaders or not self._may_acquire
         is_due |= self._request.min_bytes <= 0 and any(leader.is_ready for leader in self._leaders.values())
         acquired = self._acquire(found) if is_enough or is_due else {}
