@@ -57,13 +57,22 @@ def test_only_a_cluster_that_did_not_answer_is_asked_again(
         read_as(kafka, name, diary, expected)
 
 
-def test_brokers_that_have_it_turned_off_get_a_classic_consumer(kafka_at, name, diary, running) -> None:
+def test_brokers_that_have_it_turned_off_get_a_classic_consumer_after_a_second_try(
+    kafka_at, name, diary, running, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
     """They have the API and the feature all the same."""
+    monkeypatch.setattr(group_protocol, "ASK_AGAIN_SECONDS", 0.0)
+
+    def choices() -> list[str]:
+        return [one.rpartition("=")[2] for one in caplog.messages if one.startswith(f"joining {name} ")]
+
     with BrokerThread({"group.coordinator.rebalance.protocols": "classic"}) as broker:
         kafka = kafka_at(broker.bootstrap_servers)
         kafka.create(name)
         with running(GroupConsumer(kafka.bootstrap_servers, name, [name], diary)):
+            wait_until(lambda: len(choices()) >= 4, "the second refusal")
             read_as(kafka, name, diary, CLASSIC)
+    assert choices() == ["consumer", "classic"] * 2
 
 
 def test_a_missing_topic_is_named_and_read_when_it_exists(kafka, name, diary, running, caplog: pytest.LogCaptureFixture) -> None:

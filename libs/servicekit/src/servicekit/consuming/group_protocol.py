@@ -27,6 +27,8 @@ CLASSIC_SETTINGS: dict[str, str | int] = {
 # A worker that is stopped waits this long at most.
 ASK_SECONDS = 2.0
 ASK_AGAIN_SECONDS = 60.0
+# Each try costs the group a rebalance.
+REFUSALS_MAX = 2
 # A broker that creates a topic because it was asked about it needs a moment.
 CREATE_SECONDS = 1.0
 
@@ -39,7 +41,8 @@ class GroupProtocol:
         self._group = group
         self._given: Mapping[str, Any] = {}
         self._has_joined = self._was_refused = self._knows_topics = False
-        # None when the cluster has answered, or was not to be asked.
+        self._refusals = 0
+        # None when the choice is final.
         self._ask_at: float | None = None
 
     def choose(self, given: Mapping[str, Any]) -> dict[str, str | int]:
@@ -47,8 +50,12 @@ class GroupProtocol:
         self._given, self._has_joined, self._knows_topics, self._ask_at = given, False, False, None
         if SETTING in given:
             self.name = str(given[SETTING]).lower()
-        elif self._was_refused or given.keys() & CLASSIC_SETTINGS.keys():
+        elif given.keys() & CLASSIC_SETTINGS.keys():
             self.name = CLASSIC
+        elif self._was_refused:
+            self.name, self._refusals = CLASSIC, self._refusals + 1
+            # Apache Kafka converts no group with a member such as our classic one, and a killed one is gone by then.
+            self._ask_at = time.monotonic() + ASK_AGAIN_SECONDS if self._refusals < REFUSALS_MAX else None
         else:
             self.name = CONSUMER if self._ask(again_seconds=0.0) else CLASSIC
         self._was_refused = False
@@ -81,7 +88,7 @@ class GroupProtocol:
                     raise KafkaException(KafkaError(KafkaError.UNKNOWN_TOPIC_OR_PART, f"Subscribed topic not available: {topic}"))
 
     def is_outdated(self) -> bool:
-        """Whether the cluster, which did not answer before, offers the consumer protocol."""
+        """Whether the cluster, which did not answer or refused before, offers the consumer protocol."""
         is_due = self._has_joined and self._ask_at is not None and time.monotonic() >= self._ask_at
         return is_due and self._ask(ASK_AGAIN_SECONDS)
 
