@@ -1,7 +1,6 @@
 """The transport as kombu's users see it, with consumers in the test's own process."""
 
 import json
-import os
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -37,11 +36,12 @@ def test_a_consumer_takes_no_more_than_its_prefetch_count(project):
     assert first.finish(2) == [0, 1]
 
 
+@pytest.mark.soak  # test_workers.py has it with a real worker
 def test_a_task_is_held_beyond_its_lock(project):
-    project.set_group(share_record_lock_duration_ms=3000)
+    project.set_group(share_record_lock_duration_ms=6000)
     project.send("work", "long")
     held = project.consume().take()
-    assert project.consume().drain(4) == []
+    assert project.consume().drain(7) == []
     held.ack()
     project.wait_for_counts()
 
@@ -202,18 +202,22 @@ def test_threads_send_at_the_same_time(project):
 
 
 FORKING = """
-import os, sys, kombu, tinykraft_celery
+import os, pathlib, sys, kombu, tinykraft_celery
+sockets = lambda: sum(path.is_socket() for path in pathlib.Path("/proc/self/fd").iterdir())
+at_first = sockets()
 producer = kombu.Connection(sys.argv[1], connect_timeout=120).Producer(routing_key="celery")
 producer.publish([["before"]])
 for name in ("one", "two"):
+    assert sockets() > at_first
     if os.fork() == 0:
+        kept = sockets() - at_first
         producer.publish([[name]])
-        os._exit(0)
-    os.wait()
+        os._exit(kept)
+    assert os.wait()[1] == 0, "the child has kept a socket"
 producer.publish([["after"]])
 """
 
 
-def test_forked_children_send_on_the_connection_of_their_parent(project):
-    subprocess.run([sys.executable, "-c", FORKING, project.url], check=True, env=os.environ, timeout=200)
+def test_forked_children_keep_no_socket_of_their_parent_and_can_send(project):
+    subprocess.run([sys.executable, "-c", FORKING, project.url], check=True, timeout=200)
     assert project.consume().finish(4) == ["before", "one", "two", "after"]

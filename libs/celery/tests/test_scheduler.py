@@ -52,8 +52,11 @@ def test_among_several_consumers_each_task_comes_once_and_not_before_its_time(pr
 @pytest.mark.full
 def test_the_claim_of_a_dead_worker_ends(project, monkeypatch):
     monkeypatch.setattr("tinykraft_celery.scheduler.LEASE_S", 2)
-    project.send("work", "late", countdown=1.5)
-    Producer(project.cluster).send(project.queue.topics.delayed, [Outgoing(records.OWNER, b"dead", records.headers(seen=1))])
+    project.send("work", "late", countdown=3600)
+    project.wait_for_counts(delayed=1)
+    (task,) = project.queue._delayed.look_up([0])
+    claim, due = Outgoing(records.OWNER, b"dead", records.headers(seen=1)), Outgoing(task.key, task.value, records.headers(due=1))
+    Producer(project.cluster).send(project.queue.topics.delayed, [claim, due])
     claimed_at = time.monotonic()
     assert project.consume().finish(1) == ["late"]
     assert time.monotonic() - claimed_at >= 2

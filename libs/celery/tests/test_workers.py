@@ -5,6 +5,7 @@ import signal
 from collections import Counter
 
 import pytest
+from repeats import soak_after
 from waiting import wait_until
 
 pytestmark = pytest.mark.full
@@ -29,7 +30,7 @@ def test_four_workers_share_one_partition_and_a_countdown_outlives_them_all(proj
     assert set(Counter(project.names("began")).values()) == {1}
 
 
-def test_the_task_of_a_killed_worker_goes_to_another_although_its_children_live(project):
+def test_the_task_of_a_killed_worker_goes_to_another_before_its_lock_ends(project):
     # Only the closed connection can free the task within the test's time.
     project.set_group(share_record_lock_duration_ms=60_000)
     (first,) = project.workers(1, "--max-tasks-per-child=1")
@@ -43,13 +44,13 @@ def test_the_task_of_a_killed_worker_goes_to_another_although_its_children_live(
     assert (again.decode()[0][0], again.headers["x-delivery-count"], again.delivery_info["redelivered"]) == ("long", 2, True)
 
 
-@pytest.mark.parametrize("pool", ["solo", "threads"])
+@pytest.mark.parametrize("pool", soak_after(1, ["solo", "threads"]))
 def test_locks_are_renewed_while_a_task_runs_in_the_workers_own_process(project, pool):
-    project.set_group(share_record_lock_duration_ms=3000)
+    project.set_group(share_record_lock_duration_ms=6000)
     project.send("work", "long", 0, "gate")
     project.start_worker("--pool", pool)
     project.wait_for("began", 1)
-    assert project.consume().drain(4) == []
+    assert project.consume().drain(7) == []
     project.open("gate")
     project.wait_for_counts()
     assert project.names("ended") == ["long"]
