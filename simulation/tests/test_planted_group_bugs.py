@@ -145,7 +145,7 @@ BUGS = [
     (a_removed_member_may_commit, "member-comes-back-as-a-zombie", "commits offsets after .* has gone to"),
     (a_member_may_cling_for_ever, "member-never-lets-go", "waited in vain .* until the successor has the partition"),
     (a_new_coordinator_starts_no_sessions, "member-dies-with-its-coordinator", "has no owner"),
-    (a_load_takes_the_first_record_of_a_key, "coordinator-dies-during-a-hand-over", "__consumer_offsets-.* loads differently"),
+    (a_load_takes_the_first_record_of_a_key, "member-never-lets-go", "__consumer_offsets-.* loads differently"),
     (new_partitions_go_unnoticed, "member-dies-with-its-coordinator", "events-3 has no owner"),
     (an_upgrade_forgets_what_classic_members_own, "group-converts-there-and-back", "has two owners"),
     (a_renewed_lock_expires, "holder-keeps-a-record-beyond-its-lock", "has two holders"),
