@@ -17,7 +17,6 @@ from typing import Any
 import pytest
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient
-from demo.layout import CONSUMER_GROUP_SETTINGS
 from tinykraft.testing import BrokerProcess
 from waiting import wait_until
 from wheels import TIMEOUT_S, build, foreign_environment, install, must, run
@@ -118,8 +117,7 @@ def kafka() -> Iterator[str]:
     if "BOARD_OUTBOX_KAFKA" in os.environ:
         yield os.environ["BOARD_OUTBOX_KAFKA"]
         return
-    # With Kafka's defaults the successor of a killed worker would wait for 45 s.
-    with BrokerProcess(CONSUMER_GROUP_SETTINGS) as broker:
+    with BrokerProcess() as broker:
         yield broker.bootstrap_servers
 
 

@@ -50,6 +50,14 @@ def fetch_wait_ms() -> int:
     return int(getattr(settings, "KAFKA_FETCH_WAIT_MS", 500))
 
 
+def prefers_consumer_protocol() -> bool:
+    """KAFKA_PREFERS_CONSUMER_PROTOCOL: whether consumers use KIP-848 where the cluster offers it.
+
+    Not by default: the brokers then decide how long a killed worker keeps its partitions, and Kafka's default is 45 s.
+    """
+    return bool(getattr(settings, "KAFKA_PREFERS_CONSUMER_PROTOCOL", False))
+
+
 def outbox_creates_topics() -> bool:
     """OUTBOX_CREATES_TOPICS: whether relay and inbox let the broker create a missing topic, with its default settings."""
     return bool(getattr(settings, "OUTBOX_CREATES_TOPICS", True))

@@ -42,6 +42,12 @@ def test_a_classic_group_keeps_its_offsets_when_it_changes(
         read_as(kafka, name, diary, CONSUMER)
 
 
+def test_a_project_that_does_not_ask_for_it_stays_classic(kafka, topic, name, diary, running, settings: Any) -> None:
+    del settings.KAFKA_PREFERS_CONSUMER_PROTOCOL
+    with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)):
+        read_as(kafka, name, diary, CLASSIC)
+
+
 def test_a_setting_of_the_classic_protocol_chooses_it(kafka, topic, name, diary, running) -> None:
     with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary, {"session.timeout.ms": 45_000})):
         read_as(kafka, name, diary, CLASSIC)

@@ -1,4 +1,4 @@
-"""Which protocol the consumer of a group speaks: that of KIP-848 where the cluster offers it, and otherwise the classic one.
+"""Which protocol the consumer of a group speaks: that of KIP-848 if project and cluster allow it, and otherwise the classic one.
 
 The operator's choice counts: `group.protocol`, or a setting that only the classic protocol has. While no broker answers the
 consumer is a classic one, and the cluster is asked again once it has joined. Offsets belong to the group, whatever its members
@@ -14,6 +14,8 @@ from typing import Any
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message
 from tinykraft_wire.client.offers import offers_consumer_groups
 from tinykraft_wire.client.security import ClientSecurity, SecurityError
+
+from servicekit.project import prefers_consumer_protocol
 
 log = logging.getLogger(__name__)
 SETTING, CLASSIC, CONSUMER = "group.protocol", "classic", "consumer"
@@ -50,7 +52,7 @@ class GroupProtocol:
         self._given, self._has_joined, self._knows_topics, self._ask_at = given, False, False, None
         if SETTING in given:
             self.name = str(given[SETTING]).lower()
-        elif given.keys() & CLASSIC_SETTINGS.keys():
+        elif given.keys() & CLASSIC_SETTINGS.keys() or not prefers_consumer_protocol():
             self.name = CLASSIC
         elif self._was_refused:
             self.name, self._refusals = CLASSIC, self._refusals + 1
