@@ -3,7 +3,9 @@
 import json
 import subprocess
 import sys
+import uuid
 from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from celery.utils import worker_direct
@@ -184,6 +186,29 @@ def test_exchanges_route_to_lasting_queues_and_to_listeners(project):
     listeners = [project.consume(Queue(name, fanout, auto_delete=True)) for name in ("one", "two")]
     producer.publish("after")
     assert [listener.take().decode() for listener in listeners] == ["after", "after"]
+
+
+def test_a_routing_key_finds_the_queues_of_the_application(project):
+    """As a retry is sent: with exchange and routing key, and without the name of its queue."""
+    media = Exchange("media", "topic")
+    project.app.conf.task_queues = [Queue("celery", media, "task.#"), Queue("video", media, "video.#")]
+    project.send("work", "film", exchange="media", routing_key="video.long")
+    assert project.consume("video").finish(1) == ["film"]
+    project.wait_for_counts()
+
+
+def test_a_queue_whose_name_looks_like_one_for_replies_lasts(project):
+    name = str(uuid.uuid4())
+    project.send("work", "kept", queue=name)
+    assert project.consume(name).finish(1) == ["kept"]
+
+
+def test_a_time_without_a_zone_is_utc_as_for_celery(project):
+    now = datetime.now(UTC).replace(tzinfo=None)
+    project.send("work", "later", eta=now + timedelta(minutes=20))
+    project.send("work", "due", eta=now - timedelta(minutes=20))
+    counts = project.queue.counts()
+    assert (counts.waiting, counts.delayed) == (1, 1)
 
 
 def test_a_broadcast_task_reaches_every_listener_and_a_direct_one_its_worker(project):

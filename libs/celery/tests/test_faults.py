@@ -13,8 +13,10 @@ from peers.apache_kafka import ApacheKafka
 from repeats import soak_after
 from tinykraft.cli.main import main as tinykraft
 from tinykraft.testing import BrokerProcess, Cluster, Security
+from tinykraft_celery import groups
 from tinykraft_celery.command import main
 from tinykraft_celery.errors import NoShareGroups, NotAllowed, Refused
+from tinykraft_celery.member import LEAVE
 from tinykraft_wire.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest, CreateTopicsResponse
 from waiting import wait_until
 
@@ -65,6 +67,44 @@ def test_a_task_that_has_run_does_not_run_again_when_its_acknowledgement_is_lost
         lost.wait(120)
     project.wait_for_counts()
     assert consumer.drain() == []
+
+
+def test_a_task_that_is_rejected_in_an_outage_comes_again(ours, make_project):
+    """Celery rejects a task whose retry could not be sent."""
+    project = make_project(ours.bootstrap_servers)
+    project.send("work", "retrying")
+    consumer = project.consume()
+    held = consumer.take()
+    cluster = consumer.connection.transport.shared.cluster
+    with ours.faults() as faults:
+        faults.disconnect("Fetch", "before", times=None)
+        project.send("work", "wakes the reader of the delayed topic", countdown=1000)
+        wait_until(lambda: cluster.outage_at, "the worker to notice")
+        held.reject()
+    assert consumer.finish(1) == ["retrying"]
+    project.wait_for_counts(delayed=1)
+
+
+@pytest.mark.soak  # it waits for a heartbeat
+def test_a_member_that_the_cluster_has_forgotten_sets_its_group_up_again(ours, make_project):
+    project = make_project(ours.bootstrap_servers)
+    consumer = project.consume()
+    (lane,) = consumer.kombu.channel._intake._lanes.values()
+    project.set_group(share_auto_offset_reset="latest")
+    # The coordinator does not know this member.
+    lane.member._heartbeat(LEAVE)
+    group, broker = lane.member.topic.name, project.cluster.options.servers[0]
+    wait_until(lambda: groups._settings(project.cluster, broker, group)[groups.RESET] == "earliest", "the setting")
+
+
+@pytest.mark.soak
+def test_a_worker_says_when_its_group_cannot_begin(make_project, overrides, caplog, monkeypatch):
+    monkeypatch.setattr("tinykraft_celery.member.QUICK_FOR_S", 0)
+    monkeypatch.setattr("tinykraft_celery.loop.QUIET_S", 0)
+    with BrokerProcess(overrides={**overrides, "share.coordinator.state.topic.replication.factor": "3"}) as broker:
+        consumer = make_project(broker.bootstrap_servers).consume()
+        wait_until(lambda: "share.coordinator.state.topic.replication.factor" in caplog.text, "the warning")
+        consumer.connection.close()
 
 
 def test_without_share_groups_or_brokers_the_error_says_so(make_project, overrides):

@@ -54,6 +54,14 @@ def test_a_connection_shows_no_secret_and_its_clone_has_them():
     assert dict(options.security) == {"sasl.username": "me", "sasl.password": "hush", "ssl.key.password": "hush"}
 
 
+def test_a_connection_shows_no_secret_of_its_transport_options_either():
+    given = {"sasl.password": "hush", "idle_wait": 2}
+    connection = Connection("tinykraft://a:1", transport_options=given)
+    assert "hush" not in str(connection.info()) and given["sasl.password"] == "hush"
+    options = connection.clone().transport._options
+    assert (dict(options.security), options.idle_wait) == ({"sasl.password": "hush"}, 2)
+
+
 @pytest.mark.parametrize("connection", [Connection("tinykraft://127.0.0.1", ssl=True), Connection("tinykraft://a:b@127.0.0.1")])
 def test_a_wish_for_security_never_ends_in_a_plain_connection(connection):
     with pytest.raises(BadOption, match=r"security\.protocol"):

@@ -11,6 +11,7 @@ from itertools import count
 from typing import Any
 
 from amqp.protocol import queue_declare_ok_t
+from celery._state import _get_active_apps
 from kombu.exceptions import ChannelError, OperationalError
 from kombu.transport import virtual
 from kombu.utils.json import dumps, loads
@@ -78,7 +79,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
     def queue_declare(self, queue: str | None = None, passive: bool = False, **kwargs: Any) -> Any:
         """The topics of a queue are made when it is first used. Only a passive declaration counts its messages."""
         name = queue or f"amq.gen-{uuid()}"
-        if _REPLY_QUEUE.fullmatch(name):
+        if not queue or (_REPLY_QUEUE.fullmatch(name) and (kwargs.get("auto_delete") or kwargs.get("exclusive"))):
             self.connection.passing_queues.add(name)
             self._client.broadcasts.bind(name, "", name, name.__eq__)
         elif kwargs.get("exclusive") or name.endswith(".pidbox") or name.startswith("celeryev."):
@@ -138,6 +139,8 @@ class Channel(virtual.Channel):  # type: ignore[misc]
     def basic_publish(self, message: dict[str, Any], exchange: str, routing_key: str, **kwargs: Any) -> None:
         self._inplace_augment_message(message, exchange, routing_key)
         client, value, headers = self._client, dumps(message).encode(), message.get("headers") or {}
+        if exchange and "task" in headers:
+            self._declare_task_queues(exchange)
         queues = self._lasting_queues_for(exchange, routing_key)
         is_fanout = bool(exchange) and self.typeof(exchange).type == "fanout"
         try:
@@ -153,6 +156,15 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         except Unavailable as error:
             # Not a connection error: kombu would send again, and the broker could not tell that it is the same message.
             raise OperationalError(f"the brokers did not confirm the message: {error}") from error
+
+    def _declare_task_queues(self, exchange: str) -> None:
+        """Celery declares one queue, for a retry the default one, and expects the broker to have stored the other bindings."""
+        for app in list(_get_active_apps()):
+            if app.configured and self.connection.urls[0] in str(app.conf.broker_write_url):
+                for queue in list(app.amqp.queues.values()):
+                    exchanges = [bound.exchange.name for bound in (queue, *queue.bindings) if bound.exchange]
+                    if exchange in exchanges and not queue.auto_delete:
+                        queue.bind(self).declare()
 
     def _has_had_listeners(self, exchange: str) -> bool:
         """Celery does not declare the exchange of a `Broadcast` queue when it sends there."""
@@ -270,6 +282,9 @@ class Channel(virtual.Channel):  # type: ignore[misc]
             if requeue and message.mailbox is not None:
                 message.mailbox.put(dumps(message._raw).encode())
         elif requeue:
+            self._intake.requeue(message.delivery)
+        elif self._client.cluster.outage_at > message.delivery.since:
+            # Celery also rejects a task whose retry could not be sent.
             self._intake.requeue(message.delivery)
         else:
             self._intake.bury(message.delivery, "the worker rejected it, or does not know such a task")

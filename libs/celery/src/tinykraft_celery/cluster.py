@@ -63,6 +63,8 @@ class Cluster:
         # The one that answered last is the first.
         self._addresses = list(options.servers)
         self._broker_count = 0
+        # When a background thread last failed in an outage, by the monotonic clock.
+        self.outage_at = 0.0
         self._idle: dict[Address, deque[Link]] = {}
         self._placements: dict[str, Placement] = {}
         self._coordinators: dict[str, Address] = {}

@@ -19,12 +19,15 @@ BACKOFF_S = (0.02, 1.0)
 # A change of leader is not worth a warning.
 QUIET_S = 3.0
 LOG_EVERY_S = 60.0
+# Trouble that has lasted this long is an outage.
+OUTAGE_S = 1.0
 # Returns the seconds after which it wants to run again at the latest. It may be called earlier.
 Step = Callable[[], float]
 
 
 @dataclass
 class _Trouble:
+    since: float
     log_at: float
     pause_s: float = BACKOFF_S[0]
     retry_at: float = 0
@@ -83,7 +86,9 @@ class Loop:
     def _failed(self, step: Step, error: Exception) -> float:
         now, passing = time.monotonic(), isinstance(error, Unavailable)
         self._cluster.forget()
-        trouble = self._troubles.setdefault(step, _Trouble(now + QUIET_S if passing else now))
+        trouble = self._troubles.setdefault(step, _Trouble(now, now + QUIET_S if passing else now))
+        if passing and now >= trouble.since + OUTAGE_S:
+            self._cluster.outage_at = now
         if now >= trouble.log_at and not self.stopping:
             trouble.log_at = now + LOG_EVERY_S
             level = logging.WARNING if passing else logging.ERROR

@@ -18,7 +18,7 @@ from tinykraft_wire.protocol.types import UUID
 from tinykraft_celery.cluster import Cluster
 from tinykraft_celery.errors import TransportError, Unavailable, check
 from tinykraft_celery.groups import Limits, prepare_group
-from tinykraft_celery.link import time_left, within
+from tinykraft_celery.link import REQUEST_TIMEOUT_S, time_left, within
 from tinykraft_celery.locks import LINGER_S, Locks, Position
 from tinykraft_celery.loop import NEVER, Loop
 from tinykraft_celery.options import Address
@@ -47,8 +47,6 @@ class Member:
 
     def join(self) -> None:
         """One attempt, in the caller's thread, so that a refusal reaches it."""
-        self.limits = prepare_group(self._cluster, self.topic)
-        self._joined_at = time.monotonic()
         self._beat()
 
     def start(self) -> None:
@@ -83,11 +81,15 @@ class Member:
             member_epoch=epoch,
             subscribed_topic_names=[self.topic.name] if epoch == JOIN else None,
         )
-        with within(BEAT_TIMEOUT_S):
+        # A coordinator may hold a join for 3 s, while it prepares the partitions.
+        with within(REQUEST_TIMEOUT_S if epoch == JOIN else BEAT_TIMEOUT_S):
             return self._cluster.ask(self._cluster.coordinator(self.topic.name), request, ShareGroupHeartbeatResponse)
 
     def _beat(self) -> float:
         if time.monotonic() >= self._beat_at:
+            if self._epoch == JOIN:
+                # At every join: a cluster that has lost its data has lost the group's settings, too.
+                self.limits, self._joined_at = prepare_group(self._cluster, self.topic), time.monotonic()
             answer = self._heartbeat(self._epoch)
             forgotten = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.GROUP_ID_NOT_FOUND)
             if self._epoch != JOIN and answer.error_code in forgotten:
@@ -95,15 +97,22 @@ class Member:
                 return 0
             check(answer.error_code, "Read", f"group {self.topic.name}", answer.error_message)
             self._epoch = answer.member_epoch
-            self._is_assigned |= bool(answer.assignment and answer.assignment.topic_partitions)
+            if answer.assignment and answer.assignment.topic_partitions:
+                self._is_assigned = True
+                self._cluster.forget()  # the topic may have new partitions
             is_quick = not self._is_assigned and self.is_starting
             self._beat_at = time.monotonic() + (QUICK_BEAT_S if is_quick else answer.heartbeat_interval_ms / 1000)
         return self._beat_at - time.monotonic()
 
     def _follow_leaders(self) -> float:
-        """It asks the cluster only after somebody has met an error."""
+        """It asks the cluster only after an error or a new assignment."""
         if not self._is_assigned:
-            return NEVER
+            if self.is_starting:
+                return NEVER
+            raise Unavailable(
+                "the group gives out no partition; with fewer than three brokers, lower their "
+                "share.coordinator.state.topic.replication.factor and share.coordinator.state.topic.min.isr"
+            )
         placement = self._cluster.place(self.topic)
         wanted = [
             (leader, placement.id, tuple(partition for partition, its in enumerate(placement.leaders) if its == leader))

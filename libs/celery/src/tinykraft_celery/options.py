@@ -28,6 +28,7 @@ _RANGES: dict[str, tuple[type, float, float]] = {
     "max_deliveries": (int, 3, 10),
     "max_task_bytes": (int, 1000, 50_000_000),
 }
+SECRET = re.compile(r"[\w.]*(?:password|secret|jaas|key)[\w.]*")
 _SWITCHES = ("create", "priorities")
 _TRUTH = {"true": True, "yes": True, "on": True, "1": True, "false": False, "no": False, "off": False, "0": False}
 
@@ -72,7 +73,7 @@ class Options:
 
 def without_secrets(url: str, mask: str = "**") -> str:
     """For logs. It also copes with a URL that `parse` refuses."""
-    url = re.sub(r"([?&][\w.]*(?:password|secret|jaas|key)[\w.]*=)[^&]*", lambda found: found[1] + mask, url)
+    url = re.sub(rf"([?&]{SECRET.pattern}=)[^&]*", lambda found: found[1] + mask, url)
     return re.sub(r"(://[^:/?@]*:).*@", lambda found: f"{found[1]}{mask}@", url)
 
 

@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Mapping
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import Any
 
 from tinykraft_celery import records
@@ -47,9 +47,9 @@ class Sender:
 
 
 def _time_of(eta: object) -> float:
-    """0 also for a time without a zone: only the worker knows how to read it."""
+    """0 for none. A time without a zone is UTC: so Celery's worker reads it, whatever its settings."""
     try:
         moment = eta if isinstance(eta, datetime) else datetime.fromisoformat(str(eta)) if eta else None
-        return moment.timestamp() if moment and moment.tzinfo else 0
+        return moment.replace(tzinfo=moment.tzinfo or UTC).timestamp() if moment else 0
     except (ValueError, OverflowError):
         return 0

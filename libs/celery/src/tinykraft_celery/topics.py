@@ -66,5 +66,6 @@ def _topic(options: Options, kind: str, name: str, configs: dict[str, object]) -
     legal = re.sub(r"[^A-Za-z0-9._-]", "-", name)[:NAME_MAX]
     if legal != name:
         legal += "-" + hashlib.sha256(name.encode(errors="surrogatepass")).hexdigest()[:12]
-    configs = {**configs, "max.message.bytes": options.max_task_bytes + RECORD_ROOM_BYTES}
+    # A limit of the cluster on a topic's size would delete tasks that wait.
+    configs = {**configs, "retention.bytes": -1, "max.message.bytes": options.max_task_bytes + RECORD_ROOM_BYTES}
     return Topic(f"{options.namespace}.{kind}.{legal}", tuple((key, str(value)) for key, value in configs.items()))

@@ -20,16 +20,26 @@ from tinykraft_celery.client import Client, client_for
 from tinykraft_celery.errors import BadOption, Unavailable
 from tinykraft_celery.link import within
 from tinykraft_celery.loop import log
-from tinykraft_celery.options import DEFAULT_PORT, Options, without_secrets
+from tinykraft_celery.options import DEFAULT_PORT, SECRET, Options, without_secrets
 
 # Celery's loop gets its turn after this time. With the solo pool, which runs a task as it gets it, that is after each task.
 TURN_S = 0.005
 
 
-class _MaskedUrl(str):
-    """A URL whose text has no secrets. `inspect stats` sends a connection's host name, which here is the URL, to all who ask."""
+class _Masked(str):
+    """A text without its secrets. `inspect stats` sends a connection's URL and options to all who ask."""
 
-    whole: list[str]
+    whole: Any
+
+
+def _mask(shown: str, whole: Any) -> _Masked:
+    masked = _Masked(shown)
+    masked.whole = whole
+    return masked
+
+
+def _unmask(value: Any) -> Any:
+    return value.whole if isinstance(value, _Masked) else value
 
 
 class Transport(virtual.Transport):  # type: ignore[misc]
@@ -45,9 +55,12 @@ class Transport(virtual.Transport):  # type: ignore[misc]
     def __init__(self, client: Any, **kwargs: Any) -> None:
         super().__init__(client, **kwargs)
         # kombu takes `a;b` for alternatives and would switch between them. Here they are brokers of one cluster.
-        self._urls: list[str] = getattr(client.hostname, "whole", None) or client.alt or [client.hostname or ""]
-        client.hostname, client.alt, client.cycle = _MaskedUrl(without_secrets(self._urls[0])), [], None
-        client.hostname.whole = self._urls
+        self.urls: list[str] = getattr(client.hostname, "whole", None) or client.alt or [client.hostname or ""]
+        client.hostname, client.alt, client.cycle = _mask(without_secrets(self.urls[0]), self.urls), [], None
+        self._given = {name: _unmask(value) for name, value in client.transport_options.items()}
+        client.transport_options = {
+            name: _mask("**", value) if SECRET.fullmatch(name) else value for name, value in self._given.items()
+        }
         self.lasting_queues: set[str] = set()
         self.passing_queues: set[str] = set()
         self._process = os.getpid()
@@ -57,11 +70,10 @@ class Transport(virtual.Transport):  # type: ignore[misc]
 
     @cached_property
     def _options(self) -> Options:
-        connection = self.client
-        if connection.ssl:
+        if self.client.ssl:
             raise BadOption("broker_use_ssl is not read; put security.protocol=SSL and the ssl.* settings in the URL")
-        urls = [url if "://" in url else f"tinykraft://{url}" for url in self._urls]
-        every = [Options.parse(url, connection.transport_options) for url in urls]
+        urls = [url if "://" in url else f"tinykraft://{url}" for url in self.urls]
+        every = [Options.parse(url, self._given) for url in urls]
         return replace(every[0], servers=tuple(dict.fromkeys(server for options in every for server in options.servers)))
 
     @property
@@ -72,7 +84,7 @@ class Transport(virtual.Transport):  # type: ignore[misc]
         return __version__
 
     def as_uri(self, uri: str, include_password: bool = False, mask: str = "**") -> str:
-        return ";".join(url if include_password else without_secrets(url, mask) for url in self._urls)
+        return ";".join(url if include_password else without_secrets(url, mask) for url in self.urls)
 
     def establish_connection(self) -> Any:
         with within(self.client.connect_timeout or self._options.send_timeout):
