@@ -80,6 +80,8 @@ def add(bundle: Bundle, project: Path, extras: list[str]) -> None:
         for directory in found:
             bundle.sources.add(directory / "src")
             add(bundle, directory, member["extras"].split(",") if member["extras"] else [])
+    # A wheel is the same for all extras, so it carries their members always. What those require, the extra names.
+    bundle.sources |= {(project / path / "src").resolve() for path in tool.get("bundle", {}).get("for-extras", [])}
 
 
 def service_files(service: Path) -> dict[str, bytes]:

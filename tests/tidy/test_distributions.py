@@ -59,6 +59,12 @@ def test_the_root_has_the_packages_requirements_and_programs_of_the_members() ->
         assert manifest(ROOT)["project"][table] == theirs
 
 
+def test_servicekit_carries_the_transport_and_needs_celery_only_with_its_extra() -> None:
+    bundle = collect(ROOT / "libs/servicekit")
+    assert "tinykraft_celery/transport.py" in bundle.files
+    assert not {"celery", "kombu"} & {Requirement(text).name for text in bundle.requirements}
+
+
 def test_a_new_service_is_in_the_root_by_being_there(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     checkout = copy_sources(tmp_path)
     new = shutil.copytree(checkout / "services/popular", checkout / "services/trending")
