@@ -1,5 +1,8 @@
 """The Celery queues of the board on its cluster: their names, as in `servicekit.queues`, and whether the board can use them."""
 
+from tinykraft_celery.admin import can_create
+from tinykraft_celery.errors import TransportError
+from tinykraft_celery.options import Options
 from tinykraft_wire.client.exchange import ConnectionFailed
 from tinykraft_wire.client.offers import offers_share_groups
 from tinykraft_wire.client.rights import Right, missing_rights
@@ -11,6 +14,10 @@ from demo.services import SERVICES
 
 NAMESPACE = "board"
 ASK_SECONDS = 5.0
+
+
+def url(bootstrap_servers: str) -> str:
+    return f"tinykraft://{bootstrap_servers}/{NAMESPACE}"
 
 
 def group(queue: str) -> str:
@@ -46,8 +53,11 @@ def classic_topics(bootstrap_servers: str) -> list[str]:
 def is_usable(bootstrap_servers: str, queue: str) -> bool:
     """Whether the cluster has share groups, and lets the board use this queue."""
     try:
-        security = clients.security(bootstrap_servers)
-        is_offered = offers_share_groups(bootstrap_servers, security, ASK_SECONDS)
-        return bool(is_offered) and not missing_rights(bootstrap_servers, security, rights_to_use(queue))
-    except (DemoError, ConnectionFailed):
+        file, security = clients.file_of(bootstrap_servers), clients.security(bootstrap_servers)
+        if not offers_share_groups(bootstrap_servers, security, ASK_SECONDS):
+            return False
+        if file.properties and not can_create(Options.parse(url(bootstrap_servers), {"client_file": file}), queue):
+            return False
+        return not missing_rights(bootstrap_servers, security, rights_to_use(queue))
+    except (DemoError, ConnectionFailed, TransportError):
         return False

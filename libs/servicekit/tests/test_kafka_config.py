@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 from django.core.exceptions import ImproperlyConfigured
+from servicekit import queues
 from servicekit.consuming.log_ends import log_ranges, reader
 from servicekit.consuming.topics import Topics
 from servicekit.kafka_access import KafkaAccess
@@ -16,18 +17,23 @@ from servicekit.project import bootstrap_servers
 from tinykraft.testing import BrokerThread, Security
 from tinykraft_wire.client.properties import render_properties
 from tinykraft_wire.client.security import for_librdkafka, read_properties
+from waiting import wait_until
 
 RIGHTS = ["create, write, read topic orders", "describe topic parcels", "read group shop", "describe group board-reader"]
+QUEUE_USERS = {
+    "broad": ["create, write, read topic board.*", "read group board.*"],
+    "documented": ["create, write, read topic board.*", "read, describe-configs, alter-configs group board.*"],
+}
 
 
 @pytest.fixture(scope="module")
 def broker() -> Iterator[BrokerThread]:
-    with BrokerThread(security=Security("SASL_SSL", "SCRAM-SHA-512", users={"shop": RIGHTS})) as broker:
+    with BrokerThread(security=Security("SASL_SSL", "SCRAM-SHA-512", users={"shop": RIGHTS, **QUEUE_USERS})) as broker:
         yield broker
 
 
-def configure(settings: Any, broker: BrokerThread, path: Path, more: dict[str, str]) -> None:
-    login = for_librdkafka(read_properties(broker.client("shop").properties_file))
+def configure(settings: Any, broker: BrokerThread, path: Path, more: dict[str, str], user: str = "shop") -> None:
+    login = for_librdkafka(read_properties(broker.client(user).properties_file))
     path.write_text(render_properties({"bootstrap.servers": broker.bootstrap_servers, **login, **more}))
     settings.BOARD_KAFKA_CONFIG, settings.KAFKA_BOOTSTRAP_SERVERS, settings.OUTBOX_CREATES_TOPICS = path, "", True
 
@@ -62,3 +68,12 @@ def test_a_setting_that_loses_events_is_refused(settings: Any, broker: BrokerThr
     configure(settings, broker, tmp_path / "client.properties", {"acks": "0"})
     with pytest.raises(ImproperlyConfigured, match=r"BOARD_KAFKA_CONFIG: .*acks=0 is not allowed"):
         make_producer()
+
+
+@pytest.mark.parametrize(("user", "has_them"), [("shop", False), ("broad", False), ("documented", True)])
+def test_only_who_can_set_up_a_queue_has_share_groups(
+    settings: Any, broker: BrokerThread, tmp_path: Path, user: str, has_them: bool
+) -> None:
+    configure(settings, broker, tmp_path / "client.properties", {}, user)
+    wait_until(lambda: queues.has_share_groups() is not None, "an answer")
+    assert queues.has_share_groups() is has_them

@@ -30,7 +30,7 @@ def held(layout: Layout) -> Iterator[None]:
     if not queues.is_usable(layout.bootstrap_servers, QUEUE):
         yield
         return
-    url = f"tinykraft://{layout.bootstrap_servers}/{queues.NAMESPACE}"
+    url = queues.url(layout.bootstrap_servers)
     options = {"priorities": False, "client_file": layout.client_file()}
     app = Celery(QUEUE, broker=url, broker_transport_options=options, task_default_queue=QUEUE, set_as_current=False)
     with app.connection_for_read() as connection:

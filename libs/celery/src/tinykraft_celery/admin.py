@@ -5,6 +5,7 @@ It imports nothing of Celery, so that a web page can show queues. Each step of a
 
 import time
 from collections.abc import Collection
+from contextlib import closing
 from datetime import UTC, datetime
 from functools import partial
 from typing import Any, NamedTuple
@@ -19,9 +20,10 @@ from tinykraft_wire.record.records import Record
 
 from tinykraft_celery import records
 from tinykraft_celery.cluster import Cluster, Placement
-from tinykraft_celery.errors import check
+from tinykraft_celery.errors import Refused, check
 from tinykraft_celery.groups import prepare_group, progress_of, require_share_groups
 from tinykraft_celery.link import REQUEST_TIMEOUT_S
+from tinykraft_celery.options import Options
 from tinykraft_celery.producer import Outgoing, Producer
 from tinykraft_celery.reader import EARLIEST, Table, offset_of
 from tinykraft_celery.records import Entry
@@ -55,6 +57,16 @@ class DeadTask(NamedTuple):
         task_id = records.text(record, "id") or (record.key or b"").decode(errors="replace")
         died_at = datetime.fromtimestamp(max(0, record.timestamp) / 1000, UTC)
         return cls(task_id, records.text(record, "task"), records.text(record, "reason"), died_at, record.offset)
+
+
+def can_create(options: Options, name: str) -> bool:
+    """Whether the cluster lets this user set up the queue, as a worker does; it is then set up. Unavailable."""
+    with closing(Cluster(options)) as cluster:
+        try:
+            Queue(cluster, name).create()
+        except Refused:
+            return False
+    return True
 
 
 class Queue:

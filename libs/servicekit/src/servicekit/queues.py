@@ -3,6 +3,8 @@
 from typing import Any
 
 from django.conf import settings
+from tinykraft_celery.admin import can_create
+from tinykraft_celery.errors import Unavailable
 from tinykraft_celery.options import Options
 from tinykraft_celery.topics import QueueTopics
 from tinykraft_wire.client.client_file import ClientFileError
@@ -61,6 +63,7 @@ def has_share_groups() -> bool | None:
         return is_offered
     rights = [*to_consume(group(), topics()), *(right for topic in topics() for right in to_produce(topic))]
     try:
-        return not missing_rights(bootstrap_servers(), security, rights)
-    except ConnectionFailed:
+        is_set_up = can_create(Options.parse(url(), {"client_file": file}), queue())
+        return is_set_up and not missing_rights(bootstrap_servers(), security, rights)
+    except (ConnectionFailed, Unavailable):
         return None
