@@ -305,11 +305,20 @@ def test_a_task_that_was_lost_is_replaced_and_does_nothing_if_it_comes(join: Joi
     OutboxEvent.objects.update(created_at=now() - tending.OVERDUE)
     tender.tend()
     assert enqueued.count() == 1 and "1 reset mails are late" in str(tender.warning())
-    OutboxEvent.objects.update(sent_at=now())
+    # An event that Kafka refuses stays unsent.
+    enqueued.update(sent_at=now())
+    assert OutboxEvent.objects.filter(sent_at=None).exists()
     tender.tend()
     assert enqueued.count() == 2
     tasks.renew_lost()
     assert run_tasks(again=True) == [None] * 3 and len(mailbox.take()) == 1
+
+
+def test_a_program_without_a_worker_can_wait_for_its_mails(join: Join, mailbox: Mailbox) -> None:
+    give_address(join("minji"), "minji@example.org")
+    ask("minji")
+    mail.sender.waiting.join()
+    assert len(mailbox.received) == 1 and len(mailbox.take()) == 1
 
 
 @pytest.mark.usefixtures("guest")

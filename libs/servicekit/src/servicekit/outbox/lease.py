@@ -52,6 +52,11 @@ def _take(holder: uuid.UUID, now: int) -> bool:
     return True
 
 
+def is_held() -> bool:
+    """Whether a relay runs, in whichever process."""
+    return RelayLease.objects.filter(name=NAME, expires_ms__gte=time.time_ns() // 1_000_000).exists()
+
+
 def release(holder: uuid.UUID) -> None:
     """Let another relay begin at once."""
     _renewed_ms.pop(holder, None)

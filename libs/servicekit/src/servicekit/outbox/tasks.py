@@ -8,6 +8,7 @@ import json
 import logging
 import uuid
 from collections.abc import Sequence
+from datetime import datetime
 
 from django.apps import apps
 from django.db import connection, transaction
@@ -40,6 +41,11 @@ def enqueue(task: str, *arguments: str | int) -> uuid.UUID:
     OutboxEvent.objects.create(topic=QUEUE, key=str(task_id), value=value)
     transaction.on_commit(wake_relay, robust=True)
     return task_id
+
+
+def is_stuck(since: datetime) -> bool:
+    """Whether a task from before that time has not left the outbox."""
+    return OutboxEvent.objects.filter(topic=QUEUE, sent_at__isnull=True, created_at__lte=since).exists()
 
 
 def renew_lost() -> None:

@@ -6,6 +6,7 @@ The task makes link and mail, and tries for a day. A mail arrives twice if its w
 
 import logging
 import smtplib
+import time
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import timedelta
@@ -14,8 +15,10 @@ from email.errors import MessageError
 from django.conf import settings
 from django.core.mail import EmailMessage
 from django.core.mail.backends.smtp import EmailBackend
+from django.db.models import F
 from django.utils import translation
 from django.utils.translation import gettext as _
+from servicekit.outbox import lease
 from servicekit.outbox.publishing import unit_of_work
 
 from board_web import deployment
@@ -33,6 +36,7 @@ ACCOUNTS_MAX = 5
 PATIENCE = timedelta(days=1)
 # Answers from here on say that trying again will not help (RFC 5321, 4.2.1).
 PERMANENT = 500
+JOIN_PAUSE_SECONDS = 0.1
 
 
 @dataclass(frozen=True)
@@ -43,8 +47,23 @@ class Wish:
     language: str
 
 
+class Waiting:
+    """For programs that wait for their mails, as for a `queue.Queue`."""
+
+    def join(self) -> None:
+        """Until each has been tried once: by the worker, or here if none runs."""
+        untried = ResetMail.objects.filter(due_at=F("created_at")).order_by("id")
+        while (request := untried.first()) is not None:
+            if lease.is_held():
+                time.sleep(JOIN_PAUSE_SECONDS)
+            else:
+                RESET_MAILS.attempt(request.task_id)
+
+
 class Sender:
     """The pages' side."""
+
+    waiting = Waiting()
 
     def add(self, wish: Wish) -> None:
         """Waits for neither broker nor mail server."""

@@ -5,7 +5,7 @@ import threading
 from datetime import timedelta
 
 from django.db import DatabaseError, InterfaceError, connection
-from servicekit.outbox.looking import waiting
+from servicekit.outbox import tasks
 from servicekit.outbox.publishing import now, unit_of_work
 
 from board_web.personal import kept_exports
@@ -43,8 +43,7 @@ class Tender:
             with unit_of_work():
                 given_up.delete()
         # While the relay is behind, a late task may not have left the outbox yet.
-        oldest_at = waiting().oldest_at
-        if oldest_at is None or oldest_at > now() - OVERDUE:
+        if not tasks.is_stuck(now() - OVERDUE):
             for kind in KINDS:
                 if count := kind.renew(due_at__lt=now() - OVERDUE):
                     log.warning("%d tasks %s were overdue, and are enqueued again", count, kind.task)
