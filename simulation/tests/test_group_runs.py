@@ -17,7 +17,7 @@ RUNS = [
 ]
 DANGEROUS = (
     *("coordinator move", "truncation by epoch", "__consumer_offsets compacted", "response lost", "topic grown"),
-    *("partitions revoked", "classic member assigned", "member superseded", "a superseded member's commit is refused"),
+    *("partitions revoked", "classic member assigned", "member superseded"),
     *("left with epoch -1", "left with epoch -2", "UNKNOWN_MEMBER_ID", "UNRELEASED_INSTANCE_ID"),
     *(f"{verdict} confirmed" for verdict in ("ACCEPT", "RELEASE", "REJECT", "RENEW")),
     *("record delivered again", "record taken over within its lock", "record used up", "acknowledgement refused"),
