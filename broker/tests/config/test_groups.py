@@ -5,6 +5,7 @@ from tinykraft.config import BrokerConfig, ConfigError
 from tinykraft.config.groups import GroupConfig, check_group
 from tinykraft.metadata.group_configs import GroupConfigs
 from tinykraft.metadata.image import BROKER_RESOURCE, GROUP_RESOURCE, MetadataImage
+from tinykraft.node.share_state import share_state_topic
 from tinykraft_wire.protocol.messages.metadata_records import ConfigRecord
 
 LOCK, RESET = "share.record.lock.duration.ms", "share.auto.offset.reset"
@@ -62,6 +63,12 @@ def test_the_state_of_share_groups_is_kept_as_safely_as_offsets() -> None:
     names = ("share.coordinator.state.topic.replication.factor", "share.coordinator.state.topic.min.isr")
     assert [*map(broker().value, names)] == [3, 2]
     assert [*map(broker(offsets_topic_replication_factor="1").value, names)] == [1, 1]
+
+
+@pytest.mark.parametrize(("given", "used"), [(1, 2**20), (2**21, 2**21)])
+def test_the_state_topic_gets_segments_that_a_topic_may_have(given: int, used: int) -> None:
+    topic = share_state_topic(broker(share_coordinator_state_topic_segment_bytes=str(given)))
+    assert topic.settings["segment.bytes"] == str(used)
 
 
 def test_changes_at_run_time_reach_a_group() -> None:

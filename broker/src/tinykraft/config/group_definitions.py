@@ -102,7 +102,13 @@ GROUP_COORDINATOR_SETTINGS = (
         "min.insync.replicas of __share_group_state. Unless it is given: at most its replicas.",
         low=1,
     ),
-    Setting("share.coordinator.state.topic.segment.bytes", "int", 100 * 2**20, "Segment size of __share_group_state.", 2**20),
+    Setting(
+        "share.coordinator.state.topic.segment.bytes",
+        "int",
+        100 * 2**20,
+        "Segment size of __share_group_state; less than 1 MiB is taken as 1 MiB.",
+        low=1,
+    ),
     Setting("share.coordinator.state.topic.prune.interval.ms", "int", 300_000, "Interval at which its log is trimmed.", low=1),
     Setting("share.coordinator.snapshot.update.records.per.snapshot", "int", 500, "Updates between two snapshots.", 0, 500),
     Setting(

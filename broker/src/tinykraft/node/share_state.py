@@ -12,6 +12,9 @@ from tinykraft.server.services import BrokerServices
 from tinykraft.share.coordinator import ShareCoordinator
 from tinykraft.share.persister import StatePersister
 
+# Kafka starts with any size for this topic, but no topic may have less.
+SEGMENT_BYTES_MIN = 2**20
+
 
 def make_persister(services: BrokerServices) -> StatePersister:
     config, metadata = services.config, services.metadata
@@ -28,7 +31,7 @@ def share_state_topic(config: BrokerConfig) -> InternalTopic:
         "min.insync.replicas": str(config.value("share.coordinator.state.topic.min.isr")),
         "retention.bytes": "-1",
         "retention.ms": "-1",
-        "segment.bytes": str(config.value("share.coordinator.state.topic.segment.bytes")),
+        "segment.bytes": str(max(config.value("share.coordinator.state.topic.segment.bytes"), SEGMENT_BYTES_MIN)),
     }
     return InternalTopic(
         SHARE_GROUP_STATE,
