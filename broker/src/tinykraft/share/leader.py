@@ -22,7 +22,9 @@ from tinykraft.log.cached_reads import CachedReads
 from tinykraft.log.reader import Search
 from tinykraft.replication.partition import Partition
 from tinykraft.share.partition import Demand, Found, Rules, SharePartition
-from tinykraft.share.ports import UNSET, Persister, SharePartitionKey, ShareState
+from tinykraft.share.ports import NO_STATE, UNSET, Persister, SharePartitionKey, ShareState
+from tinykraft.share.state_batches import count_finished
+from tinykraft.share.truncation import FirstRead
 
 log = logging.getLogger("tinykraft.share")
 OnAcknowledged = Callable[[KafkaError | None], None]
@@ -58,6 +60,8 @@ class ShareLeader:
         self._leader_epoch = partition.leader_epoch
         # None until it is loaded.
         self.state: SharePartition | None = None
+        # The last state that is known to be stored, and the highest start offset that may be.
+        self._confirmed, self._highest_start = NO_STATE, UNSET
         self.is_closed = False
         # Why it is closed, if a fetch has to report that rather than load another.
         self.error: KafkaError | None = None
@@ -98,8 +102,16 @@ class ShareLeader:
             self._read()
 
     def _read(self) -> None:
-        if not self.is_closed:
+        if self.state is None and self._is_open():
+            FirstRead(self.key, self.partition, self._node.persister, self._is_open, self._loaded).start()
+        elif not self.is_closed:
             self._node.persister.read(self.key, self._leader_epoch, self._loaded)
+
+    def _is_open(self) -> bool:
+        """It closes here if its leader epoch is over."""
+        if not self.is_current:
+            self.close()
+        return not self.is_closed
 
     def _loaded(self, code: ErrorCode, stored: ShareState) -> None:
         if self.is_closed:
@@ -111,7 +123,7 @@ class ShareLeader:
             self._serve()
         elif code:
             self.close(self._error_for(code))
-        elif self.state is not None and (stored.state_epoch != self.state.state_epoch or stored.start_offset == UNSET):
+        elif self.state is not None and not self._is_own(stored):
             self.close()
         elif self.state is not None:
             self._serve()
@@ -119,7 +131,16 @@ class ShareLeader:
             self._reset(stored._replace(leader_epoch=self._leader_epoch, delivery_complete_count=0))
         else:
             self.state = SharePartition(stored._replace(leader_epoch=self._leader_epoch), self._rules)
+            self._confirmed = stored._replace(delivery_complete_count=count_finished(stored.batches))
+            self._highest_start = stored.start_offset
             self._serve()
+
+    def _is_own(self, stored: ShareState) -> bool:
+        """Whether this leader's writes can have led to it. The epoch cannot tell: a group that is made again counts anew."""
+        known = self._confirmed
+        if stored.state_epoch != known.state_epoch or not known.start_offset <= stored.start_offset <= self._highest_start:
+            return False
+        return stored.start_offset > known.start_offset or count_finished(stored.batches) >= known.delivery_complete_count
 
     def _serve(self) -> None:
         self._is_reading = False
@@ -272,10 +293,14 @@ class ShareLeader:
         if self.state is not None and self.state.has_changes and not self._is_writing and not self.is_closed:
             self._is_writing = True
             self._being_stored, self._acknowledged = self._acknowledged, []
-            self._node.persister.write(self.key, self.state.begin_write(), self._stored)
+            change = self.state.begin_write()
+            self._highest_start = max(self._highest_start, change.start_offset)
+            self._node.persister.write(self.key, change, partial(self._stored, change))
 
-    def _stored(self, code: ErrorCode) -> None:
+    def _stored(self, change: ShareState, code: ErrorCode) -> None:
         assert self.state is not None
+        if not code:
+            self._confirmed = change
         error = self._error_for(code) if code else None
         waiting, self._being_stored = self._being_stored, []
         self._is_writing = False

@@ -15,11 +15,8 @@ from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgementBatch, AcknowledgeType
 from tinykraft_wire.protocol.messages.share_fetch import AcquiredRecords
 
-from tinykraft.share.ports import IN_FLIGHT_MAX, ShareState, StoredBatch
+from tinykraft.share.ports import COMPLETE_COUNT_MAX, IN_FLIGHT_MAX, ShareState, StoredBatch
 from tinykraft.share.spans import ACKNOWLEDGED, ACQUIRED, ARCHIVED, AVAILABLE, FINISHED, RecordState, Span, Spans
-
-# The stored count of finished records has 32 bits, and compaction can leave larger gaps.
-COMPLETE_COUNT_MAX = 2**31 - 1
 
 
 class Rules(NamedTuple):

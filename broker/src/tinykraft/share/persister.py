@@ -19,11 +19,20 @@ from tinykraft_wire.protocol.messages.initialize_share_group_state import Initia
 from tinykraft_wire.protocol.messages.read_share_group_state import ReadShareGroupStateRequest
 from tinykraft_wire.protocol.messages.read_share_group_state_summary import ReadShareGroupStateSummaryRequest
 from tinykraft_wire.protocol.messages.write_share_group_state import WriteShareGroupStateRequest
-from tinykraft_wire.protocol.types import UUID
 
 from tinykraft.clock.port import Clock
 from tinykraft.share.coordinator import ShareCoordinator
-from tinykraft.share.ports import BATCHES_MAX, NO_STATE, UNSET, OnState, SharePartitionKey, ShareState
+from tinykraft.share.ports import (
+    BATCHES_MAX,
+    NO_STATE,
+    UNSET,
+    OnCodes,
+    OnState,
+    Outcomes,
+    SharePartitionKey,
+    ShareState,
+    TopicPartition,
+)
 from tinykraft.share.state_requests import make_request, read_response
 
 # No try begins later than this after a call. It outlasts the election that follows a silent broker's death.
@@ -32,9 +41,6 @@ BACKOFF_MIN_MS, BACKOFF_MAX_MS = 5, 250
 # Calls that wait for one share partition; share partitions in one request, and in one turn of the loop.
 QUEUE_MAX, KEYS_AT_ONCE = 1000, 50
 PASSING = frozenset({ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS})
-TopicPartition = tuple[UUID, int]
-Outcomes = dict[TopicPartition, tuple[ErrorCode, ShareState]]
-OnCodes = Callable[[dict[TopicPartition, ErrorCode]], None]
 
 
 @dataclass(slots=True)
@@ -100,7 +106,7 @@ class StatePersister:
     def write(self, key: SharePartitionKey, change: ShareState, done: Callable[[ErrorCode], None]) -> None:
         self._submit(WriteShareGroupStateRequest, key, change, lambda code, _: done(code))
 
-    # For the coordinator of a group. `done` is called once, with the outcome of every partition.
+    # For the coordinator of a group, and a leader that mends a state. `done` is called once, with the outcome of every partition.
 
     def initialize(self, group_id: str, state_epoch: int, start_offsets: Mapping[TopicPartition, int], done: OnCodes) -> None:
         given = {one: NO_STATE._replace(state_epoch=state_epoch, start_offset=start) for one, start in start_offsets.items()}

@@ -1,6 +1,6 @@
 """What the leader of a share partition stores, and the port through which it does so. Source: ``Persister``."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import NamedTuple, Protocol
 
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -12,6 +12,8 @@ UNSET = -1
 IN_FLIGHT_MAX = 10_000
 # Of one write: those ranges, and one for the offsets without records behind them.
 BATCHES_MAX = IN_FLIGHT_MAX + 1
+# The stored count of finished records has 32 bits, and compaction can leave larger gaps.
+COMPLETE_COUNT_MAX = 2**31 - 1
 
 
 class SharePartitionKey(NamedTuple):
@@ -52,6 +54,9 @@ class ShareState(NamedTuple):
 NO_STATE = ShareState(0, 0, UNSET, UNSET, ())
 # With an error the state is `NO_STATE`.
 OnState = Callable[[ErrorCode, ShareState], None]
+TopicPartition = tuple[UUID, int]
+Outcomes = dict[TopicPartition, tuple[ErrorCode, ShareState]]
+OnCodes = Callable[[dict[TopicPartition, ErrorCode]], None]
 
 
 class Persister(Protocol):
@@ -71,3 +76,9 @@ class Persister(Protocol):
 
         The start offset only rises; `UNSET` leaves it.
         """
+
+    def summarize(self, group_id: str, partitions: Collection[TopicPartition], done: Callable[[Outcomes], None]) -> None:
+        """The states without batches, each with the epoch of the last leader that has read it. This fences nobody."""
+
+    def initialize(self, group_id: str, state_epoch: int, start_offsets: Mapping[TopicPartition, int], done: OnCodes) -> None:
+        """Replace the states by empty ones that begin at these offsets."""

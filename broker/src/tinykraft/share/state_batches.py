@@ -6,8 +6,13 @@ Invariant: the order of the batches does not matter, so a write that is repeated
 from collections.abc import Iterable
 from heapq import heappop, heappush
 
-from tinykraft.share.ports import StoredBatch
+from tinykraft.share.ports import COMPLETE_COUNT_MAX, StoredBatch
 from tinykraft.share.spans import AVAILABLE
+
+
+def count_finished(batches: Iterable[StoredBatch]) -> int:
+    """How many offsets are acknowledged or archived, as far as the stored count goes. The batches do not overlap."""
+    return min(sum(last - first + 1 for first, last, state, _ in batches if state != AVAILABLE), COMPLETE_COUNT_MAX)
 
 
 def merge(batches: Iterable[StoredBatch], start_offset: int) -> list[StoredBatch]:

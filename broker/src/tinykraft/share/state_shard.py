@@ -62,7 +62,7 @@ class _Stored:
     snapshot_offset: int
     created_ms: int
     written_ms: int
-    # The highest leader epoch ever. That of `state` begins at 0 again with each state epoch.
+    # The highest leader epoch ever. That of `state` begins anew with each state epoch.
     fence: int
     update_key: bytes
     updates: int = 0
@@ -140,16 +140,20 @@ class ShareStateShard:
         if known is not None and (wanted.state_epoch, wanted.start_offset) == (known.state.state_epoch, UNSET):
             # A copy of the request that made this state. It may come after records were acknowledged.
             self._journal.when_committed(committed)
+        elif wanted.start_offset == UNSET:
+            self._snapshot(key, ShareState(wanted.state_epoch, 0, UNSET, UNSET, ()), committed)
         else:
-            count = UNSET if wanted.start_offset == UNSET else 0
-            self._snapshot(key, ShareState(wanted.state_epoch, 0, wanted.start_offset, count, ()), committed)
+            # The offset is one of today's log. With Kafka's 0, a leader could take it for a lost one (`truncation`).
+            image = self._node.image()
+            leader_epoch = image.topics[image.names_by_id[key.topic_id]].partitions[key.partition].leader_epoch
+            self._snapshot(key, ShareState(wanted.state_epoch, leader_epoch, wanted.start_offset, 0, ()), committed)
 
     def read(self, key: SharePartitionKey, asked: ShareState, done: OnState) -> None:
         """The whole state. A new leader's epoch is written, which fences the earlier ones."""
         known = self._led_by(key, asked.leader_epoch)
         self._check_exists(key)
         answer = partial(_answer, done, known.whole())
-        if asked.leader_epoch in (UNSET, known.fence):
+        if asked.leader_epoch in (UNSET, known.state.leader_epoch):
             self._journal.when_committed(answer)
         else:
             self._change(key, known, known.state._replace(leader_epoch=asked.leader_epoch, batches=()), answer)

@@ -1,9 +1,9 @@
 """Members of a share group on connections without sockets, and a share coordinator whose answers a test can hold back."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Any
 
-from tinykraft.share.ports import NO_STATE, UNSET, OnState, SharePartitionKey, ShareState
+from tinykraft.share.ports import NO_STATE, UNSET, OnState, Outcomes, SharePartitionKey, ShareState, TopicPartition
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages import incremental_alter_configs as configs
 from tinykraft_wire.protocol.messages.share_acknowledge import (
@@ -38,6 +38,9 @@ class Coordinator:
     def read(self, key: SharePartitionKey, leader_epoch: int, done: OnState) -> None:
         stored = ShareState(self.state_epoch, leader_epoch, self.starts.get(key, UNSET), 0, ())
         self._later(lambda: done(self.error, NO_STATE if self.error else stored))
+
+    def summarize(self, group_id: str, places: Collection[TopicPartition], done: Callable[[Outcomes], None]) -> None:
+        self._later(lambda: done(dict.fromkeys(places, (self.error, NO_STATE))))
 
     def write(self, key: SharePartitionKey, change: ShareState, done: Callable[[ErrorCode], None]) -> None:
         def store() -> None:

@@ -256,6 +256,18 @@ def test_a_new_session_sees_that_the_group_was_moved(node: Node, coordinator: Co
     assert acquired(Member(node, "b").fetch()) == [(0, 0, 1)]
 
 
+@pytest.mark.parametrize(("accepted", "start", "expected"), [(0, 0, (0, 2, 1)), (1, 0, (0, 2, 1)), (0, 2, (2, 2, 1))])
+def test_a_new_session_sees_a_group_that_was_made_again_with_the_same_epoch(
+    node: Node, coordinator: Coordinator, accepted: int, start: int, expected: tuple[int, int, int]
+) -> None:
+    node.produce("t", b"0", b"1", b"2")
+    lingering = Member(node)
+    lingering.fetch()
+    assert lingering.acknowledge((accepted, accepted, ACCEPT)) == "NONE"
+    coordinator.starts = dict.fromkeys(coordinator.starts, start)
+    assert acquired(Member(node, "b").fetch()) == [expected]
+
+
 def test_one_session_too_many_is_refused_after_its_wait() -> None:
     with running(group_share_max_share_sessions="1", group_share_max_size="1") as node:
         prepare(node)
