@@ -11,7 +11,7 @@ from itertools import count
 from typing import Any
 
 from amqp.protocol import queue_declare_ok_t
-from celery._state import _get_active_apps
+from celery._state import _get_active_apps  # type: ignore[import-untyped]
 from kombu.exceptions import ChannelError, OperationalError
 from kombu.transport import virtual
 from kombu.utils.json import dumps, loads
