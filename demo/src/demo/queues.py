@@ -1,8 +1,6 @@
 """The Celery queues of the board on its cluster: their names, as in `servicekit.queues`, and whether the board can use them."""
 
-from tinykraft_celery.admin import can_create
-from tinykraft_celery.errors import TransportError
-from tinykraft_celery.options import Options
+from tinykraft_wire.client.client_file import ClientFile
 from tinykraft_wire.client.exchange import ConnectionFailed
 from tinykraft_wire.client.offers import offers_share_groups
 from tinykraft_wire.client.rights import Right, missing_rights
@@ -56,8 +54,18 @@ def is_usable(bootstrap_servers: str, queue: str) -> bool:
         file, security = clients.file_of(bootstrap_servers), clients.security(bootstrap_servers)
         if not offers_share_groups(bootstrap_servers, security, ASK_SECONDS):
             return False
-        if file.properties and not can_create(Options.parse(url(bootstrap_servers), {"client_file": file}), queue):
+        if file.properties and not _can_create(bootstrap_servers, file, queue):
             return False
         return not missing_rights(bootstrap_servers, security, rights_to_use(queue))
-    except (DemoError, ConnectionFailed, TransportError):
+    except (DemoError, ConnectionFailed):
+        return False
+
+
+def _can_create(bootstrap_servers: str, file: ClientFile, queue: str) -> bool:
+    # The supervisor would keep kombu in its memory, and needs it only on a cluster with logins.
+    from tinykraft_celery import admin, errors, options  # noqa: PLC0415
+
+    try:
+        return admin.can_create(options.Options.parse(url(bootstrap_servers), {"client_file": file}), queue)
+    except errors.TransportError:
         return False
