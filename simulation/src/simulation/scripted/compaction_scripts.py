@@ -7,8 +7,8 @@ from simulation.replicas import COMPACTED
 from simulation.scripted.cluster_scenario import ScriptedCluster
 from simulation.world import DATA, Host
 
-# Longer than it takes to write a record.
-SLOW_FSYNC_MS = 20
+# Long enough to write a record meanwhile. With more, a round outlasts segment.ms, and the active segment rolls before its end.
+SLOW_FSYNC_MS = 10
 REWRITES_MAX = 100
 
 
@@ -31,9 +31,14 @@ def keys_are_written_twice(run: ScriptedCluster) -> None:
 
 
 def keys_are_written_during_compaction(run: ScriptedCluster) -> None:
-    """For a whole round, a record is appended while each new segment waits for its fsync."""
+    """For two rounds, a record is appended while each new segment waits for its fsync."""
     leader = _leader(run)
     leader.storage.fsync_delay_ms = SLOW_FSYNC_MS
+    for _ in range(2):
+        _write_during_a_round(run, leader)
+
+
+def _write_during_a_round(run: ScriptedCluster, leader: Host) -> None:
     offset = _write(run, b"first", b"value")
 
     def is_rewriting() -> bool:
