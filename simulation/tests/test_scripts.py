@@ -32,6 +32,7 @@ OCCURRENCES = {
     "commit-arrives-again-in-the-next-transaction": ("late EndTxn refused",),
     "coordinator-dies-during-a-hand-over": ("coordinator move", "partitions revoked"),
     "member-never-lets-go": ("UNKNOWN_MEMBER_ID",),
+    "member-lets-go-too-late": ("UNKNOWN_MEMBER_ID",),
     "member-comes-back-as-a-zombie": ("a superseded member's commit is refused",),
     "member-dies-with-its-coordinator": ("coordinator move", "topic grown"),
     "static-member-is-started-twice": ("UNRELEASED_INSTANCE_ID",),

@@ -152,7 +152,8 @@ class ConsumerMember(Member):
         # What the coordinator knows, as far as the member can tell.
         self._told_subscription: Subscription | None = None
         self._told_owned: set[Key] | None = None
-        # When it sent the last heartbeat whose answer left it all that it owned.
+        # When it sent the last heartbeat whose answer left it all that it owned then. What it gives up while a heartbeat
+        # is on its way, the coordinator still waits for.
         self._at_ease_ms = 0
         self._has_stopped_reading = False
 
@@ -203,10 +204,10 @@ class ConsumerMember(Member):
 
     def _beat(self) -> Script:
         """One heartbeat; returns the time until the next."""
-        sent_ms, request = self.now_ms, self._heartbeat()
+        sent_ms, owned_then, request = self.now_ms, set(self.belief.owned), self._heartbeat()
         answer = yield from self._ask("a heartbeat", request, version_max=self._version)
         if answer is not None and not answer.error_code:
-            self._take_answer(answer, sent_ms)
+            self._take_answer(answer, sent_ms, owned_then)
             return answer.heartbeat_interval_ms
         if answer is None:
             self.is_unsure = True
@@ -217,7 +218,7 @@ class ConsumerMember(Member):
             self.generation, self.assigned, self.is_unsure = JOIN_EPOCH, set(), True
         return self.rng.randint(*RETRY_MS)
 
-    def _take_answer(self, answer: Any, sent_ms: int) -> None:
+    def _take_answer(self, answer: Any, sent_ms: int, owned_then: set[Key]) -> None:
         if answer.member_epoch < max(self.generation, 1):
             raise broken(f"{self.name}: after epoch {self.generation} it is given {answer.member_epoch}")
         if answer.assignment is None and (self.is_unsure or self.generation == JOIN_EPOCH):
@@ -229,7 +230,7 @@ class ConsumerMember(Member):
                 self.note(f"epoch {self.generation}: {', '.join(self.ledger.where(*key) for key in sorted(assigned))}")
                 self.assigned, self._told_owned = assigned, None
                 self.belief.owned |= assigned
-        if self.belief.owned == self.assigned and self._told_owned in (None, self.assigned):
+        if owned_then <= self.assigned:
             self._at_ease_ms = sent_ms
         self._confirm(sent_ms, min(sent_ms + SESSION_MS, self._at_ease_ms + PATIENCE.rebalance_ms))
 

@@ -3,6 +3,7 @@
 from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgeType
 
 from simulation.groups.houses import HEARTBEAT_MS, LOCK_MS
+from simulation.groups.members import PATIENCE
 from simulation.groups.team import PLACES
 from simulation.scripted.group_scenario import ScriptedConsumerGroup, ScriptedShareGroup
 
@@ -27,6 +28,19 @@ def member_never_lets_go(run: ScriptedConsumerGroup) -> None:
     run.wait_until(
         "the successor has the partition", lambda: wanted <= run.member(2).belief.owned or not wanted & owner.belief.owned
     )
+
+
+def member_lets_go_too_late(run: ScriptedConsumerGroup) -> None:
+    """It lets go while a heartbeat is on its way, and is removed before the next one can say so."""
+    owner = run.begin_a_hand_over()
+    run.let_pass(PATIENCE.rebalance_ms - 2 * HEARTBEAT_MS)
+    run.wait_until(f"{owner.name} has sent a heartbeat", lambda: owner.doing == "a heartbeat")
+    owner.is_stalled = True
+    owner.belief.owned &= owner.assigned
+    run.let_pass(2 * HEARTBEAT_MS)
+    run.member(0).clings = run.member(1).clings = owner.is_stalled = False
+    run.wait_for_more("refusals", lambda: run.team.occurred["UNKNOWN_MEMBER_ID"])
+    run.wait_until_settled()
 
 
 def member_comes_back_as_a_zombie(run: ScriptedConsumerGroup) -> None:
@@ -130,6 +144,7 @@ def records_are_released_until_they_are_archived(run: ScriptedShareGroup) -> Non
 CONSUMER_GROUPS = (
     coordinator_dies_during_a_hand_over,
     member_never_lets_go,
+    member_lets_go_too_late,
     member_comes_back_as_a_zombie,
     member_dies_with_its_coordinator,
     static_member_is_started_twice,
