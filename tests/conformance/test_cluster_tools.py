@@ -253,14 +253,14 @@ def test_the_metadata_shell_opens_our_snapshot(tmp_path: Path) -> None:
             """The newest snapshot; beside the directory, which its broker has locked for itself."""
             return shell(Path(copy(max(directory.glob("*.checkpoint")), tmp_path)), *command)
 
+        # The shell waits for its reader, not for the thread that loads what was read, and so may show an empty cluster.
         eventually(lambda: "shown" in look("ls", "/image/topics/byName"))
-        assert {"0", "1"} <= set(" ".join(look("ls", "/image/topics/byName/shown")).split())
-        assert "4567" in " ".join(look("cat", "/image/configs/TOPIC:shown/retention.ms"))
-        broker = "".join(look("cat", "/image/cluster/brokers/1"))
-        assert "eligible.leader.replicas.version" in broker
-        assert "metadata.version" in broker
-        assert "CONTROLLER" in "".join(look("cat", "/image/cluster/controllers/1"))
-        assert "eligible.leader.replicas.version" in " ".join(look("ls", "/image/features"))
+        eventually(lambda: {"0", "1"} <= set(" ".join(look("ls", "/image/topics/byName/shown")).split()))
+        eventually(lambda: "4567" in " ".join(look("cat", "/image/configs/TOPIC:shown/retention.ms")))
+        features = {"eligible.leader.replicas.version", "metadata.version"}
+        eventually(lambda: features <= set(re.findall(r"[a-z.]+", "".join(look("cat", "/image/cluster/brokers/1")))))
+        eventually(lambda: "CONTROLLER" in "".join(look("cat", "/image/cluster/controllers/1")))
+        eventually(lambda: "eligible.leader.replicas.version" in " ".join(look("ls", "/image/features")))
 
 
 def shell(snapshot: Path, *command: str) -> list[str]:
