@@ -31,8 +31,7 @@ from tinykraft.metadata.topic_names import SHARE_GROUP_STATE
 from tinykraft.server.handlers.list_offsets import CONSUMER, LATEST
 from tinykraft.server.services import DEFERRED, BrokerServices, Reply, RequestContext
 from tinykraft.server.share_admin import check_request, find_topic, shares_of
-from tinykraft.share.persister import Outcomes, TopicPartition
-from tinykraft.share.ports import UNSET
+from tinykraft.share.ports import UNSET, Outcomes, TopicPartition
 
 Answer = DescribeShareGroupOffsetsResponsePartition
 
