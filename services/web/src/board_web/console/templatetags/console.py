@@ -24,7 +24,7 @@ REMEMBERED = 2048
 # The end of most names, which a phone leaves out.
 SUFFIX = "-topic"
 # Topics by name below the map; the filter finds the others.
-FOLDED_MAX = 20
+FOLDED_MAX = 40
 STEP_MS = 10_000
 # What a tile says of its replica.
 STATES = {
