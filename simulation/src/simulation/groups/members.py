@@ -146,7 +146,8 @@ class ConsumerMember(Member):
         self.assigned: set[Key] = set()
         # It gives up nothing until this is changed.
         self.clings = False
-        self._version = 1 if subscription.regex or self.rng.randrange(4) else 0
+        # A static member inherits the pattern of the one before it, which version 0 cannot take back.
+        self._version = 1 if subscription.regex or self.rng.randrange(4) or instance_id else 0
         self.member_id = f"{name}-id" if self._version else ""
         self._assignor = self.rng.choice((None, "uniform", "range"))
         # What the coordinator knows, as far as the member can tell.
@@ -191,7 +192,8 @@ class ConsumerMember(Member):
             request.rebalance_timeout_ms, request.server_assignor = PATIENCE.rebalance_ms, self._assignor
         if is_full or self._told_subscription != self.subscription:
             request.subscribed_topic_names = list(self.subscription.names)
-            if self.subscription.regex or (self._version and self.generation != JOIN_EPOCH):
+            # Even in a join: without it the coordinator keeps the pattern that this member or its instance id had.
+            if self._version:
                 request.subscribed_topic_regex = self.subscription.regex
         if is_full or (self._told_owned != owned and owned == self.assigned):
             request.topic_partitions = [
