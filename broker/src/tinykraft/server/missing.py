@@ -16,7 +16,6 @@ FORGET_AFTER_MS = 3_600_000
 # A client id may have 32 kB.
 CLIENT_ID_SHOWN = 100
 # Two released names. What a refusal says depends on its cause, and is in `metadata.features`.
-# These two are released names; `metadata.features` has the texts that the broker uses.
 CONSUMER_GROUPS = "consumer groups of KIP-848 are switched off; raise group.version, or set group.protocol=classic"
 SHARE_GROUPS = "share groups (KIP-932) are switched off; raise share.version, or use a consumer group"
 STREAMS_GROUPS = "this broker does not support streams groups (KIP-1071); set group.protocol=classic"
