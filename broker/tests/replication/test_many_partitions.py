@@ -1,5 +1,7 @@
 """What happens to many partitions at once reaches a follower in parts, since it takes a whole response in one turn."""
 
+from itertools import pairwise
+
 import pytest
 from tinykraft.server.handlers.fetch import FILLED_PER_TURN
 from tinykraft_wire.protocol.messages.metadata_records import PartitionRecord, TopicRecord
@@ -12,15 +14,19 @@ MANY = 2 * FILLED_PER_TURN + 50
 
 @pytest.fixture
 def cluster() -> Cluster:
+    return with_partitions(MANY)
+
+
+def with_partitions(count: int) -> Cluster:
     """Broker 1 leads all partitions, and has a record in each that 2 lacks."""
     made = Cluster((1, 2))
     roles = {"replicas": [1, 2], "isr": [1, 2], "leader": 1, "leader_epoch": 0, "partition_epoch": 0}
-    partitions = [PartitionRecord(partition_id=index, topic_id=topic_id(1), **roles) for index in range(MANY)]
+    partitions = [PartitionRecord(partition_id=index, topic_id=topic_id(1), **roles) for index in range(count)]
     made.agree(TopicRecord(name="t", topic_id=topic_id(1)), *partitions)
     for _ in range(10):
         made.tick(100)
         made.fetch(2)
-    for index in range(MANY):
+    for index in range(count):
         made[1].replicas.append(made[1].partition("t", index), batch(), 1)
     return made
 
@@ -44,3 +50,13 @@ def test_new_log_start_offsets_come_in_parts(cluster: Cluster) -> None:
         cluster[1].replicas.delete_before(cluster[1].partition("t", index), 1)
     deleted = after_each_fetch(cluster, 2, lambda partition: partition.log.log_start_offset == 1)
     assert deleted == [FILLED_PER_TURN, 2 * FILLED_PER_TURN, MANY, MANY]
+
+
+def test_new_high_watermarks_come_in_parts() -> None:
+    count, learned = 4 * FILLED_PER_TURN, [0]
+    cluster = with_partitions(count)
+    while learned[-1] < count and len(learned) < 20:
+        cluster.fetch(2)
+        learned.append(sum(cluster[2].partition("t", index).high_watermark for index in range(count)))
+    assert learned[-1] == count
+    assert max(after - before for before, after in pairwise(learned)) == FILLED_PER_TURN

@@ -47,7 +47,8 @@ TOPIC_IDS_SINCE, LEADERS_SINCE = 13, 16
 MISSING = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 WRONG_LEADER = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 # Partitions with records that one turn of the loop reads. A consumer's fetch goes on in the next turn. A follower gets no more
-# in one response, because it appends them all at once; a new log start offset costs it as much as records do.
+# in one response, because it appends them all at once. For it a new high watermark or log start offset counts too: else one
+# turn would look at all the partitions of a large Produce or DeleteRecords.
 FILLED_PER_TURN = 200
 Due = Sequence[tuple[PartitionKey, Wanted]]
 _SIZE = attrgetter("size")
@@ -230,7 +231,10 @@ class PendingFetch:
 
     def _is_filled(self, one: Found) -> bool:
         """Whether it counts against `FILLED_PER_TURN`."""
-        return one.size > 0 or (self._reader.is_follower and 0 <= one.wanted.told[1] < one.log_start_offset)
+        if one.size or not self._reader.is_follower:
+            return one.size > 0
+        high_watermark, log_start_offset = one.wanted.told
+        return 0 <= high_watermark < one.high_watermark or 0 <= log_start_offset < one.log_start_offset
 
     def _read_partition(self, key: PartitionKey, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Found:
         found, topic = Found(key, wanted), self._topic_of(key)
