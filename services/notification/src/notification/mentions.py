@@ -7,6 +7,7 @@ import re
 import unicodedata
 from collections.abc import Iterator
 
+from servicekit.masks import mask, unmask
 from servicekit.mentions import MENTION, WORD, is_address
 
 # Of one text. More than it may notify: many a word names nobody (`@Override`).
@@ -20,8 +21,7 @@ _BEHIND_A_NAME = re.compile(rf"([@＠][A-Za-z]{WORD}{{0,{NAME_MAX}}}+)(?=[@＠]{
 _ADDRESS = re.compile(r"(?:https?://|www\.|\]\(|\.[a-z]{2,6}/)[^\s)]*+", re.IGNORECASE)
 _FENCE = re.compile(r"[\s>]*+(?:(?:[-*+]|\d{1,9}[.)])\s+)?(?P<marks>`{3,}+(?!.*`)|~~~(?= ?[a-z]*\s*$))(?P<rest>.*)")
 _ITEM = re.compile(r"\s*+(?:[-*+]|\d{1,9}[.)])\s")
-# Not that of (´∀`).
-_BACKTICKS = re.compile("(?<!´.)`+")
+_BACKTICKS = re.compile("`+")
 _HANGUL = re.compile("[가-힣]")
 _STRING_OR_COMMENT = re.compile(r"""(["']).*|(?:#|//).*""")
 _PARTICLES = (
@@ -91,6 +91,7 @@ def _is_indented_code(line: str) -> bool:
 
 def _without_spans(paragraph: str) -> str:
     """Code within a line ends at the next run of as many backticks as it began with."""
+    paragraph = mask(paragraph)
     runs = list(_BACKTICKS.finditer(paragraph))
     last = {run[0]: run.start() for run in runs}
     kept, start, opened = [], 0, ""
@@ -100,4 +101,4 @@ def _without_spans(paragraph: str) -> str:
         elif not opened and run.start() < last[run[0]] and not paragraph.endswith("\\", 0, run.start()):
             kept.append(paragraph[start : run.start()])
             opened = run[0]
-    return " ".join([*kept, paragraph[start:]])
+    return unmask(" ".join([*kept, paragraph[start:]]))

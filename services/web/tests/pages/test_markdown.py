@@ -188,6 +188,9 @@ AS_TYPED = [
     ),
     *("settings.py와 java.io, ASP.NET", "java.net.URL", "git@github.com:a/b", "가\u00a0나\u3000다", "```안녕"),
     *("👨‍👩‍👧‍👦 👍🏽 🇰🇷 *️⃣ 1️⃣ *️⃣", unicodedata.normalize("NFD", "한글"), "[x](javascript:alert(1))"),
+    *("I`m ok, it`s fine", "we`re in, DON`T go", "`95년과 `96년", "`26. 12. 25.~`27. 1. 3.", "`98학번\n`02학번"),
+    *("영화 `기생충'과 `괴물'을", "`96년 I`m", "_최종_.hwp", "- . - 졸려", "- _ - 그래", "> 공지 <", "# 맛집 # 서울"),
+    *("+ 10,000원\n- 3,000원", "수입 50,000\n- 20,000\n- 5,000\n= 25,000", "5,000원\n* 3명\n= 15,000원"),
 ]
 
 
@@ -195,6 +198,10 @@ AS_TYPED = [
 def test_what_is_not_meant_as_markdown_is_shown_as_typed(text: str) -> None:
     assert unescape(render(text).replace("<br>", "")) == f"<p>{text}</p>\n"
     assert excerpt(text) == " ".join(text.split())
+
+
+def test_an_excerpt_has_the_numbers_of_lists_as_typed() -> None:
+    assert excerpt("1. 가\n\n2) 나\n3) 다\n7) 라") == "1. 가 2) 나 3) 다 7) 라"
 
 
 def compact(text: str) -> str:
@@ -225,6 +232,12 @@ def compact(text: str) -> str:
         ),
         ("**--all** 이것은**중요**합니다", "<p><strong>--all</strong> 이것은<strong>중요</strong>합니다</p>"),
         ("제목\n====\n오늘 모임\n---", "<h2>제목</h2><p>오늘 모임</p><hr>"),
+        ("`list`s `26` `10개`와 `'a'`", "<p><code>list</code>s <code>26</code> <code>10개</code>와 <code>'a'</code></p>"),
+        ("I`m `a`, `95년 `b` `f'(x)`", "<p>I`m <code>a</code>, `95년 <code>b</code> <code>f'(x)</code></p>"),
+        ("``a`s`` `- `는", "<p><code>a`s</code> <code>- </code>는</p>"),
+        ("# 셸의 주석 # 기호", "<h2>셸의 주석 # 기호</h2>"),
+        ("# C# 과 F# 비교 #\n- 5명\n- 3명", "<h2>C# 과 F# 비교</h2><ul><li>5명</li><li>3명</li></ul>"),
+        ("1. 가\n1) 나", '<ol><li>가</li></ol><ol class="parenthesis"><li>나</li></ol>'),
         ("1. 가\n1. 나", "<ol><li>가</li><li>나</li></ol>"),
         ("1. 5명\n2. 10명\n7. 끝", '<ol><li>5명</li><li>10명</li><li value="7">끝</li></ol>'),
         ("1. 가\n\n2026. 12. 25.", "<ol><li>가</li></ol><p>2026. 12. 25.</p>"),
@@ -257,6 +270,9 @@ def test_blocks_and_deliberate_marks(text: str, html: str) -> None:
         *(
             "{https://example.com/docs}에서",
             "{https://example.com}을",
+            "{forms.gle/a1B}로",
+            "{band.us/n/a1}에",
+            "{zoom.us/j/123456}에서",
             "{https://example.com/}에서",
             "{https://a.kr/docs}참고하세요",
         ),

@@ -12,11 +12,11 @@ import nh3
 from django.conf import settings
 from django.utils import translation
 from django.utils.safestring import SafeString, mark_safe
-from servicekit import excerpts
+from servicekit import excerpts, masks
 from servicekit.aliases import moved
 
 from board_web.pages import direction
-from board_web.pages.markup import masks, parser
+from board_web.pages.markup import parser
 from board_web.pages.markup.budget import Budget, TooExpensive
 from board_web.pages.remembering import remembered
 
@@ -30,7 +30,7 @@ ATTRIBUTES = {
     "a": {"href", "title"},
     "img": {"src", "alt", "title", "width", "height", "loading"},
     "span": {"class"},
-    "ol": {"start"},
+    "ol": {"start", "class"},
     "li": {"value"},
 }
 SCHEMES = {"http", "https", "mailto"}
@@ -67,16 +67,18 @@ def excerpt(text: str) -> str:
     """The beginning of what `render` shows, in one line, with the numbers of its lists and the texts of its pictures."""
     # The next number of each open list; None for one with bullets.
     numbers: list[int | None] = []
+    delimiters: list[str] = []
 
     def in_place_of(tag: re.Match[str]) -> str:
         if tag[1] in ("ol", "ul"):
             numbers.append(int(tag[2] or 1) if tag[1] == "ol" else None)
+            delimiters.append(")" if "parenthesis" in tag[0] else ".")
         elif tag[1] in ("/ol", "/ul"):
-            numbers.pop()
+            del numbers[-1], delimiters[-1]
         elif tag[1] == "li" and numbers[-1] is not None:
             number = int(tag[2] or numbers[-1])
             numbers[-1] = number + 1
-            return f"{number}. "
+            return f"{number}{delimiters[-1]} "
         return f"{_picture_text(tag[3] or '…')} " if tag[1] == "img" else ""
 
     shown = unescape(_TAG.sub(in_place_of, render(_CUT_PICTURE.sub(lambda cut: _picture_text(cut[1]), text), top_heading=2)))

@@ -5,6 +5,7 @@ What a rule does not take is a paragraph, so it is shown. No rule drops text, ho
 
 import re
 from collections.abc import Callable
+from itertools import takewhile
 
 from markdown_it import MarkdownIt, rules_block
 from markdown_it.common.utils import mdTrim
@@ -18,14 +19,18 @@ from board_web.pages.markup.budget import spend
 DEPTH_MAX = 24
 PARSER_DEPTH_MAX = DEPTH_MAX + 3
 TITLE_MAX = 60
+SUM_LINES_MAX = 10
 # Reading so many characters with a regular expression counts as a step.
 CHARACTERS_PER_STEP = 200
 
 _ITEM = re.compile(r"(?:[-*+]|(?:0|[1-9][0-9]{0,2})[.)])[ \t]+\S")
-# 12. 25. 모임, and - 홍길동 -
-_NO_ITEM = re.compile(r"[0-9]+\.[ \t]+[0-9]{1,2}\.(?![0-9])|([-*+])[ \t].*[ \t]\1$")
+# 12. 25. 모임, - 홍길동 - and - _ - 졸려
+_NO_ITEM = re.compile(r"[0-9]+\.[ \t]+[0-9]{1,2}\.(?![0-9])|([-*+])[ \t](?:.*[ \t]\1$|[._ㄱ-ㅣ] \1 )")
+_OPERATION = re.compile(r"[-+*=][ \t]+[0-9]")
 # 12. 25 모임, and 3. 1절
 _NO_FIRST_ITEM = re.compile(r"(?!1[.)])[0-9]+[.)][ \t]+[0-9]")
+# As in "# 맛집 # 서울".
+_TAGS = re.compile(r"# [^\s#]+(?: # [^\s#]+)+")
 _QUOTATION = re.compile(r""">+(?:[ \t]|[^\W_]|-[ ]|["'“‘*`\[])""")
 _SENTENCE_END = re.compile(r"[.!?~,…^;다요죠까ㄱ-ㅣ]$")
 _STRING_OR_COMMENT = re.compile(r""""[^"]*"|'[^']*'|(?:#|//).*""")
@@ -82,7 +87,15 @@ def _is_list(state: StateBlock, line: int) -> bool:
         following = _text(state, line + 1) or _text(state, line + 2)
         if state.level == 0 and not following.startswith("+"):
             return False
-    return state.level < DEPTH_MAX and not _NO_FIRST_ITEM.match(text)
+    return state.level < DEPTH_MAX and not _NO_FIRST_ITEM.match(text) and not _is_sum(state, line)
+
+
+def _is_sum(state: StateBlock, line: int) -> bool:
+    """Lines of numbers behind different signs: as a bullet, a minus would be lost."""
+    signs = set()
+    for lines in (range(line, line + SUM_LINES_MAX), range(line, line - SUM_LINES_MAX, -1)):
+        signs |= {text[0] for text in takewhile(_OPERATION.match, (_text(state, one) for one in lines))}
+    return len(signs) > 1
 
 
 def _ends_list(state: StateBlock, line: int, end: int, silent: bool) -> bool:
@@ -91,7 +104,7 @@ def _ends_list(state: StateBlock, line: int, end: int, silent: bool) -> bool:
 
 def _is_quotation(state: StateBlock, line: int) -> bool:
     text = _text(state, line)
-    if state.level >= DEPTH_MAX or not _QUOTATION.match(text):
+    if state.level >= DEPTH_MAX or not _QUOTATION.match(text) or text.endswith(" <"):
         return False
     # One line after >> is an arrow, and >>> is Python's prompt.
     is_arrow = text.startswith(">>> ") or (text.startswith(">>") and not _text(state, line + 1).startswith(">"))
@@ -121,7 +134,8 @@ def _cells(row: str) -> int:
 
 
 def _has_words(state: StateBlock, line: int) -> bool:
-    return bool(_text(state, line).strip("# \t"))
+    text = _text(state, line)
+    return bool(text.strip("# \t")) and not _TAGS.fullmatch(text)
 
 
 def _is_underlined(state: StateBlock, line: int) -> bool:

@@ -11,7 +11,8 @@ _PORT = "(?::[0-9]{1,5})?"
 _MAIL = rf"(?i:[a-z0-9][a-z0-9._%+-]{{0,63}}@{_LABELS}[a-z]{{2,24}}){_END_OF_HOST}(?!:[A-Za-z])"
 _HOST = rf"(?:[A-Za-z0-9._~%:-]{{1,200}}@)?(?:{_ANY_LABELS}(?:[A-Za-z0-9_-]{{1,63}}|(?<=\.)한국)|\[[0-9A-Fa-f:.]{{2,45}}\])"
 # `settings.py` is a file here, and no site in Paraguay; `java.io` is a package, unless a path follows.
-_SITE = rf"(?:(?i:www\.{_LABELS}[a-z]{{2,24}})|{_LABELS}(?:com|net|org|edu|gov|kr|(?:io|dev|me|co|ai|app|be|ly|gl|tv|wiki)(?=/)))"
+_TOP_BEFORE_PATH = "io|dev|me|co|ai|app|be|ly|gl|gle|tv|wiki|us|so|gg|do|site"
+_SITE = rf"(?:(?i:www\.{_LABELS}[a-z]{{2,24}})|{_LABELS}(?:com|net|org|edu|gov|kr|(?:{_TOP_BEFORE_PATH})(?=/)))"
 _PATH = r"(?P<path>[/?#](?:[^\Wㄱ-ㅣ]|[-.~:/?#\[\]@!$&'()*+,;=%]|[·–|^](?=[^\Wㄱ-ㅣ]))*)?"
 _BARE = re.compile(
     rf"(?:(?<![A-Za-z0-9])(?i:https?)://{_HOST}|(?<![A-Za-z0-9._%+@/\\-])(?:{_MAIL}(?P<mail>)|{_SITE}{_END_OF_HOST}))"

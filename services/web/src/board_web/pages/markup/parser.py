@@ -3,10 +3,10 @@
 from markdown_it import MarkdownIt
 from markdown_it.parser_inline import ParserInline
 from markdown_it.rules_inline import StateInline
+from servicekit.masks import unmask
 
 from board_web.pages.markup import blocks, emphasis, links, tokens
 from board_web.pages.markup.budget import spend
-from board_web.pages.markup.masks import unmask
 
 # How far the `]` of a link may be from its `[`.
 LABEL_MAX = 1000

@@ -7,13 +7,13 @@ from typing import Any
 from markdown_it import MarkdownIt
 from markdown_it.rules_core import StateCore
 from markdown_it.token import Token
+from servicekit.masks import unmask
 from servicekit.mentions import MENTION, is_address
 
 from board_web.accounts.names import NAME_MIN
 from board_web.pages.direction import RIGHT_TO_LEFT, direction_of
 from board_web.pages.markup import links
 from board_web.pages.markup.budget import spend
-from board_web.pages.markup.masks import unmask
 from board_web.pictures import addresses as pictures
 
 HEADING_MAX = 6
@@ -158,6 +158,8 @@ def _numbers(state: StateCore) -> None:
     for index, token in enumerate(state.tokens):
         if token.type == "ordered_list_open":
             lists.append((int(token.attrs.get("start", 1)),) * 2)
+            if token.markup == ")":
+                token.attrs["class"] = "parenthesis"
         elif token.type == "ordered_list_close":
             lists.pop()
         elif token.type == "list_item_open" and token.info:

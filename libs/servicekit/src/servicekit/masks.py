@@ -1,0 +1,66 @@
+"""Punctuation that is no Markdown wherever it stands: in emoticons, paths and names from programs.
+
+Pages, search and mentions agree on it. Their parsers get noncharacters in its place, which Unicode keeps for such use within a
+program. Unlike a backslash, they can be taken back everywhere, also in code.
+"""
+
+import re
+import string
+
+_MASKS = "".join(chr(0xFDD0 + index) for index in range(len(string.punctuation)))
+_MASK, _UNMASK = str.maketrans(string.punctuation, _MASKS), str.maketrans(_MASKS, string.punctuation)
+_ANY_MASK = re.compile(f"[{_MASKS}]")
+_LITERAL = re.compile(
+    r"""
+      >(?= >? [^\s<>]{0,3} <(?![a-z]{3,6}:) | [ ](?:\S[ ]?)? <(?!\S) )  # >_< >ㅁ< > _ <
+    | \*[ㄱ-ㅣoO0_.]\*(?!\*) | (?<=´.)` | (?<=´...)` | `(?=.´|...´)       # *ㅅ* (´∀`)
+    | _\([^\s()가-힣A-Za-z][^()\n가-힣A-Za-z]{0,10}\)_                    # _(:3 」∠)_
+    | \(\*[^\s()*가-힣A-Za-z0-9]{1,8}\*\)                                # (*≧▽≦*)
+    | (?<=\w\.)__\w{1,60}__ | (?<!\w)__\w{1,60}__(?=\.[a-z]|\(\)|/)     # x.__len__ __about__.py __tests__/
+    | (?<![A-Za-z0-9_]) __(?: init | main | name | file | all | doc | dict | class | str | repr | eq | hash | len | call | new
+        | iter | next | enter | exit | [gs]et(?:item|attr) | slots | future | pycache | version | import | builtins | proto
+        | del | tests | FILE | LINE | func | attribute )__              # other words are __bold__
+    | (?<=[^\W_])_(?=\.[a-z]{2,4}(?![a-z]))                             # _최종_.hwp
+    | (?<=\])\((?=[ ]{0,9}\))                                           # handlers[0]()
+    | (?<=[\w!?~])!(?=\[)(?![^\]\n]{0,310}\]\(/pictures/)               # 축하![사진](…) is no image
+    | \\{2,} | (?<=¯)\\ | \\(?=\*\.\w)                                  # \\server ¯\_(ツ)_/¯ logs\*.txt
+    | (?<!\d)\\(?=[.)]) | \\(?![-*_~`\[\]#>|+!<.)])                     # \(^o^)/ escapes nothing that is a mark here
+    """,
+    re.VERBOSE,
+)
+# People type a backtick for an apostrophe. Code is read too, so that its end stays one.
+_APOSTROPHE_OR_CODE = re.compile(
+    r"""
+      (?<=[A-Za-z]) `(?=(?i:[sdmt]|re|ve|ll)(?![A-Za-z`]))                    # I`m
+    | `(?=[0-9]{2}(?![0-9]) | [^`'\n]{1,40}')                                 # `95년 and `제목',
+      (?![^`\n]*+(?<!\s)`(?![0-9]{2} | (?<=[A-Za-z]`)[A-Za-z]))               # unless the next one can end code
+    | (?P<code> (?P<run>`++) (?:[^\n]{1,2000}?(?<!`)(?P=run)(?!`))? )
+    """,
+    re.VERBOSE,
+)
+_PATH = re.compile(r"\\[^\W_]|(?<![A-Za-z])[A-Za-z]:\\|[%.]\\[_.]|[가-힣]\\_|\\\*\.\w")
+_WORD = re.compile(r"\S+")
+
+
+def mask(text: str) -> str:
+    """The text for the parser."""
+    lines = _ANY_MASK.sub("\N{REPLACEMENT CHARACTER}", text).split("\n")
+    text = "\n".join(_WORD.sub(_mask_path, line) if _PATH.search(line) else line for line in lines)
+    text = _LITERAL.sub(lambda found: masked(found[0]), text)
+    return _APOSTROPHE_OR_CODE.sub(lambda found: found["code"] or masked(found[0]), text)
+
+
+def masked(text: str) -> str:
+    """With none of its punctuation left as a mark."""
+    return text.translate(_MASK)
+
+
+def _mask_path(word: re.Match[str]) -> str:
+    """In a line with a path, which may have spaces, only a word that begins with an escape has any."""
+    is_escaped = word[0].startswith("\\") and not _PATH.search(word[0])
+    return word[0] if is_escaped else word[0].replace("\\", masked("\\"))
+
+
+def unmask(text: str) -> str:
+    """What was typed."""
+    return text.translate(_UNMASK) if _ANY_MASK.search(text) else text
