@@ -107,7 +107,7 @@ def _hits(places: Sequence[int], phrases: Sequence[queries.Phrase], standing: St
         if entry.article_id in headings:
             title, writer_id = headings[entry.article_id]
             shown = Marked(title, []) if entry.title is None else marker.whole(text.composed(title))
-            hits.append(Hit(entry, writer_id, shown, marker.excerpt(text.plain(entry.content or ""))))
+            hits.append(Hit(entry, writer_id, shown, marker.excerpt(text.shown(entry.content or ""))))
     return hits
 
 

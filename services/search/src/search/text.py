@@ -11,6 +11,7 @@ import re
 import unicodedata
 from contextlib import suppress
 
+from servicekit.masks import mask, masked, unmask
 from servicekit.normalizing import TooManyMarks, nfc
 
 # Thai, Hangul's letters, Japanese, Chinese, and Hangul's syllables.
@@ -33,6 +34,10 @@ _CODE = re.compile(r"(```.*?```|`[^`\n]+`)", re.DOTALL)
 _ESCAPE = re.compile(r"\\([!-/:-@\[-`{-~])")
 # Only pairs around words: not `2**10`, `홍*동` or `안녕~~`. What stays of a mark separates words, as all punctuation does.
 _EMPHASIS = re.compile(r"((?<![*0-9A-Za-z])\*{2,3}|(?<![*\w])\*|(?<![~\w])~~)([^*~\s][^*~\n]{0,500})(?<!\s)\1")
+# Marks that pages show, besides those of `mask`: >>> 신청, + 추가, - 3,000원, - 끝 -, *^^* and [속보](종합).
+_NO_MARK = re.compile(
+    r"^>>+ |^\+ |^([-*]) (?=[0-9]|.{0,200} \1$)|(?<!\*)\*[^\w\s*`]{1,8}\*|\](?=\([^()./#\n]{0,2000}\))", re.MULTILINE
+)
 
 
 class _Folding(dict[int, str]):
@@ -69,6 +74,13 @@ def plain(markdown: str) -> str:
     parts = _CODE.split(_LINE_MARKS.sub("", markdown))
     parts[::2], parts[1::2] = map(_prose, parts[::2]), (code.strip("`") for code in parts[1::2])
     return composed(" ".join("".join(parts).split()))
+
+
+def shown(markdown: str) -> str:
+    """`plain` for an excerpt: with the punctuation of paths and emoticons, which the terms do without."""
+    parts = _CODE.split(_NO_MARK.sub(lambda found: masked(found[0]), mask(markdown)))
+    parts[::2] = (_ESCAPE.sub(lambda found: masked(found[1]), part) for part in parts[::2])
+    return unmask(plain("".join(parts)))
 
 
 def _prose(markdown: str) -> str:
