@@ -1,11 +1,12 @@
 """What finds what, and what is marked."""
 
 import unicodedata
+from unittest.mock import Mock
 
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
-from search import queries, text
+from search import marking, queries, text
 from search.marking import Marker
 from searching import Index, marked
 
@@ -110,3 +111,19 @@ def test_an_excerpt_is_where_most_words_are(content: str, begins: str, ends: str
     shown = Marker(queries.parse("서울 부산")).excerpt(text.plain(content))
     assert sorted(marked(shown._asdict())) == ["부산", "서울"]
     assert shown.text.startswith(begins) and shown.text.endswith(ends) and len(shown.text) <= 202
+
+
+def test_many_words_are_compared_at_few_places(monkeypatch: pytest.MonkeyPatch) -> None:
+    words = " ".join(chr(0xAC00 + index) for index in range(100))
+    near = Mock(wraps=marking._has_one_near)
+    monkeypatch.setattr(marking, "_has_one_near", near)
+    assert Marker(queries.parse(words)).excerpt(f"{words} " * 300).marks
+    assert 0 < near.call_count <= 25_000
+
+
+def test_a_long_query_is_marked_only_in_the_beginning_of_a_long_text() -> None:
+    """Each of its words may be compared at each place."""
+    content = "a " * 32_000 + "b"
+    assert Marker(queries.parse('"a a b"')).excerpt(content).text.endswith("a a b")
+    long = Marker(queries.parse(f'"{"a " * 98}b"'))
+    assert long.excerpt(content[-4000:]).marks and not long.excerpt(content).marks

@@ -9,12 +9,16 @@ from typing import NamedTuple
 from servicekit.excerpts import LENGTH_MAX, excerpt
 
 from search.queries import Phrase
-from search.text import FOLDING, fold
+from search.text import FOLDING, PIECE, fold
 
 # An excerpt has up to so many characters before its first mark.
 LEAD = 40
 # Of each phrase in one text.
 MATCHES_MAX = 50
+# Of all phrases together, the matches at which an excerpt may begin. Each is compared with every phrase.
+STARTS_MAX = 250
+# Characters of a text times pieces of the query: each piece may be compared at each place. Eight get the longest text whole.
+WORK_MAX = 8 << 16
 ELLIPSIS = "…"
 Span = tuple[int, int]
 
@@ -31,6 +35,7 @@ class Marker:
 
     def __init__(self, phrases: Sequence[Phrase]) -> None:
         self._patterns = [re.compile(phrase.pattern) for phrase in phrases]
+        self._read_max = WORK_MAX // max(1, sum(len(PIECE.findall(phrase.folded)) for phrase in phrases))
 
     def whole(self, text: str) -> Marked:
         return Marked(text, _merged(self._find(text)))
@@ -38,7 +43,7 @@ class Marker:
     def excerpt(self, text: str) -> Marked:
         """Of a text in one line: around the first place that has most of the phrases; its beginning when it has none."""
         found = self._find(text)
-        starts = sorted(start for spans in found for start, _ in spans)
+        starts = sorted(start for spans in found for start, _ in spans[: STARTS_MAX // len(found)])
         first = max(starts, key=lambda start: sum(_has_one_near(spans, start) for spans in found), default=0)
         begin = 0 if first <= LEAD or len(text) <= LENGTH_MAX else text.find(" ", first - LEAD, first) + 1 or first - LEAD
         part = excerpt(text[begin:])
@@ -51,7 +56,7 @@ class Marker:
 
     def _find(self, text: str) -> list[list[Span]]:
         """The places of each phrase."""
-        folded = fold(text)
+        folded = fold(text)[: self._read_max]
         found = [[match.span() for match in islice(pattern.finditer(folded), MATCHES_MAX)] for pattern in self._patterns]
         if text.isascii() or not any(found):
             return found
