@@ -120,3 +120,10 @@ def test_a_follower_that_fetches_and_does_not_advance_leaves_the_isr(monkeypatch
     leader = led(machines).leader
     assert leader is not None
     assert leader.followers[stuck].lag_ms(1, machines.time.now_ms) > 2000
+
+
+@pytest.mark.parametrize("version", [4, 7, 11])
+def test_a_version_without_a_diverging_epoch_is_told_that_it_is_out_of_range(machines: Machines, version: int) -> None:
+    _, answers = claim(machines, followers(machines)[0], led(machines).log.log_end_offset + 5, version)
+    machines.until(lambda: bool(answers))
+    assert answers[0].responses[0].partitions[0].error_code == ErrorCode.OFFSET_OUT_OF_RANGE

@@ -43,7 +43,7 @@ MAX_WAIT_MS = 5 * 60_000
 # The length of a response has 31 bits, and the last batch may exceed the requested size.
 RESPONSE_BYTES_MAX = 1 << 30
 READ_COMMITTED = 1
-TOPIC_IDS_SINCE, LEADERS_SINCE = 13, 16
+DIVERGING_SINCE, TOPIC_IDS_SINCE, LEADERS_SINCE = 12, 13, 16
 MISSING = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 WRONG_LEADER = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 # Partitions with records that one turn of the loop reads. A consumer's fetch goes on in the next turn. A follower gets no more
@@ -245,6 +245,8 @@ class PendingFetch:
                 self._check(topic, self._may_read)
             partition = found.partition = self._broker.replicas.find(topic, key[2])
             batches = self._reader.read(partition, wanted, max_bytes, at_least_one=at_least_one)
+            if self._context.api_version < DIVERGING_SINCE and isinstance(batches, DivergingEpoch):
+                raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE, f"the log of {partition} ends at {batches.end_offset}")
             if batches is not None and self._reader.read_committed:
                 found.aborted = partition.log.aborted_in_slice()
         except KafkaError as error:
