@@ -117,3 +117,17 @@ def test_a_second_process_does_not_take_the_registration_of_a_live_broker(machin
     assert not second.ready
     assert registrations(machines) == before
     assert machines.produce() is ErrorCode.NONE
+
+
+def test_a_node_that_has_moved_alone_and_becomes_the_controller_fences_nobody(caplog: pytest.LogCaptureFixture) -> None:
+    elected = 0
+    for seed in range(12):
+        machines = Machines(seed)
+        machines.start()
+        moved = machines[machines.controller]
+        moved.kill()
+        machines.settings["advertised.listeners"] = "PLAINTEXT://elsewhere:9092"
+        machines.start(moved.node_id)
+        elected += machines.controller == moved.node_id
+    assert elected, "it never became the controller"
+    assert [line for line in caplog.messages if "may have moved" in line] == []

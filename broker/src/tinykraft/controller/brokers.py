@@ -43,6 +43,8 @@ from tinykraft.metadata.records import CONTROLLER_RECORDS_SINCE, DIRECTORY_RECOR
 
 log = logging.getLogger("tinykraft.controller")
 PRODUCER_ID_BLOCK = 1000
+# Brokers send a heartbeat as soon as they know of a new controller.
+FIRST_HEARTBEAT_MS = 500
 # Directory ids below this number are not given to directories (``DirectoryId``).
 RESERVED_DIRECTORIES = 100
 # BrokerRegistrationChangeRecord: what its fields say.
@@ -85,6 +87,9 @@ def register(request: BrokerRegistrationRequest, context: DecisionContext) -> Re
     if known is not None and has_moved and not known.fenced and known.broker_id != context.config.node_id:
         # The broker at the old address may be alive and not heard yet. Only of its own node does a controller know better.
         return Result(BrokerRegistrationResponse(error_code=ErrorCode.DUPLICATE_BROKER_REGISTRATION))
+    if has_moved and context.sessions.awaits_any(context.image, request.broker_id, context.now_ms - FIRST_HEARTBEAT_MS):
+        # They would be fenced below, though a new controller has not had the time to hear them.
+        return Result(BrokerRegistrationResponse(error_code=ErrorCode.BROKER_NOT_AVAILABLE))
     for name, level in lowered.items():
         log.warning("this new cluster goes back to %s %d: voter %d has an older release", name, level, request.broker_id)
     records = level_records(lowered)

@@ -111,6 +111,11 @@ class BrokerSessions:
         session = self._sessions.get(broker_id)
         return session is not None and session.heard and session.heard_ms >= since_ms
 
+    def awaits_any(self, image: MetadataImage, but: int, since_ms: int) -> bool:
+        """Whether an unfenced broker other than `but` is not heard, and was given time to show itself only after `since_ms`."""
+        others = (self._sessions.get(one.broker_id) for one in image.brokers.values() if not one.fenced and one.broker_id != but)
+        return any(session is not None and not session.heard and session.heard_ms > since_ms for session in others)
+
     def may_report(self, broker_id: int) -> bool:
         """Whether a broker reports the ends of its logs, for all that is known."""
         session = self._sessions.get(broker_id)
