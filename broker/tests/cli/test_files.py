@@ -8,6 +8,7 @@ from tinykraft.cli.groups_reset import read_plan
 from tinykraft.cli.options import read_properties
 from tinykraft.cli.partitions_file import read_partitions
 from tinykraft.cli.start import load_config
+from tinykraft.config import ConfigError
 
 Save = Callable[[str], bytes]
 SAVED: dict[str, Save] = {
@@ -56,3 +57,12 @@ def test_a_value_that_is_not_utf_8_is_latin_1_and_that_is_said(tmp_path: Path, c
 def test_an_escaped_blank_is_a_value(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("key.separator=\\  \na=1\n")
     assert read_properties(str(tmp_path / "file")) == {"key.separator": " ", "a": "1"}
+
+
+@pytest.mark.parametrize(("first", "second"), [("utf-8", "utf-16-le"), ("utf-8-sig", "utf-16"), ("utf-16", "utf-8")])
+@pytest.mark.parametrize("added", ["num.partitions=3\r\n", "listeners = A://:1\n"])
+def test_lines_that_a_shell_appended_in_another_encoding_are_refused(tmp_path: Path, first: str, second: str, added: str) -> None:
+    """As `>>` of Windows PowerShell does to a file in UTF-8, and that of other shells to one in UTF-16."""
+    (tmp_path / "file").write_bytes(PROPERTIES.encode(first) + added.encode(second))
+    with pytest.raises(ConfigError, match="mixes UTF-16 with another encoding; save it as UTF-8"):
+        load_config(str(tmp_path / "file"), [])

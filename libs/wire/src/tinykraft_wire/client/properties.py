@@ -21,6 +21,8 @@ _MARKS = (
 BLANKS = " \t\f\xa0\u202f\u205f\u3000\u2060\ufeff\x1a" + "".join(map(chr, range(0x2000, 0x2010)))
 _COMMENTS = ("#", "!")
 _LINE = re.compile(rf"((?:\\.|[^\\=:{BLANKS}])*)[{BLANKS}]*[=:]?[{BLANKS}]*(.*)", re.DOTALL)
+# The name of a setting, in one byte for each letter.
+_NARROW_NAME = re.compile(rb"[a-z.]{7} ?=")
 _ESCAPE = re.compile(r"\\(u[0-9a-fA-F]{4}|.)", re.DOTALL)
 _ESCAPED = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
 
@@ -43,6 +45,9 @@ def decode(data: bytes, name: str) -> str:
 
 def _wide_encoding(data: bytes) -> str | None:
     """UTF-16 without a mark shows in its ASCII characters: one of their two bytes is zero, always the same one."""
+    if _NARROW_NAME.search(data):
+        # Also when a shell has appended lines in another encoding: the zeros stay in the text, and give that away.
+        return None
     for mark, encoding in _MARKS:
         if data.startswith(mark):
             return encoding
