@@ -179,7 +179,7 @@ def test_what_tunes_only_apache_kafka_is_accepted_and_told() -> None:
 
 @pytest.mark.parametrize("name", ["client.quota.callback.class", "ssl.engine.factory.class", "create.topic.policy.class.name"])
 def test_what_somebody_relies_on_is_refused(name: str) -> None:
-    with pytest.raises(ConfigError, match=rf"^{re.escape(name)} is not a setting of this broker"):
+    with pytest.raises(ConfigError, match=rf"^{re.escape(name)} is a setting of Apache Kafka that .*; leave it out"):
         BrokerConfig(SHIPPED | {name: "1"})
 
 

@@ -109,3 +109,31 @@ def test_a_path_that_was_written_for_a_shell_is_named(name: str, path: str, hint
     (line,) = BrokerConfig(SHIPPED | {name: path}).doubtful_paths()
     assert line.startswith(f"{name}={path}: {hint}")
     assert BrokerConfig(SHIPPED | {name: "/내 자료/a~1"}).doubtful_paths() == []
+
+
+@pytest.mark.parametrize("path", [r"C:\kafka\logs", r"c:\\kafka\\logs", "D:/kafka-logs", r".\tmp", r".\\data"])
+def test_a_path_of_windows_is_named(path: str) -> None:
+    (line,) = BrokerConfig(combine(f"node.id=1\nlog.dirs={path}", {}, [])).doubtful_paths()
+    assert "this is a path of Windows" in line
+
+
+@pytest.mark.parametrize(
+    ("given", "name", "value"),
+    [
+        ("connections.max.idle.ms=-1", "connections.max.idle.ms", 2**63 - 1),
+        ("connections.max.reauth.ms=-1", "connections.max.reauth.ms", 0),
+        ("log.retention.ms=-5", "log.retention.ms", -1),
+        ("log.retention.minutes=-60", "log.retention.ms", -1),
+        ("log.retention.hours=-2", "log.retention.ms", -1),
+        ("metadata.max.retention.ms=-2", "metadata.max.retention.ms", -1),
+        ("metadata.max.retention.bytes=-2", "metadata.max.retention.bytes", -1),
+        ("group.min.session.timeout.ms=0", "group.min.session.timeout.ms", 0),
+    ],
+)
+def test_a_limit_is_turned_off_as_in_kafka(given: str, name: str, value: int) -> None:
+    assert BrokerConfig(combine(None, {}, [given])).value(name) == value
+
+
+@pytest.mark.parametrize("name", ["max.request.size", "max.partition.fetch.bytes", "group.share.enable", "advertised.host.name"])
+def test_what_files_have_by_habit_is_ignored_and_named(name: str) -> None:
+    assert BrokerConfig(SHIPPED | {name: "1"}).without_effect() == [f"these settings are ignored, as by Apache Kafka 4: {name}"]

@@ -16,7 +16,7 @@ import sys
 from tinykraft.cli.failures import UsageError
 from tinykraft.cli.files import read_text
 from tinykraft.config import BrokerConfig, ConfigError
-from tinykraft.config.sources import cluster_id, combine, foreign, is_for_bitnami, with_secrets
+from tinykraft.config.sources import PROVIDERS, cluster_id, combine, foreign, is_for_bitnami, with_secrets
 from tinykraft.log.properties import MetaProperties
 from tinykraft.node.broker import Broker
 from tinykraft.node.runtime import Address, MakeWorld, StartError, real_world, run
@@ -37,6 +37,10 @@ def load_config(file: str | None, overrides: list[str]) -> BrokerConfig:
     except UsageError as error:
         raise ConfigError(str(error)) from error
     settings = combine(text, with_secrets(os.environ, _secret), overrides)
+    if any(name.startswith(PROVIDERS) for name in settings):
+        from tinykraft.config.providers import Providers  # noqa: PLC0415 - few brokers need it
+
+        settings = Providers(settings, os.environ, _secret).resolved()
     config = BrokerConfig(settings)
     is_secured = config.sasl_listener_names or config.tls_listener_names
     return _as_bitnami(config, settings) if is_secured and is_for_bitnami(os.environ) else config

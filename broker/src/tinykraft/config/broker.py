@@ -33,6 +33,8 @@ NOT_EXPANDED = (
     (re.compile(r"^~"), "~ is a directory of that name, not the home directory; write the full path"),
     (re.compile(r"\$[{\w]|%\w+%"), "variables are not expanded; write the full path"),
     (re.compile(r"\s#"), "the comment is part of the name; give it a line of its own"),
+    # In a file, its backslashes have become escapes: `\tmp` begins with a tab.
+    (re.compile(r"^[A-Za-z]:|[\\\t\n\r\f]"), "this is a path of Windows; write one of this system, with /"),
 )
 
 
@@ -115,7 +117,7 @@ class BrokerConfig:
         for name, text in settings.items():
             if name not in self._done_without and name not in self._ignored:
                 setting = _find(name, text)
-                self.given[setting.name] = setting.parse(text)
+                self.given[setting.name] = setting.parse_given(text)
         values = self.given | {setting.name: self._value_of(setting) for setting in (*BROKER_SETTINGS, *TOPIC_ONLY)}
         if values["queued.max.request.bytes"] <= 0:
             # In Kafka that is no bound; here everything has one.

@@ -7,6 +7,7 @@ that this broker lacks are in `later`: none is silently ignored. Leaves out: rea
 from typing import Any
 
 from tinykraft.config.group_definitions import GROUP_COORDINATOR_SETTINGS
+from tinykraft.config.later import LATER, THROTTLES
 from tinykraft.config.security import SECURITY_SETTINGS, SecurityProtocol
 from tinykraft.config.setting import ConfigError, Setting, nearest
 
@@ -75,8 +76,16 @@ BROKER_SETTINGS = (
         100 * 2**20,
         "Size limit of metadata log and snapshots; -1 for none.",
         low=-1,
+        when_negative=-1,
     ),
-    Setting("metadata.max.retention.ms", "long", 7 * DAY_MS, "Age at which a metadata snapshot is deleted, -1: never.", low=-1),
+    Setting(
+        "metadata.max.retention.ms",
+        "long",
+        7 * DAY_MS,
+        "Age at which a metadata snapshot is deleted, -1: never.",
+        low=-1,
+        when_negative=-1,
+    ),
     Setting(
         "metadata.log.max.record.bytes.between.snapshots",
         "long",
@@ -150,6 +159,7 @@ BROKER_SETTINGS = (
         None,
         "Age at which a segment is deleted, -1 for never; default: log.retention.minutes or .hours.",
         low=-1,
+        when_negative=-1,
         topic="retention.ms",
         dynamic=True,
         coarser="log.retention.minutes",
@@ -160,10 +170,19 @@ BROKER_SETTINGS = (
         None,
         "Age in minutes at which a segment is deleted, -1 for never; default: log.retention.hours.",
         low=-1,
+        when_negative=-1,
         coarser="log.retention.hours",
         unit_ms=MINUTE_MS,
     ),
-    Setting("log.retention.hours", "int", 168, "Age in hours at which a segment is deleted, -1: never.", low=-1, unit_ms=HOUR_MS),
+    Setting(
+        "log.retention.hours",
+        "int",
+        168,
+        "Age in hours at which a segment is deleted, -1: never.",
+        low=-1,
+        when_negative=-1,
+        unit_ms=HOUR_MS,
+    ),
     Setting(
         "log.retention.bytes",
         "long",
@@ -373,7 +392,9 @@ BROKER_SETTINGS = (
     Setting("socket.request.max.bytes", "int", 100 * 2**20, "The largest request.", low=1),
     Setting("queued.max.requests", "int", 500, "Requests in flight on one connection before reading pauses.", low=1),
     Setting("queued.max.request.bytes", "long", 256 * 2**20, "Bytes of large requests in memory; -1 or 0: the default.", low=-1),
-    Setting("connections.max.idle.ms", "long", 600_000, "Idle time after which a connection is closed.", low=1),
+    Setting(
+        "connections.max.idle.ms", "long", 600_000, "Idle time after which a connection is closed.", low=1, when_negative=LONG_MAX
+    ),
     Setting(
         "max.connections",
         "int",
@@ -439,7 +460,7 @@ BROKER_SETTINGS = (
     Setting("offsets.commit.timeout.ms", "int", 5000, "How long a commit may wait for the replicas.", low=1),
     Setting("offset.metadata.max.bytes", "int", 4096, "Maximum size of the metadata committed with an offset.", low=0),
     Setting("group.initial.rebalance.delay.ms", "int", 3000, "How long a first rebalance waits for more members.", low=0),
-    Setting("group.min.session.timeout.ms", "int", 6000, "The shortest session time-out.", low=1),
+    Setting("group.min.session.timeout.ms", "int", 6000, "The shortest session time-out.", low=0),
     Setting("group.max.session.timeout.ms", "int", 1_800_000, "The longest session time-out.", low=1),
     Setting("group.max.size", "int", INT_MAX, "Maximum number of members of a group.", low=1),
     Setting(
@@ -548,6 +569,8 @@ TOPIC_SETTINGS |= {setting.name: setting for setting in TOPIC_ONLY}
 def find(name: str) -> Setting:
     """The broker setting of that name; ConfigError names the nearest one."""
     setting = BY_NAME.get(name)
+    if name in LATER or name in THROTTLES:
+        raise ConfigError(f"{name} is a setting of Apache Kafka that is not supported yet; leave it out to do without")
     if setting is None:
         raise ConfigError(f"{name} is not a setting of this broker{nearest(name, list(BY_NAME))}")
     return setting

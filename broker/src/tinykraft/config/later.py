@@ -75,6 +75,12 @@ max.connection.creation.rate max.connections.per.ip.overrides
 principal.builder.class remote.log.storage.system.enable security.providers ssl.engine.factory.class ssl.provider
 """
 LATER = frozenset(_NAMES.split())
+# Kafka has these only at run time.
+THROTTLES = (
+    "follower.replication.throttled.rate",
+    "leader.replication.throttled.rate",
+    "replica.alter.log.dirs.io.max.bytes.per.second",
+)
 # Of SASL, only time-outs and retries are tuning, and the settings of Kerberos, which no listener can have.
 _SASL_TUNING = (
     *("sasl.kerberos.", "sasl.login.connect.", "sasl.login.read.", "sasl.login.refresh.", "sasl.login.retry."),
@@ -122,14 +128,17 @@ DYNAMIC_TUNING = {
     name: Setting(name, kind, default, f"Without effect: {NO_FEATURE}.", low=low, dynamic=True, without_effect=NO_FEATURE)
     for name, kind, default, low in _DYNAMIC
 }
-# Files of Kafka 3 have these, and Kafka 4 ignores them.
+# Files of earlier releases have these, and Kafka 4.3 ignores them.
 _REMOVED = """
 auto.include.jmx.reporter broker.id.generation.enable control.plane.listener.name controlled.shutdown.max.retries
 controlled.shutdown.retry.backoff.ms inter.broker.protocol.version leader.imbalance.per.broker.percentage
 log.message.downconversion.enable log.message.format.version log.message.timestamp.difference.max.ms
 offsets.commit.required.acks reserved.broker.max.id
+advertised.host.name advertised.port group.coordinator.new.enable group.share.enable host.name port
 """
 REMOVED = frozenset(_REMOVED.split())
+# Bitnami's file and many guides put these next to message.max.bytes.
+OF_CLIENTS = ("fetch.message.max.bytes", "max.partition.fetch.bytes", "max.request.size")
 
 
 def can_do_without(name: str, text: str) -> bool:
@@ -138,5 +147,5 @@ def can_do_without(name: str, text: str) -> bool:
 
 
 def is_ignored_by_kafka(name: str) -> bool:
-    """Whether this is a setting of an earlier Kafka, or of Confluent's server."""
-    return name in REMOVED or name.startswith(("zookeeper.", "confluent."))
+    """Whether this is a setting of an earlier Kafka, of its clients, or of Confluent's server."""
+    return name in REMOVED or name in OF_CLIENTS or name.startswith(("zookeeper.", "confluent."))

@@ -105,7 +105,9 @@ SASL_SETTINGS = (
     Setting("sasl.mechanism.controller.protocol", "string", "GSSAPI", "The mechanism with which nodes log in at controllers."),
     Setting("sasl.server.max.receive.size", "int", 524288, "The largest request before a login.", low=0, per_listener=True),
     Setting("connection.failed.authentication.delay.ms", "int", 100, "How long a failed login waits for its answer.", low=0),
-    _of_mechanism("connections.max.reauth.ms", "long", 0, "After this long a client must log in again; 0: never.", low=0),
+    _of_mechanism(
+        "connections.max.reauth.ms", "long", 0, "After this long a client must log in again; 0: never.", low=0, when_negative=0
+    ),
     _of_mechanism(
         "sasl.server.callback.handler.class",
         "string",

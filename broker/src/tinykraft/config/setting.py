@@ -56,6 +56,8 @@ class Setting:
     # Whether `listener.name.LISTENER.` may stand before its name, and whether `listener.name.LISTENER.MECHANISM.` may too.
     per_listener: bool = False
     per_mechanism: bool = False
+    # What any negative number stands for at the start, where Kafka takes that for "no limit".
+    when_negative: int | None = None
 
     def parse(self, text: str) -> Any:
         """The typed value; ConfigError says what is allowed."""
@@ -78,6 +80,11 @@ class Setting:
         if self.choices and text not in self.choices:
             raise self._refusal(text, " or ".join(self.choices))
         return text
+
+    def parse_given(self, text: str) -> Any:
+        """As `parse`, at the start."""
+        is_off = self.when_negative is not None and re.fullmatch(r"-[1-9]\d*", text.strip())
+        return self.when_negative if is_off else self.parse(text)
 
     def parse_change(self, text: str) -> Any:
         """As `parse`, for a topic or at run time."""

@@ -31,6 +31,8 @@ VOTERS = "controller.quorum.voters"
 # A listener on every interface.
 ANY_HOST = ("", "0.0.0.0", "[::]", "::")
 BOOTSTRAP_SERVERS = "controller.quorum.bootstrap.servers"
+# Settings that begin so are read by `providers`, and never reach `BrokerConfig`.
+PROVIDERS = "config.providers"
 PREFIX = "KAFKA_"
 BITNAMI_PREFIX = "KAFKA_CFG_"
 # The id of the cluster: in the images of Apache and Confluent, and in Bitnami's. The first one that is set applies.
@@ -113,7 +115,7 @@ def cluster_id(environment: Mapping[str, str]) -> str | None:
 
 def _is_known(key: str) -> bool:
     """Whether Apache Kafka has a broker setting of this name."""
-    return key in BY_NAME or key == OLD_NODE_ID or key in LATER or key.startswith(LISTENER_PREFIX)
+    return key in BY_NAME or key == OLD_NODE_ID or key in LATER or key.startswith((LISTENER_PREFIX, PROVIDERS))
 
 
 def foreign(environment: Mapping[str, str]) -> list[str]:
@@ -133,7 +135,8 @@ def _meant(environment: Mapping[str, str]) -> dict[str, str]:
         # Compose makes `${UNSET}` an empty variable, which is a value of texts and lists only.
         if not _is_known(key) or (text == "" and not _may_be_empty(key)):
             continue
-        if key not in BY_NAME and key != OLD_NODE_ID and not find_override(key) and not can_do_without(key, text):
+        is_served = key in BY_NAME or key == OLD_NODE_ID or key.startswith(PROVIDERS) or find_override(key)
+        if not is_served and not can_do_without(key, text):
             raise ConfigError(
                 f"{key} is a setting of Apache Kafka that is not supported yet; it comes from the environment variable {name}: "
                 f"`unset {name}` to do without"

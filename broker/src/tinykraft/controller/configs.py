@@ -20,7 +20,7 @@ from tinykraft_wire.protocol.messages.metadata_records import ClearElrRecord, Co
 from tinykraft.config import ConfigError, TopicConfig
 from tinykraft.config.definitions import find, find_topic, parse_topic
 from tinykraft.config.groups import check_group, find_group, parse_group
-from tinykraft.config.later import DYNAMIC_TUNING, LATER, TUNING
+from tinykraft.config.later import DYNAMIC_TUNING, TUNING
 from tinykraft.config.listeners import find_override
 from tinykraft.config.security import STORE_SETTINGS
 from tinykraft.config.setting import Password, Setting
@@ -218,8 +218,6 @@ def _setting(kind: int, name: str) -> Setting:
             return find_topic(name)
         if kind == GROUP_RESOURCE:
             return find_group(name)
-        if name in LATER and name not in TUNING:
-            raise ConfigError(f"{name} is not supported yet")
         setting = DYNAMIC_TUNING.get(name) if name in TUNING else find_override(name) or find(name)
     except ConfigError as error:
         raise KafkaError(ErrorCode.INVALID_CONFIG, str(error)) from error

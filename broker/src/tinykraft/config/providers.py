@@ -1,0 +1,70 @@
+"""Values that come from elsewhere: `${provider:key}` and `${provider:path:key}`, as in the files of Strimzi (KIP-421).
+
+Kafka's three providers are served, once, at the start. Where one has no value Kafka leaves the text as it is; here that is
+refused, as it could become a password. Source: ``ConfigTransformer``.
+"""
+
+import posixpath
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from functools import partial
+
+from tinykraft_wire.client.properties import parse_properties
+
+from tinykraft.config.setting import ConfigError
+from tinykraft.config.sources import PROVIDERS
+
+ENVIRONMENT, FILE, DIRECTORY = (
+    f"org.apache.kafka.common.config.provider.{kind}ConfigProvider" for kind in ("EnvVar", "File", "Directory")
+)
+_VARIABLE = re.compile(r"\$\{([^}:]*):(?:([^}:]*):)?([^}]*)\}")
+
+
+@dataclass(frozen=True)
+class Providers:
+    """The providers that `settings` name. `read` gives the text of a file, or None."""
+
+    settings: Mapping[str, str]
+    environment: Mapping[str, str]
+    read: Callable[[str], str | None]
+
+    def resolved(self) -> dict[str, str]:
+        """The other settings, with their values filled in."""
+        others = {name: text for name, text in self.settings.items() if not name.startswith(PROVIDERS)}
+        return {name: _VARIABLE.sub(partial(self._replacement, name), text) for name, text in others.items()}
+
+    def _replacement(self, name: str, variable: re.Match[str]) -> str:
+        provider, path, key = variable.groups("")
+        if provider not in map(str.strip, self.settings.get(PROVIDERS, "").split(",")):
+            return variable.group()
+        value = self._value(f"{PROVIDERS}.{provider}", path, key)
+        if value is None:
+            raise ConfigError(f"{name}: {variable.group()} has no value; provide one, or write it in its place")
+        return value
+
+    def _value(self, prefix: str, path: str, key: str) -> str | None:
+        kind = self.settings.get(f"{prefix}.class", "").strip()
+        if kind == ENVIRONMENT:
+            self._check_variable(f"{prefix}.param.allowlist.pattern", key)
+            return None if path else self.environment.get(key)
+        if kind not in (FILE, DIRECTORY):
+            raise ConfigError(f"{prefix}.class={kind} is not supported: it takes {ENVIRONMENT}, {FILE} or {DIRECTORY}")
+        path = posixpath.normpath(path)
+        self._check_path(f"{prefix}.param.allowed.paths", path)
+        if kind == FILE:
+            return parse_properties(self.read(path) or "").get(key)
+        return None if "/" in key else self.read(posixpath.join(path, key))
+
+    def _check_variable(self, name: str, variable: str) -> None:
+        pattern = self.settings.get(name, ".*")
+        try:
+            if not re.fullmatch(pattern, variable):
+                raise ConfigError(f"{name} does not allow the variable {variable}")
+        except re.error as error:
+            raise ConfigError(f"{name}={pattern} is not a regular expression: {error}") from None
+
+    def _check_path(self, name: str, path: str) -> None:
+        allowed = [posixpath.normpath(one.strip()) for one in self.settings.get(name, "").split(",") if one.strip()]
+        if allowed and not any(f"{path}/".startswith(posixpath.join(one, "")) for one in allowed):
+            raise ConfigError(f"{name} does not allow the path {path}")

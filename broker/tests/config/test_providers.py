@@ -1,0 +1,66 @@
+"""Values that name a config provider, as the files of Strimzi have them."""
+
+from pathlib import Path
+
+import pytest
+from tinykraft.cli.start import load_config
+from tinykraft.config import BrokerConfig, ConfigError
+
+PROVIDERS = """
+node.id=1
+config.providers=env, file,dir
+config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider
+config.providers.env.param.allowlist.pattern=OWN_.*
+config.providers.file.class=org.apache.kafka.common.config.provider.FileConfigProvider
+config.providers.file.param.allowed.paths=HERE/allowed
+config.providers.dir.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider
+"""
+
+
+@pytest.fixture(autouse=True)
+def sources(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("OWN_ZONE", "north")
+    monkeypatch.setenv("OTHER_ZONE", "south")
+    for name in ("allowed", "allowed-not"):
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "rack.properties").write_text("rack.id = r1\n")
+    (tmp_path / "partitions").write_text("3\n")
+
+
+def load(here: Path, lines: str) -> BrokerConfig:
+    (here / "server.properties").write_text((PROVIDERS + lines).replace("HERE", str(here)))
+    return load_config(str(here / "server.properties"), [])
+
+
+def test_each_provider_fills_in_its_values(tmp_path: Path) -> None:
+    config = load(
+        tmp_path,
+        "broker.rack=${env:OWN_ZONE}-${file:HERE/allowed/rack.properties:rack.id}-${nobody:x}\n"
+        "num.partitions=${dir:HERE:partitions}",
+    )
+    assert (config.value("broker.rack"), config.num_partitions, config.without_effect()) == ("north-r1-${nobody:x}", 3, [])
+
+
+def test_variables_name_providers_too(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("KAFKA_CONFIG_PROVIDERS", "env")
+    monkeypatch.setenv("KAFKA_CONFIG_PROVIDERS_ENV_CLASS", "org.apache.kafka.common.config.provider.EnvVarConfigProvider")
+    assert load_config(None, ["broker.rack=${env:OTHER_ZONE}"]).value("broker.rack") == "south"
+
+
+@pytest.mark.parametrize(
+    ("lines", "problem"),
+    [
+        ("broker.rack=${env:OWN_NOTHING}", r"broker.rack: \${env:OWN_NOTHING} has no value"),
+        ("broker.rack=${env:OTHER_ZONE}", "config.providers.env.param.allowlist.pattern does not allow"),
+        ("broker.rack=${file:HERE/allowed/rack.properties:other}", "has no value"),
+        ("broker.rack=${file:HERE/allowed/missing:rack.id}", "has no value"),
+        ("broker.rack=${file:HERE/allowed-not/rack.properties:rack.id}", "allowed.paths does not allow"),
+        ("broker.rack=${file:HERE/allowed/../allowed-not/rack.properties:rack.id}", "allowed.paths does not allow"),
+        ("broker.rack=${dir:HERE/allowed:../partitions}", "has no value"),
+        ("broker.rack=${env:OWN_ZONE}\nconfig.providers.env.param.allowlist.pattern=*", "is not a regular expression"),
+        ("broker.rack=${env:OWN_ZONE}\nconfig.providers.env.class=org.example.Vault", "Vault is not supported: it takes"),
+    ],
+)
+def test_a_value_that_cannot_be_filled_in_is_refused(tmp_path: Path, lines: str, problem: str) -> None:
+    with pytest.raises(ConfigError, match=problem):
+        load(tmp_path, lines)
