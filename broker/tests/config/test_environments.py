@@ -137,3 +137,18 @@ def test_a_limit_is_turned_off_as_in_kafka(given: str, name: str, value: int) ->
 @pytest.mark.parametrize("name", ["max.request.size", "max.partition.fetch.bytes", "group.share.enable", "advertised.host.name"])
 def test_what_files_have_by_habit_is_ignored_and_named(name: str) -> None:
     assert BrokerConfig(SHIPPED | {name: "1"}).without_effect() == [f"these settings are ignored, as by Apache Kafka 4: {name}"]
+
+
+@pytest.mark.parametrize("name", ["a.ssl.keymanager.algorithm", "a.gssapi.sasl.kerberos.service.name"])
+def test_tuning_is_accepted_for_one_listener_as_for_all(name: str) -> None:
+    environment = {f"KAFKA_LISTENER_NAME_{name.upper().replace('.', '_')}": "x"}
+    (line,) = BrokerConfig(combine(None, environment, [])).without_effect()
+    assert line.endswith(f"only Apache Kafka has their features: listener.name.{name}")
+
+
+@pytest.mark.parametrize(
+    "given", ["listeners=", "listeners=,", "listeners=A://h:²", "controller.quorum.voters=²@h:1", "log.dir="]
+)
+def test_an_empty_or_odd_address_is_refused_by_name(given: str) -> None:
+    with pytest.raises(ConfigError, match=f"^{given.partition('=')[0]}"):
+        BrokerConfig(combine(None, {}, [given]))

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from tinykraft.config.definitions import BROKER_SETTINGS, BY_NAME, TOPIC_ONLY, TOPIC_SETTINGS, find, parse_topic
 from tinykraft.config.group_definitions import ASSIGNORS, check_sessions, known_assignors
-from tinykraft.config.later import DYNAMIC_TUNING, TUNING, can_do_without, is_ignored_by_kafka
+from tinykraft.config.later import DYNAMIC_TUNING, can_do_without, is_ignored_by_kafka, is_tuning
 from tinykraft.config.listeners import PROTOCOL_MAP, find_override, is_override_of, override_name, security_protocols
 from tinykraft.config.security import STANDARD_AUTHORIZER, SecurityProtocol
 from tinykraft.config.setting import ConfigError, Setting, shown
@@ -176,7 +176,7 @@ class BrokerConfig:
                 found.append(f"{name}={_listed(value)} is taken as {_listed(self.value(name))}: Java classes cannot be loaded")
             elif setting.without_effect and setting.render(value) not in (setting.render(setting.default), SHIPPED.get(name)):
                 found.append(f"{name}={setting.render(value)} has no effect: {setting.without_effect}")
-        if tuning := sorted(TUNING.intersection(self._done_without)):
+        if tuning := sorted(filter(is_tuning, self._done_without)):
             found.append(f"these settings have no effect, as only Apache Kafka has their features: {', '.join(tuning)}")
         if self._ignored:
             found.append(f"these settings are ignored, as by Apache Kafka 4: {', '.join(self._ignored)}")
@@ -212,6 +212,10 @@ class BrokerConfig:
             raise ConfigError(f"process.roles={','.join(self.process_roles)} is not supported yet: it takes broker,controller")
         if len(self.value("log.dirs")) > 1:
             raise ConfigError(f"log.dirs={','.join(self.value('log.dirs'))} is not supported yet: it takes one directory")
+        if not self.log_directory:
+            raise ConfigError("log.dir is empty: name a directory for the data in log.dirs")
+        if not self.listeners:
+            raise ConfigError(f"listeners is empty: name them, as in listeners={SHIPPED['listeners']}")
         self._check_metadata_directory()
         self._check_voters()
         self._check_authorizer()
@@ -349,7 +353,7 @@ class BrokerConfig:
         for text in self.value("controller.quorum.voters"):
             node_id, _, address = text.partition("@")
             host, _, port = address.rpartition(":")
-            if not (node_id.isdigit() and port.isdigit() and host):
+            if not (node_id.isdecimal() and port.isdecimal() and host):
                 raise ConfigError(f"controller.quorum.voters={text} is not of the form id@host:port")
             found.append(Voter(int(node_id), host, int(port)))
         return found
@@ -441,6 +445,6 @@ def _listed(values: Sequence[str]) -> str:
 def _endpoint(key: str, text: str) -> Endpoint:
     name, separator, address = text.partition("://")
     host, _, port = address.rpartition(":")
-    if not separator or not port.isdigit() or int(port) > 65535:
+    if not separator or not port.isdecimal() or int(port) > 65535:
         raise ConfigError(f"{key}={text} is not of the form NAME://host:port")
     return Endpoint(name.upper(), host.strip("[]"), int(port))

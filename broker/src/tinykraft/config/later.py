@@ -4,6 +4,7 @@ Most of them tune features that it lacks: they are accepted and logged, so that 
 Apache Kafka. The others are refused: users who set one rely on it, unless they give its default.
 """
 
+import re
 import sys
 
 from tinykraft.config.setting import Setting
@@ -141,9 +142,14 @@ REMOVED = frozenset(_REMOVED.split())
 OF_CLIENTS = ("fetch.message.max.bytes", "max.partition.fetch.bytes", "max.request.size")
 
 
+def is_tuning(name: str) -> bool:
+    """Whether this is one of `TUNING`, for the broker or, with TLS and SASL, for one listener or mechanism."""
+    return re.sub(r"^listener\.name\..+\.(?=(ssl|sasl)\.)", "", name) in TUNING
+
+
 def can_do_without(name: str, text: str) -> bool:
     """Whether this is a setting of Kafka's that this broker lacks, and that is accepted with this value."""
-    return name in TUNING or (name in LATER and "".join(text.split()).lower() == DEFAULTS.get(name, "").lower())
+    return is_tuning(name) or (name in LATER and "".join(text.split()).lower() == DEFAULTS.get(name, "").lower())
 
 
 def is_ignored_by_kafka(name: str) -> bool:
