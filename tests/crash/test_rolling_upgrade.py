@@ -13,6 +13,7 @@ from crash.stepwise import PARTITIONS, Librdkafka, visible
 from tinykraft.cli import main as cli
 from tinykraft.cli.cluster import Cluster as Connections
 from tinykraft.testing import Cluster
+from tinykraft.testing.settings import SETTINGS_VARIABLE
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from waiting import wait_until
@@ -22,6 +23,13 @@ ROOT = Path(__file__).resolve().parents[2]
 SOURCES = ("broker/src", "libs/wire/src")
 UPGRADE = ("features", "upgrade", "--feature", "transaction.version=2")
 ORDERS = "orders"
+# In place of the earlier commit's program for tests, which takes its settings in another way than today's `Cluster` gives them.
+START = f"""
+import json, os, sys
+from tinykraft.cli import start
+
+sys.exit(start.main([f"--override={{setting}}" for setting in json.loads(os.environ["{SETTINGS_VARIABLE}"])]))
+"""
 Earlier = Callable[[], AbstractContextManager[None]]
 
 
@@ -31,6 +39,7 @@ def earlier(request: pytest.FixtureRequest, tmp_path: Path) -> Earlier:
     command = ["git", "archive", request.param, *SOURCES]
     archive = subprocess.run(command, cwd=ROOT, capture_output=True, timeout=60, check=True).stdout
     subprocess.run(["tar", "-x", "-C", tmp_path], input=archive, timeout=60, check=True)
+    (tmp_path / "broker/src/tinykraft/testing/start.py").write_text(START)
 
     @contextmanager
     def code() -> Iterator[None]:

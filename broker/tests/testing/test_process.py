@@ -7,7 +7,9 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
 from tinykraft.cli.cluster import Cluster as Connections
+from tinykraft.testing import start
 from tinykraft.testing.disk import BLOCK_BYTES
 from tinykraft.testing.process import BrokerProcess
 from tinykraft.testing.topics import create_topic
@@ -76,3 +78,14 @@ def test_it_ends_with_the_process_that_started_it_even_if_that_is_killed(tmp_pat
             raise
         finally:
             os.kill(child, signal.SIGKILL)
+
+
+@pytest.mark.parametrize(
+    ("given", "passed_on"),
+    [([], []), (["--override=a=b"], ["--override=a=b"]), ([__file__], [__file__]), (["faults", __file__], [__file__])],
+)
+def test_its_program_takes_the_directory_of_the_faults_or_none(given, passed_on, monkeypatch, tmp_path) -> None:
+    monkeypatch.setattr(start, "Switch", lambda path: None)
+    monkeypatch.setattr(start, "_end_with", lambda parent: None)
+    monkeypatch.setattr(start.start, "main", lambda arguments, world: arguments)
+    assert start.main([str(tmp_path / "switch"), "1", *given]) == passed_on

@@ -1,7 +1,7 @@
 """`tinykraft start` for a test: what `BrokerProcess` runs. Its disk can be filled, and it ends with the process that started it.
 
-Arguments: the file of the disk's switch, the id of the process that started it, the directory of its faults, then those of
-`tinykraft start`. More of its `--override`s are in `SETTINGS_VARIABLE`.
+Arguments: the file of the disk's switch, the id of the process that started it, optionally the directory of its faults, then
+those of `tinykraft start`. More of its `--override`s are in `SETTINGS_VARIABLE`.
 """
 
 import asyncio
@@ -28,14 +28,17 @@ log = logging.getLogger("tinykraft.testing")
 
 def main(argv: list[str]) -> int:
     switch, parent = Switch(argv[0]), int(argv[1])
+    faults, arguments = Path(argv[0]).with_name("faults"), argv[2:]
+    if arguments and not arguments[0].startswith("-") and not Path(arguments[0]).is_file():
+        faults = Path(arguments.pop(0))
     threading.Thread(target=_end_with, args=(parent,), name="parent", daemon=True).start()
 
     def world(loop: asyncio.AbstractEventLoop) -> World:
         storage = FillableStorage(loop.call_soon_threadsafe, switch)
-        return World(RealClock(loop), Randomness(), storage, RealNetwork(loop), Interceptor(Path(argv[2])))
+        return World(RealClock(loop), Randomness(), storage, RealNetwork(loop), Interceptor(faults))
 
     overrides = [f"--override={setting}" for setting in json.loads(os.environ.get(SETTINGS_VARIABLE, "[]"))]
-    return start.main([*argv[3:], *overrides], world)
+    return start.main([*arguments, *overrides], world)
 
 
 def _end_with(parent: int) -> None:
