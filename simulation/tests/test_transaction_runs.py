@@ -1,6 +1,7 @@
 """An exactly-once application under faults, seed by seed: everything that was promised holds (`transactions.history`)."""
 
 from collections import Counter
+from itertools import product
 
 import pytest
 from simulation.scenario import run
@@ -37,13 +38,14 @@ def test_what_was_promised_holds(kind: str, seed: int) -> None:
     ("each", "wanted"),
     [
         pytest.param(1, USUAL, marks=pytest.mark.full, id="usual"),
-        pytest.param(10, USUAL + RARE, marks=pytest.mark.soak, id="rare"),
+        pytest.param(SEEDS, USUAL + RARE, marks=pytest.mark.soak, id="rare"),
     ],
 )
 def test_the_runs_meet_what_is_dangerous(each: int, wanted: tuple[str, ...]) -> None:
-    """With seeds that no other test runs."""
+    """With seeds that no other test runs, and no more of them than the tier runs. Each change of the broker changes the runs."""
     occurred: Counter[str] = Counter()
-    for kind in KINDS:
-        for seed in range(SEEDS, SEEDS + each):
-            occurred.update(run(seed, kind).occurrences)
+    for seed, kind in product(range(SEEDS, SEEDS + each), KINDS):
+        occurred.update(run(seed, kind).occurrences)
+        if all(occurred[name] for name in wanted):
+            break
     assert [name for name in wanted if not occurred[name]] == []
