@@ -29,7 +29,9 @@ class Flusher:
     def check(self, partition: Partition) -> None:
         """Its log has grown, or it has other settings: fsync it when they say so."""
         if partition.is_flush_due:
-            self._flush_soon(partition)
+            # What is held back is checked again when it is released (`gathering`).
+            if partition.held_from > partition.log.persisted_end_offset:
+                self._flush_soon(partition)
         elif partition.limits.flush_ms != NEVER and partition.log.persisted_end_offset < partition.log.log_end_offset:
             due_ms = self._clock.monotonic_ms() + min(partition.limits.flush_ms, TIMER_MAX_MS)
             if due_ms < self._due_ms.get(partition, NEVER):

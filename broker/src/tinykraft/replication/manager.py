@@ -24,12 +24,13 @@ from tinykraft.replication.fetchers import Fetchers, MakeFetcher
 from tinykraft.replication.figures import PartitionFigures
 from tinykraft.replication.flushing import Flusher
 from tinykraft.replication.follower_session import FollowerSession
+from tinykraft.replication.gathering import Gatherer
 from tinykraft.replication.hosting import Key
 from tinykraft.replication.isr_updates import ControllerChannel, IsrUpdates
 from tinykraft.replication.leader_state import NO_BROKER_EPOCH
 from tinykraft.replication.local_partitions import LocalPartitions, dynamic_broker_settings
 from tinykraft.replication.lull import Lull
-from tinykraft.replication.partition import ALL_REPLICAS, DivergingEpoch, FollowerFetch, Partition
+from tinykraft.replication.partition import ALL_REPLICAS, NEVER, DivergingEpoch, FollowerFetch, Partition
 from tinykraft.replication.purgatory import Purgatory
 from tinykraft.replication.waiting import OnAnswer
 from tinykraft.storage.port import Buffer
@@ -61,6 +62,7 @@ class ReplicaManager:
         self._isr_updates = IsrUpdates(config.node_id, clock, controller, own_epoch, self._settled)
         self._purgatory = Purgatory(clock)
         self._flusher = Flusher(clock, self._flushed)
+        self._gatherer = Gatherer(clock, self._pass_on)
         self.lull = Lull(clock)
         self._fetchers = Fetchers(config, make_fetcher, self._fetched, self.lull.wait_ms)
         self._local = LocalPartitions(
@@ -143,10 +145,17 @@ class ReplicaManager:
 
     def _appended(self, partition: Partition, info: AppendInfo, size: int) -> AppendInfo:
         self.figures.appended(info, size)
-        self._purgatory.appended(partition)
-        self._flusher.check(partition)
+        if partition.limits.flush_messages == 1:
+            self._gatherer.appended(partition, info.first_offset, size)
+        else:
+            self._pass_on(partition)
         self.lull.disturb()
         return info
+
+    def _pass_on(self, partition: Partition) -> None:
+        """What was appended goes to the followers, and to the disk if that is due."""
+        self._purgatory.appended(partition)
+        self._flusher.check(partition)
 
     def _fetched(self, partition: Partition) -> None:
         self._flusher.check(partition)

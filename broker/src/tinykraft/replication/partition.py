@@ -91,6 +91,9 @@ class Partition:
         self.produces = ProduceWaiters()
         # Those with acks=1, while flush.messages makes them wait for an fsync.
         self.flushes = ProduceWaiters()
+        # For `gathering`: how many of these requests waited together lately, and where the appends begin that are held back.
+        self.writers = 0
+        self.held_from = NEVER
         # What this node does itself when its own appends are committed; before their answers.
         self.commits = ProduceWaiters()
         # DeleteRecords requests, by where the log began then: until the live replicas begin there as well.
@@ -162,7 +165,7 @@ class Partition:
     def follow(self, image: PartitionImage) -> None:
         """Follow the leader of `image`, if it has one; requests that wait for this node as leader fail."""
         self.image = image
-        self.leader = None
+        self.leader, self.held_from = None, NEVER
         self.mark()
         self._fail_waiting()
 
@@ -304,7 +307,7 @@ class Partition:
             if epoch < fetch.last_fetched_epoch or end_offset < fetch.offset:
                 return DivergingEpoch(epoch, end_offset)
         self._check_range(fetch.offset)
-        return self.log.slice(fetch.offset, max_bytes, self.log.log_end_offset, at_least_one=at_least_one)
+        return self.log.slice(fetch.offset, max_bytes, min(self.log.log_end_offset, self.held_from), at_least_one=at_least_one)
 
     def _check_range(self, offset: int) -> None:
         if offset < self.log.log_start_offset or offset > self.log.log_end_offset:

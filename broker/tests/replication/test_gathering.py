@@ -1,0 +1,82 @@
+"""With flush.messages=1 a leader holds appends back until as many have come as waited together before."""
+
+import pytest
+from tinykraft.replication.gathering import GATHER_BYTES, GATHER_MS
+from tinykraft.replication.partition import ALL_REPLICAS
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.metadata_records import PartitionRecord, TopicRecord
+from tinykraft_wire.record.builder import build_batch
+
+from .cluster import Cluster
+from .node import topic_id
+
+
+class Producers:
+    """They write to broker 1, which 2 follows."""
+
+    def __init__(self) -> None:
+        self.cluster = Cluster((1, 2))
+        for node_id in (1, 2):
+            self.cluster[node_id].storage.fsync_delay_ms = 0
+        roles = {"replicas": [1, 2], "isr": [1, 2], "leader": 1, "leader_epoch": 0, "partition_epoch": 0}
+        topic = TopicRecord(name="t", topic_id=topic_id(1))
+        self.cluster.agree(topic, PartitionRecord(partition_id=0, topic_id=topic_id(1), **roles))
+        self.cluster.tick(100)
+        self.cluster.fetch(2)
+        self.partition = self.cluster[1].partition("t", 0)
+        self.partition.limits.flush_messages = 1
+        self.acknowledged: list[ErrorCode] = []
+
+    def write(self, count: int, size: int = 1) -> int:
+        """How many records are acknowledged once the follower has fetched what it can; no time passes."""
+        replicas = self.cluster[1].replicas
+        for _ in range(count):
+            info = replicas.append(self.partition, build_batch([(None, bytes(size))], 0), ALL_REPLICAS)
+            replicas.when_committed(self.partition, info, 30_000, self.acknowledged.append)
+        for _ in range(3):
+            self.cluster.fetch(2)
+            self.cluster.tick(0)
+        return self.acknowledged.count(ErrorCode.NONE)
+
+
+@pytest.fixture
+def four() -> Producers:
+    """Four have waited together, and have their acknowledgements."""
+    producers = Producers()
+    producers.write(4)
+    producers.cluster.tick(GATHER_MS)
+    assert producers.write(0) == 4
+    producers.acknowledged.clear()
+    return producers
+
+
+def test_a_lone_producer_is_never_held() -> None:
+    producers = Producers()
+    assert [producers.write(1) for _ in range(3)] == [1, 2, 3]
+
+
+def test_those_who_waited_together_share_the_next_rounds(four: Producers) -> None:
+    assert [four.write(1) for _ in range(8)] == [0, 0, 0, 4, 4, 4, 4, 8]
+
+
+def test_what_is_held_reaches_neither_disk_nor_follower(four: Producers) -> None:
+    four.write(3)
+    assert four.partition.log.persisted_end_offset == four.cluster[2].partition("t", 0).log.log_end_offset == 4
+
+
+def test_nobody_waits_twice_for_producers_that_have_left(four: Producers) -> None:
+    assert four.write(1) == 0
+    four.cluster.tick(GATHER_MS)
+    assert [four.write(0), four.write(1)] == [1, 2]
+
+
+def test_a_large_batch_is_not_held(four: Producers) -> None:
+    assert four.write(1, GATHER_BYTES) == 1
+
+
+def test_what_is_held_goes_on_when_the_setting_is_taken_back(four: Producers) -> None:
+    four.write(1)
+    four.partition.limits.flush_messages = 1000
+    four.write(1)
+    four.cluster.tick(GATHER_MS)
+    assert four.write(0) == 2
