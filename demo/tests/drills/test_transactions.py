@@ -43,7 +43,8 @@ def test_a_drill_that_is_ended_leaves_no_transaction_open(kafka_broker: BrokerPr
         found = asyncio.run(look(kafka_broker.bootstrap_servers, TIMEOUT_SECONDS)).partitions[ORDERS, 0]
         return found.last_stable, found.log_end
 
-    drill: Any = SimpleNamespace(layout=SimpleNamespace(bootstrap_servers=kafka_broker.bootstrap_servers), tell=tell)
+    layout = SimpleNamespace(bootstrap_servers=kafka_broker.bootstrap_servers, client_file=lambda: "")
+    drill: Any = SimpleNamespace(layout=layout, tell=tell)
     with pytest.raises(SystemExit):
         worker_dies(drill)
     # Three orders, the other record and the marker.
