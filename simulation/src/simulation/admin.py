@@ -22,7 +22,7 @@ from tinykraft_wire.protocol.messages.incremental_alter_configs import (
 from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataResponse
 from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse
 
-from simulation.ledger import Ledger, Topic, broken
+from simulation.ledger import NO_OFFSET, Ledger, Topic, broken
 from simulation.script import RETRY_MS, STOPPING, CheckedClient, Script
 from simulation.world import Simulation
 
@@ -205,7 +205,10 @@ class Observer(CheckedClient):
         answer = yield self.asked(request, version_max=NAMED_UNTIL, host=host)
         if not isinstance(answer, OffsetFetchResponse) or answer.groups[0].error_code:
             return
+        # What the response leaves out, the group does not have. Offsets go with their topic.
+        doomed = {topic.name for topic_id, topic in self.ledger.topics.items() if topic_id in self.ledger.doomed}
+        offsets = {name: NO_OFFSET for name in before if name[0] == group and name[1] not in doomed}
         for topic in answer.groups[0].topics:
-            for found in topic.partitions:
-                name = (group, topic.name, found.partition_index)
-                self.ledger.committed(*name, found.committed_offset, since=before.get(name, -1), host=host, asked=asked)
+            offsets |= {(group, topic.name, found.partition_index): found.committed_offset for found in topic.partitions}
+        for name, offset in offsets.items():
+            self.ledger.committed(*name, offset, since=before.get(name, -1), host=host, asked=asked)

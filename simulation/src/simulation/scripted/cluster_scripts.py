@@ -140,8 +140,11 @@ def coordinator_dies_after_pruning(run: ScriptedCluster) -> None:
     key = run.offsets_partition(GROUP)
     coordinator = run.leader(key)
     run.wait_for_more("rounds of compaction", lambda: min(run.log(host, key).compactions for host in run.hosts))
-    run.kill(coordinator)
-    run.wait_for_new_leader(key, coordinator)
+    # A later commit would replace what the new coordinator has failed to load.
+    with run.consumers_paused():
+        run.kill(coordinator)
+        run.wait_for_new_leader(key, coordinator)
+        run.wait_for_observer()
     run.wait_for_more("acknowledged commits", lambda: run.ledger.settled(GROUP, TOPIC, 0))
 
 
