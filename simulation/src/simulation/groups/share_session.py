@@ -60,6 +60,11 @@ class Office:
     epoch_at: Callable[[str, int], int | None]
     on_record: Callable[[str, int, Record], None]
     on_delicate: Callable[[], None]
+    hosts: Sequence[str] = ()
+
+    def is_replaced(self, hold: Hold) -> bool:
+        """Whether a broker knows of a later leader. The share coordinator may then fence the one that has given the record."""
+        return hold.epoch is not None and any((self.epoch_at(host, hold.index) or 0) > hold.epoch for host in self.hosts)
 
 
 class ShareSession:
@@ -263,7 +268,7 @@ class ShareSession:
         self, index: int, code: ErrorCode, verdicts: Mapping[Hold, AcknowledgeType], in_epoch: Sequence[Hold], sent_ms: int
     ) -> None:
         deliveries, now_ms = self._office.deliveries, self._member.now_ms
-        is_sure = all(hold in in_epoch for hold in verdicts)
+        is_sure = all(hold in in_epoch and not self._office.is_replaced(hold) for hold in verdicts)
         if code is ErrorCode.NONE:
             for hold, verdict in verdicts.items():
                 if hold in in_epoch:

@@ -83,6 +83,7 @@ class ShareTeam(Team[ShareConsumer]):
             self._epoch_at,
             self._check_record,
             lambda: self.on_delicate(),  # noqa: PLW0108
+            [host.name for host in self.hosts],
         )
         self.spawn(self._watch())
         if self.writes_transactions:

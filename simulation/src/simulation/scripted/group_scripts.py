@@ -2,6 +2,7 @@
 
 from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgeType
 
+from simulation.groups.deliveries import SERVED_WITHIN_MS
 from simulation.groups.houses import HEARTBEAT_MS, LOCK_MS
 from simulation.groups.members import PATIENCE
 from simulation.groups.team import PLACES
@@ -110,8 +111,11 @@ def leader_dies_with_a_hole_in_its_state(run: ScriptedShareGroup) -> None:
     for member in run.team.members:
         member.keeps = False
     run.wait_for_more("accepted records", lambda: run.team.occurred["ACCEPT confirmed"], 10)
+    # Fetches that a restart leaves without a response may have used the record up. That would excuse its loss.
+    run.let_pass(SERVED_WITHIN_MS)
     member, hold = run.let_keep()
     run.wait_for_later_accept(hold)
+    run.wait_until("few fetches wait", lambda: run.team.deliveries.most_deliveries(hold.index, hold.offset, 0) <= hold.count + 1)
     run.restart_leader((run.team.topic_id, hold.index))
     member.end()
 
