@@ -30,7 +30,7 @@ from tinykraft.replication.isr_updates import ControllerChannel, IsrUpdates
 from tinykraft.replication.leader_state import NO_BROKER_EPOCH
 from tinykraft.replication.local_partitions import LocalPartitions, dynamic_broker_settings
 from tinykraft.replication.lull import Lull
-from tinykraft.replication.partition import ALL_REPLICAS, NEVER, DivergingEpoch, FollowerFetch, Partition
+from tinykraft.replication.partition import ALL_REPLICAS, DivergingEpoch, FollowerFetch, Partition
 from tinykraft.replication.purgatory import Purgatory
 from tinykraft.replication.waiting import OnAnswer
 from tinykraft.storage.port import Buffer
