@@ -2,7 +2,7 @@
 
 import pytest
 from tinykraft.replication.gathering import GATHER_BYTES, GATHER_MS
-from tinykraft.replication.partition import ALL_REPLICAS
+from tinykraft.replication.partition import ALL_REPLICAS, NEVER, FollowerFetch
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.metadata_records import PartitionRecord, TopicRecord
 from tinykraft_wire.record.builder import build_batch
@@ -80,3 +80,22 @@ def test_what_is_held_goes_on_when_the_setting_is_taken_back(four: Producers) ->
     four.write(1)
     four.cluster.tick(GATHER_MS)
     assert four.write(0) == 2
+
+
+def test_a_follower_that_has_all_but_what_is_held_is_caught_up(four: Producers) -> None:
+    follower = four.partition.leader.followers[2]
+    four.write(1)
+    four.cluster.tick(1)
+    now_ms = four.cluster.clock.monotonic_ms()
+    four.cluster[1].replicas.observe_follower(four.partition, FollowerFetch(2, follower.broker_epoch, 4, 0, 0))
+    assert (follower.leader_end_at_fetch, follower.caught_up_ms) == (4, now_ms)
+
+
+def test_a_batch_that_is_sent_again_holds_nothing_back(four: Producers) -> None:
+    batch = build_batch([(None, b"once")], 0, producer_id=7, producer_epoch=0, base_sequence=0)
+    four.cluster[1].replicas.append(four.partition, batch, ALL_REPLICAS)
+    four.cluster.tick(GATHER_MS)
+    four.write(1)
+    four.partition.writers = 4
+    assert four.cluster[1].replicas.append(four.partition, batch, ALL_REPLICAS).duplicate
+    assert four.partition.held_from == NEVER

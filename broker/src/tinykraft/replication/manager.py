@@ -145,7 +145,7 @@ class ReplicaManager:
 
     def _appended(self, partition: Partition, info: AppendInfo, size: int) -> AppendInfo:
         self.figures.appended(info, size)
-        if partition.limits.flush_messages == 1:
+        if partition.limits.flush_messages == 1 and not info.duplicate:
             self._gatherer.appended(partition, info.first_offset, size)
         else:
             self._pass_on(partition)
@@ -236,7 +236,7 @@ class ReplicaManager:
         if session is not None:
             partition.fetched_by(session)
         now = self._clock.monotonic_ms()
-        follower.observe_fetch(fetch.offset, fetch.log_start_offset, fetch.broker_epoch, partition.log.log_end_offset, now)
+        follower.observe_fetch(fetch.offset, fetch.log_start_offset, fetch.broker_epoch, partition.released_offset, now)
         if partition.advance(now):
             self._purgatory.progressed(partition)
         partition.answer_deletions()

@@ -243,6 +243,11 @@ class Partition:
         """How far this replica may acknowledge: all of its log, unless an fsync is due."""
         return self.log.persisted_end_offset if self.is_flush_due else self.log.log_end_offset
 
+    @property
+    def released_offset(self) -> int:
+        """How far followers may read: all of the log, unless appends are held back."""
+        return min(self.log.log_end_offset, self.held_from)
+
     def advance(self, now_ms: int) -> bool:
         """Move the high watermark as far as the followers and flush.messages let it; whether it moved."""
         if self.leader is None:
@@ -307,7 +312,7 @@ class Partition:
             if epoch < fetch.last_fetched_epoch or end_offset < fetch.offset:
                 return DivergingEpoch(epoch, end_offset)
         self._check_range(fetch.offset)
-        return self.log.slice(fetch.offset, max_bytes, min(self.log.log_end_offset, self.held_from), at_least_one=at_least_one)
+        return self.log.slice(fetch.offset, max_bytes, self.released_offset, at_least_one=at_least_one)
 
     def _check_range(self, offset: int) -> None:
         if offset < self.log.log_start_offset or offset > self.log.log_end_offset:
