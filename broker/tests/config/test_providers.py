@@ -64,3 +64,22 @@ def test_variables_name_providers_too(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_a_value_that_cannot_be_filled_in_is_refused(tmp_path: Path, lines: str, problem: str) -> None:
     with pytest.raises(ConfigError, match=problem):
         load(tmp_path, lines)
+
+
+def test_a_secret_for_a_mistyped_name_is_not_shown(tmp_path: Path) -> None:
+    with pytest.raises(ConfigError, match=r"ssl\.key\.pass") as refusal:
+        load(tmp_path, "ssl.key.pass=${env:OWN_ZONE}")
+    assert "north" not in str(refusal.value)
+
+
+def test_what_is_derived_from_a_setting_sees_the_provided_value(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("OWN_ID", "1")
+    monkeypatch.setenv("OWN_LISTENERS", "PLAINTEXT://127.0.0.1:19092,CONTROLLER://127.0.0.1:19093")
+    assert load(tmp_path, "broker.id=${env:OWN_ID}").node_id == 1
+    without_file = load_config(None, [*PROVIDERS.strip().splitlines(), "listeners=${env:OWN_LISTENERS}"])
+    assert without_file.value("controller.quorum.voters") == ("1@127.0.0.1:19093",)
+
+
+def test_a_file_that_cannot_be_read_is_named_with_the_reason(tmp_path: Path) -> None:
+    with pytest.raises(ConfigError, match="allowed: Is a directory"):
+        load(tmp_path, "broker.rack=${dir:HERE:allowed}")

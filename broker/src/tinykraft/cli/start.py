@@ -36,14 +36,21 @@ def load_config(file: str | None, overrides: list[str]) -> BrokerConfig:
         text = None if file is None else read_text(file)
     except UsageError as error:
         raise ConfigError(str(error)) from error
-    settings = combine(text, with_secrets(os.environ, _secret), overrides)
-    if any(name.startswith(PROVIDERS) for name in settings):
-        from tinykraft.config.providers import Providers  # noqa: PLC0415 - few brokers need it
-
-        settings = Providers(settings, os.environ, _secret).resolved()
+    settings = combine(text, with_secrets(os.environ, _secret), overrides, _provided)
     config = BrokerConfig(settings)
     is_secured = config.sasl_listener_names or config.tls_listener_names
     return _as_bitnami(config, settings) if is_secured and is_for_bitnami(os.environ) else config
+
+
+def _provided(settings: dict[str, str]) -> dict[str, str]:
+    if not any(name.startswith(PROVIDERS) for name in settings):
+        return settings
+    from tinykraft.config.providers import Providers  # noqa: PLC0415 - few brokers need it
+
+    try:
+        return Providers(settings, os.environ, read_text).resolved()
+    except UsageError as error:
+        raise ConfigError(f"a config provider has no value: {error}") from error
 
 
 def _as_bitnami(config: BrokerConfig, settings: dict[str, str]) -> BrokerConfig:

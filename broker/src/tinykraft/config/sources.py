@@ -153,11 +153,18 @@ def parse_override(text: str) -> tuple[str, str]:
     return key.strip(), value.strip()
 
 
-def combine(file_text: str | None, environment: Mapping[str, str], overrides: Iterable[str]) -> dict[str, str]:
-    """All sources as one mapping of names to texts."""
+def combine(
+    file_text: str | None,
+    environment: Mapping[str, str],
+    overrides: Iterable[str],
+    resolve: Callable[[dict[str, str]], dict[str, str]] = dict,
+) -> dict[str, str]:
+    """All sources as one mapping of names to texts. `resolve` fills in the values of config providers."""
     given = {} if file_text is None else parse_properties(file_text)
     given |= _meant(environment)
     given |= dict(parse_override(text) for text in overrides)
+    # The refusal of an unknown name shows its value, which must not be a provider's secret.
+    given = resolve(given) | {name: text for name, text in given.items() if not (_is_known(name) or name.startswith(PROVIDERS))}
     defaults = {} if file_text is not None else SHIPPED | {VOTERS: _own_voter(given)}
     # -1 is Kafka's default: no id.
     if (old_id := given.pop(OLD_NODE_ID, "-1")) != "-1":
