@@ -66,3 +66,9 @@ def test_lines_that_a_shell_appended_in_another_encoding_are_refused(tmp_path: P
     (tmp_path / "file").write_bytes(PROPERTIES.encode(first) + added.encode(second))
     with pytest.raises(ConfigError, match="mixes UTF-16 with another encoding; save it as UTF-8"):
         load_config(str(tmp_path / "file"), [])
+
+
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "utf-16-be"])
+def test_chinese_in_utf_16_is_not_taken_for_another_encoding(tmp_path: Path, encoding: str) -> None:
+    (tmp_path / "file").write_bytes("# 数据条数=100\r\nnum.partitions=3\r\n".encode(encoding))
+    assert read_properties(str(tmp_path / "file")) == {"num.partitions": "3"}

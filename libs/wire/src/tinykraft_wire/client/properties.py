@@ -21,8 +21,8 @@ _MARKS = (
 BLANKS = " \t\f\xa0\u202f\u205f\u3000\u2060\ufeff\x1a" + "".join(map(chr, range(0x2000, 0x2010)))
 _COMMENTS = ("#", "!")
 _LINE = re.compile(rf"((?:\\.|[^\\=:{BLANKS}])*)[{BLANKS}]*[=:]?[{BLANKS}]*(.*)", re.DOTALL)
-# The name of a setting, in one byte for each letter.
-_NARROW_NAME = re.compile(rb"[a-z.]{7} ?=")
+# The name of a setting at the start of a line, in one byte for each letter. Elsewhere Chinese in UTF-16 has such bytes.
+_NARROW_NAME = re.compile(rb"(?:\A(?:\xef\xbb\xbf)?|\n\0?)[a-z.]{7,200} ?=")
 _ESCAPE = re.compile(r"\\(u[0-9a-fA-F]{4}|.)", re.DOTALL)
 _ESCAPED = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
 
