@@ -32,8 +32,9 @@ _LITERAL = re.compile(
 _APOSTROPHE_OR_CODE = re.compile(
     r"""
       (?<=[A-Za-z]) `(?=(?i:[sdmt]|re|ve|ll)(?![A-Za-z`]))                    # I`m
-    | `(?=[0-9]{2}(?![0-9]) | [^`'\n]{1,40}')                                 # `95년 and `제목',
-      (?![^`\n]*+(?<!\s)`(?![0-9]{2} | (?<=[A-Za-z]`)[A-Za-z]))               # unless the next one can end code
+    | (?<!\\) `(?=[0-9]{2}(?![0-9]) | [^`'\n]{1,40}')                         # `95년 and `제목',
+      (?!(?:[^`\n]|\n(?!\n))*+(?<!\s)`                                        # unless the next one can end code
+         (?![0-9]{2} | (?<=[A-Za-z]`)(?i:[sdmt]|re|ve|ll)(?![A-Za-z`])))
     | (?P<code> (?P<run>`++) (?:[^\n]{1,2000}?(?<!`)(?P=run)(?!`))? )
     """,
     re.VERBOSE,

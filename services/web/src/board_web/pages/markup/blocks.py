@@ -92,9 +92,13 @@ def _is_list(state: StateBlock, line: int) -> bool:
 
 def _is_sum(state: StateBlock, line: int) -> bool:
     """Lines of numbers behind different signs: as a bullet, a minus would be lost."""
+
+    def is_operation(other: int) -> bool:
+        return bool(_OPERATION.match(_text(state, other))) and state.sCount[other] == state.sCount[line]
+
     signs = set()
     for lines in (range(line, line + SUM_LINES_MAX), range(line, line - SUM_LINES_MAX, -1)):
-        signs |= {text[0] for text in takewhile(_OPERATION.match, (_text(state, one) for one in lines))}
+        signs |= {_text(state, one)[0] for one in takewhile(is_operation, lines)}
     return len(signs) > 1
 
 
