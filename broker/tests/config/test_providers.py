@@ -66,9 +66,10 @@ def test_a_value_that_cannot_be_filled_in_is_refused(tmp_path: Path, lines: str,
         load(tmp_path, lines)
 
 
-def test_a_secret_for_a_mistyped_name_is_not_shown(tmp_path: Path) -> None:
+@pytest.mark.parametrize("prefix", ["", "listener.name.plaintext."])
+def test_a_secret_for_a_mistyped_name_is_not_shown(tmp_path: Path, prefix: str) -> None:
     with pytest.raises(ConfigError, match=r"ssl\.key\.pass") as refusal:
-        load(tmp_path, "ssl.key.pass=${env:OWN_ZONE}")
+        load(tmp_path, prefix + "ssl.key.pass=${env:OWN_ZONE}")
     assert "north" not in str(refusal.value)
 
 

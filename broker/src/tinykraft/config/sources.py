@@ -164,13 +164,17 @@ def combine(
     given |= _meant(environment)
     given |= dict(parse_override(text) for text in overrides)
     # The refusal of an unknown name shows its value, which must not be a provider's secret.
-    given = resolve(given) | {name: text for name, text in given.items() if not (_is_known(name) or name.startswith(PROVIDERS))}
+    given = resolve(given) | {name: text for name, text in given.items() if _is_mistyped(name)}
     defaults = {} if file_text is not None else SHIPPED | {VOTERS: _own_voter(given)}
     # -1 is Kafka's default: no id.
     if (old_id := given.pop(OLD_NODE_ID, "-1")) != "-1":
         given["node.id"] = _same_id(old_id, given.get("node.id"))
     # A template leaves the value of an unset variable empty.
     return {name: value for name, value in (defaults | given).items() if value != "" or _counts_when_empty(name)}
+
+
+def _is_mistyped(name: str) -> bool:
+    return find_override(name) is None if name.startswith(LISTENER_PREFIX) else not _is_known(name)
 
 
 def _counts_when_empty(name: str) -> bool:
