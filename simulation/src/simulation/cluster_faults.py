@@ -54,7 +54,12 @@ class ClusterFaultPlan(FaultPlan):
         self._usual_delay_ms = simulation.wires.delay_ms_max
         self._network_faults = NetworkFaults(simulation, self._rng)
         self.impostors = Impostors(simulation, audit, self._rng)
-        simulation.may_tear = lambda host: beyond_budget or is_clean(host) or audit.budget.allows(host, "torn")
+        simulation.may_tear = lambda host: beyond_budget or self._may_tear(host)
+
+    def _may_tear(self, host: Host) -> bool:
+        # A host that dies within a disk operation may have committed metadata since the last look.
+        self._audit.look()
+        return is_clean(host) or self._audit.budget.allows(host, "torn")
 
     def _strikes(self) -> dict[str, Callable[[Host], None]]:
         others = super()._strikes() | self._network_faults.strikes() | self.impostors.strikes()
