@@ -34,3 +34,9 @@ def test_an_error_carries_code_and_message() -> None:
     error = KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, "topic name 'a b' is not allowed")
     assert error.code is ErrorCode.INVALID_TOPIC_EXCEPTION
     assert "topic name 'a b' is not allowed" in str(error)
+
+
+def test_a_message_that_quotes_a_long_name_fits_a_response() -> None:
+    message = KafkaError(ErrorCode.INVALID_REQUEST, "no such group: " + "😀" * 32767).message
+    assert message.startswith("no such group: 😀")
+    assert len(message.encode()) <= 32767

@@ -150,7 +150,10 @@ class ErrorCode(IntEnum):
 class KafkaError(Exception):
     """An error with Kafka's code and a message that names the problem and the allowed values."""
 
+    # Characters. A message may quote a name of any length, and has to fit the 32,767 bytes of a response's string.
+    MESSAGE_MAX = 8000
+
     def __init__(self, code: ErrorCode, message: str | None = None) -> None:
         super().__init__(message or code.name)
         self.code = code
-        self.message = message
+        self.message = message and message[: self.MESSAGE_MAX]
