@@ -1,7 +1,8 @@
 """flush.messages and flush.ms: when a partition is fsynced for them, and who goes on afterwards (docs/adr/0040).
 
 Group commit: a partition has one such fsync in flight, which begins at the end of a turn of the loop and covers all that was
-appended by then. Leaves out: what may be acknowledged (`Partition.flushed_offset`), the fsync itself (`log.durability`).
+appended by then. Leaves out: what may be acknowledged (`Partition.flushed_offset`), the fsync itself (`log.durability`),
+how long a leader waits for more appends (`gathering`).
 Source: ``UnifiedLog.append`` and ``LogManager.flushDirtyLogs``, which fsync once for each append, on the thread of the request.
 """
 
