@@ -1,22 +1,16 @@
 """Work that must not be lost, on a real board with a mail server of its own."""
 
-import email
-import email.policy
 import re
 import subprocess
 import zipfile
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
 
 import pytest
 import requests
-from aiosmtpd.controller import Controller
 from demo.installation import tinykraft
+from mail_server import MailServer
 from running_board import EmbeddedBoard, embedded_board, given_board
 from tinykraft.testing import Cluster
-from tinykraft.testing.ports import free_ports
 from waiting import TIMEOUT_SECONDS, wait_until
 
 pytestmark = [
@@ -24,28 +18,6 @@ pytestmark = [
     pytest.mark.timeout(600),
 ]
 NAME, ADDRESS, PASSWORD = "forgetful", "forgetful@example.org", "outbox before broker"
-
-
-class MailServer:
-    """Down, except inside of `up`."""
-
-    def __init__(self) -> None:
-        (self._port,) = free_ports(1)
-        self.environment = {"BOARD_SMTP_URL": f"smtp://127.0.0.1:{self._port}", "BOARD_MAIL_FROM": "board@example.org"}
-        self.texts: list[str] = []
-
-    async def handle_DATA(self, server: Any, session: Any, envelope: Any) -> str:
-        self.texts.append(email.message_from_bytes(envelope.content, policy=email.policy.default).get_content())
-        return "250 OK"
-
-    @contextmanager
-    def up(self) -> Iterator[None]:
-        controller = Controller(self, hostname="127.0.0.1", port=self._port, server_hostname="mail")
-        controller.start()
-        try:
-            yield
-        finally:
-            controller.stop()
 
 
 class Member:

@@ -27,6 +27,7 @@ Entries = Iterator[tuple[str, dict[str, Any]]]
 PACKAGES = ("events", "servicekit", "tinykraft.testing", "tinykraft_cluster", "tinykraft_wire.client", "tinykraft_wire.record")
 MODULES = (
     *("simulation.cluster", "simulation.world"),
+    *(f"tinykraft_celery.{name}" for name in ("admin", "cluster", "errors", "options", "transport")),
     *(f"tinykraft_wire.protocol.{name}" for name in ("api_keys", "codec", "errors", "messages.metadata")),
 )
 OURS = ("events", "servicekit", "simulation", "tinykraft")
@@ -151,11 +152,13 @@ def _options_of(key: str, main: Callable[[list[str]], object], words: list[str],
 
 
 def commands(own: bool) -> Entries:
-    """`./board` and `tinykraft`."""
+    """`./board`, `tinykraft` and `tinykraft-celery`."""
     from demo.__main__ import main as board
     from tinykraft.cli.main import COMMANDS
     from tinykraft.cli.main import main as tinykraft
+    from tinykraft_celery.command import main as celery
 
+    yield from _options_of("command tinykraft-celery", celery, [], own)
     yield from _options_of("command board", board, [], own)
     for name in SCRIPTS:
         yield from _options_of(f"command board {name}", board, [name], own)

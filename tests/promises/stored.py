@@ -4,17 +4,20 @@ import hashlib
 import subprocess
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 import requests
 from confluent_kafka import Consumer, TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic
 from peers.postgresql import binaries
 from running_board import RunningBoard
+from tinykraft.testing import Cluster
 from tinykraft.testing.ports import free_ports
 from waiting import TIMEOUT_SECONDS, wait_until
 
 TESTDATA = Path(__file__).with_name("testdata")
+DATABASES = ("article", "comment", "web", "search", "notification")
 TOPICS = ("article-topic", "comment-topic")
 PARTITIONS = [(topic, number) for topic in TOPICS for number in range(3)]
 # A consumer group of a user's own program, which nothing of the board moves.
@@ -31,6 +34,8 @@ class Services:
     python: Path
     databases: dict[str, str]
     keys: Path
+    # Further variables for all of their processes.
+    environment: dict[str, str] = field(default_factory=dict)
 
     def manage(self, service: str, *arguments: str) -> str:
         """The output of a command of manage.py, which must succeed."""
@@ -53,6 +58,20 @@ class Services:
             wait_until(lambda: all(_is_alive(url) for url in urls.values()), "the web processes")
             yield RunningBoard(urls, "")
 
+    @contextmanager
+    def working(self, board: RunningBoard, names: list[str], environment: dict[str, str]) -> Iterator[None]:
+        """Run the workers of these services beside the web processes of `serving`, on a new broker."""
+        with Cluster(1, {"group.initial.rebalance.delay.ms": "0"}) as cluster, ExitStack() as stack:
+            admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers})
+            for created in admin.create_topics([NewTopic(topic, 3) for topic in (*TOPICS, "user-topic")]).values():
+                created.result(TIMEOUT_SECONDS)
+            del admin
+            addresses = {f"{service.upper()}_URL": url for service, url in board.urls.items()}
+            addresses |= environment | {"KAFKA_BOOTSTRAP_SERVERS": cluster.bootstrap_servers}
+            for service in names:
+                stack.callback(stack.enter_context(self._start(service, ("worker",), addresses, None)).kill)
+            yield
+
     def _start(
         self, service: str, arguments: tuple[str, ...], addresses: dict[str, str], stdout: int | None
     ) -> subprocess.Popen[str]:
@@ -66,6 +85,8 @@ class Services:
                 for name in ("ARTICLE", "COMMENT", "POPULAR", "READ_VIEW", "SEARCH", "NOTIFICATION")
             },
             **{variable: str(self.keys / name) for variable, name in KEY_FILES.items()},
+            "BOARD_UPLOADS": str(self.keys.parent / "uploads"),
+            **self.environment,
             **addresses,
         }
         command = [str(self.python), str(self.checkout / "services" / service / "manage.py"), *arguments]

@@ -15,8 +15,9 @@ from typing import Any
 import pytest
 import requests
 from demo.installation import tinykraft
+from mail_server import MailServer
 from peers.postgresql import PostgresMissing, binaries, postgresql
-from promises import stored
+from promises import club, stored
 from promises.stored import TESTDATA, Services
 from redis import Redis
 from repeats import soak_after
@@ -25,8 +26,9 @@ from waiting import TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.full
 ROOT = Path(__file__).resolve().parents[2]
-# The first two pass through all migrations, so the later ones are left to the soak.
-FORMATS = soak_after(2, sorted(path.stem for path in TESTDATA.glob("format-*.json")))
+# The first two pass through all migrations, and format 7 has data in every service. The others are left to the soak.
+FIRST = ("format-1", "format-2", "format-7")
+FORMATS = soak_after(len(FIRST), [*FIRST, *sorted({path.stem for path in TESTDATA.glob("format-*.json")} - set(FIRST))])
 Json = dict[str, Any]
 
 
@@ -45,7 +47,8 @@ def test_a_data_directory_opens(name: str, tmp_path: Path) -> None:
     """Three brokers, SQLite, Valkey and the keys."""
     unpack(name, tmp_path)
     story = story_of(name, "board")
-    with embedded_board(tmp_path) as board:
+    mail = MailServer()
+    with mail.up(), embedded_board(tmp_path, environment=mail.environment | {"BOARD_PURGE_SECONDS": "0"}) as board:
         with stored.consumer_of_group(board.bootstrap_servers) as consumer:
             assert stored.committed(consumer) == story["committed"]
             assert stored.records(consumer).items() >= story["records"].items()
@@ -59,6 +62,9 @@ def test_a_data_directory_opens(name: str, tmp_path: Path) -> None:
         check_answers(board, story)
         if story["account"]:
             check_account(board, story)
+        if "club" in story:
+            check_club(board, story["club"])
+            club.check_mail(board, mail)
         check_the_board_goes_on(board, story)
 
 
@@ -83,9 +89,8 @@ def test_databases_of_postgresql_open(name: str, tmp_path: Path) -> None:
     story = story_of(name, "postgresql")
     dumps = {path.stem: path for path in tmp_path.glob("*.sql")}
     with postgresql("board") as url:
-        services = Services(
-            ROOT, Path(sys.executable), stored.create_databases(url, ["article", "comment", "web"]), tmp_path / "keys"
-        )
+        databases = stored.create_databases(url, sorted({"article", "comment", "web", *dumps}))
+        services = Services(ROOT, Path(sys.executable), databases, tmp_path / "keys")
         for service, dump in dumps.items():
             stored.postgresql_tool("psql", "--set=ON_ERROR_STOP=1", "--file", dump, services.databases[service])
         if not story["account"]:
@@ -99,6 +104,11 @@ def test_databases_of_postgresql_open(name: str, tmp_path: Path) -> None:
                 check_account(board, story)
             assert board.like(story["post"], 1)["like_count"] == 2
             assert board.comment(story["post"])["id"] not in json.dumps(story)
+            if "club" in story:
+                check_club(board, story["club"])
+                mail = MailServer()
+                with mail.up(), services.working(board, ["web"], mail.environment):
+                    club.check_mail(board, mail)
 
 
 def as_before(today: Any, before: Any) -> Any:
@@ -122,6 +132,11 @@ def check_answers(board: RunningBoard, story: Json) -> None:
         for path, before in answers.items():
             today = as_before(board.made(service, "GET", path), before)
             assert any_last_event(today) == any_last_event(before), f"{service} {path}"
+
+
+def check_club(board: RunningBoard, story: Json) -> None:
+    """Search, notifications, a picture and a report."""
+    wait_until(lambda: as_before(club.observe(board, story), story["observed"]) == story["observed"], "what the release showed")
 
 
 def check_boards(board: RunningBoard, story: Json) -> None:

@@ -19,11 +19,12 @@ from typing import Any
 
 import requests
 from confluent_kafka import TopicPartition
+from mail_server import MailServer
 from peers.postgresql import postgresql
-from promises import stored
+from promises import club, stored
 from promises.stored import Services
 from redis import Redis
-from running_board import EmbeddedBoard, RunningBoard
+from running_board import NO_LIMITS, EmbeddedBoard, RunningBoard
 from waiting import TIMEOUT_SECONDS
 
 ACCOUNT = {"name": "minji", "password": "outbox before broker"}
@@ -92,12 +93,16 @@ def write_board(checkout: Path, data: Path, names: list[str]) -> Json:
 
     def run(command: str, *arguments: str) -> None:
         words = [python, "-m", "demo", command, "--data", data, *arguments]
-        subprocess.run(words, cwd=data, env={"PATH": os.environ["PATH"]}, check=True)
+        subprocess.run(words, cwd=data, env={"PATH": os.environ["PATH"], **MailServer().environment, **NO_LIMITS}, check=True)
 
     databases = {name: f"sqlite:///{data / name / 'db.sqlite3'}" for name in names}
     try:
         run("up", "--detach", "--port-base", str(board.layout.port_base))
-        story = tell_story(board, Services(checkout, python, databases, data / "keys"))
+        services = Services(checkout, python, databases, data / "keys")
+        story = tell_story(board, services)
+        if "search" in names:
+            story["club"] = club.tell_story(board, services)
+            club.leave_a_delayed_task(board, services)
         run("load", "--seconds", "2", "--rate", "20", "--seed", "1")
         run("verify")
         with Redis("127.0.0.1", board.layout.valkey_port, socket_timeout=TIMEOUT_SECONDS) as valkey:
@@ -107,17 +112,28 @@ def write_board(checkout: Path, data: Path, names: list[str]) -> Json:
             offsets = [TopicPartition(*one, middle) for one, middle in zip(stored.PARTITIONS, middles, strict=True)]
             consumer.commit(offsets=offsets, asynchronous=False)
             log = {"committed": stored.committed(consumer), "records": stored.records(consumer)}
-        return story | {"answers": answers(board, story)} | log
+        story |= {"answers": answers(board, story)} | log
     finally:
         run("down")
+    if "club" in story:
+        services.manage("web", "shell", "--no-imports", "--command", club.KEEP_MAIL_WAITING)
+    return story
 
 
 def write_dumps(checkout: Path, data: Path, names: list[str]) -> Json:
     """Run the release's services on PostgreSQL, with the keys in `data`, and dump their databases there."""
     with postgresql("board") as url:
-        services = Services(checkout, checkout / ".venv/bin/python", stored.create_databases(url, names), data / "keys")
+        databases, environment = stored.create_databases(url, names), MailServer().environment | NO_LIMITS
+        services = Services(checkout, checkout / ".venv/bin/python", databases, data / "keys", environment)
         with services.serving() as board:
-            story = tell_story(board, services)
+            story = {}
+            if "search" in names:
+                with services.working(board, names, {}):
+                    story["club"] = club.tell_story(board, services)
+                    club.wait_for_empty_outboxes(board)
+                club.ask_for_a_mail(board)
+                services.manage("web", "shell", "--no-imports", "--command", club.KEEP_MAIL_WAITING)
+            story |= tell_story(board, services)
             story["answers"] = answers(board, story)
         for name, database in services.databases.items():
             stored.postgresql_tool("pg_dump", "--no-owner", "--file", data / f"{name}.sql", database)
@@ -136,7 +152,7 @@ def main() -> None:
     parser.add_argument("format", type=int, help="the number of its format in docs/upgrading.md")
     arguments = parser.parse_args()
     checkout, name = arguments.checkout.resolve(), f"format-{arguments.format}"
-    names = [one for one in ("article", "comment", "web") if (checkout / "services" / one).exists()]
+    names = [one for one in stored.DATABASES if (checkout / "services" / one).exists()]
     with tempfile.TemporaryDirectory() as directory:
         data = Path(directory)
         found = {"board": write_board(checkout, data, names), "postgresql": write_dumps(checkout, data, names)}
