@@ -26,7 +26,7 @@ STEPS, STEP_SECONDS = 6, 0.5
 def _app(url: str, client_file: str) -> Celery:
     app = Celery("drill", broker=url, set_as_current=False)
     app.conf.update(
-        broker_transport_options={"client_file": client_file} if client_file else {},
+        broker_transport_options={"priorities": False, "bindings": False, "client_file": client_file or None},
         task_default_queue=TASKS_QUEUE,
         # Without this a task is acknowledged before it runs, and ends with its worker.
         task_acks_late=True,

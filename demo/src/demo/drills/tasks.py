@@ -42,7 +42,7 @@ class Step:
 def task_is_interrupted(drill: Drill) -> Outcome:
     url, path = f"tinykraft://{drill.layout.bootstrap_servers}/{PLAYGROUND}", drill.layout.client_file()
     try:
-        with closing(Brokers(Options.parse(url, {"client_file": path} if path else {}))) as brokers:
+        with closing(Brokers(Options.parse(url, {"priorities": False, "client_file": path or None}))) as brokers:
             tasks = Queue(brokers, TASKS_QUEUE)
             tasks.create()
             # What a drill has left that was killed itself.

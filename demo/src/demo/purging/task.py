@@ -31,7 +31,7 @@ def held(layout: Layout) -> Iterator[None]:
         yield
         return
     url = queues.url(layout.bootstrap_servers)
-    options = {"priorities": False, "client_file": layout.client_file()}
+    options = {"priorities": False, "bindings": False, "client_file": layout.client_file()}
     app = Celery(QUEUE, broker=url, broker_transport_options=options, task_default_queue=QUEUE, set_as_current=False)
     with app.connection_for_read() as connection:
         task = None

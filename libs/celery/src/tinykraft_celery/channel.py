@@ -1,7 +1,8 @@
-"""kombu's channel: AMQP's words in terms of this package. kombu keeps the exchanges and bindings that were declared on it.
+"""kombu's channel: AMQP's words in terms of this package.
 
 A queue lasts, as a topic with a share group, unless it is exclusive, for replies, Celery's own for control or events, or
-auto-deleted and bound to a topic or fanout exchange. Those are mailboxes of the process (`broadcasts`).
+auto-deleted and bound to a topic or fanout exchange. Those are mailboxes of the process (`broadcasts`), which also keeps their
+bindings. The bindings of lasting queues are stored in the cluster (`bindings`).
 """
 
 import os
@@ -12,25 +13,34 @@ from typing import Any
 
 from amqp.protocol import queue_declare_ok_t
 from celery._state import _get_active_apps  # type: ignore[import-untyped]
+from kombu.common import maybe_declare
 from kombu.exceptions import ChannelError, OperationalError
 from kombu.transport import virtual
 from kombu.utils.json import dumps, loads
 from kombu.utils.uuid import uuid
 
 from tinykraft_celery.admin import Queue
+from tinykraft_celery.bindings import Binding
 from tinykraft_celery.broadcasts import Mailbox
 from tinykraft_celery.client import Client
 from tinykraft_celery.custody import Delivery
-from tinykraft_celery.errors import Refused, Unavailable
+from tinykraft_celery.errors import NotAllowed, Refused, Unavailable
 from tinykraft_celery.intake import Intake
 from tinykraft_celery.loop import log
 from tinykraft_celery.producer import Outgoing
-from tinykraft_celery.topics import exchange_topic
+from tinykraft_celery.topics import QueueTopics, Topic, exchange_topic
 
 # A worker sends events and replies from its main loop, which has better things to do.
 BROADCAST_TIMEOUT_S = 5.0
 # Workers send the results of `rpc://` to queues that they never declare. Only the name tells them from others.
 _REPLY_QUEUE = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|amq\.gen-.*")
+
+
+def _is_celerys_own(exchange: str) -> bool:
+    """Remote control, its replies and events reach only those who listen, so no stored binding needs to be looked up."""
+    if exchange == "celeryev" or exchange.endswith(".pidbox"):
+        return True
+    return any(app.configured and app.conf.event_exchange == exchange for app in list(_get_active_apps()))
 
 
 class Received(virtual.Message):  # type: ignore[misc]
@@ -97,12 +107,12 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         return queue_declare_ok_t(name, found.counts().waiting, 0)
 
     def queue_bind(self, queue: str, exchange: str | None = None, routing_key: str = "", arguments: Any = None, **_: Any) -> None:
-        if queue in self._auto_deleted and self.typeof(exchange).type != "direct":
+        kind = self.typeof(exchange)
+        if (queue in self._auto_deleted and kind.type != "direct") or _is_celerys_own(exchange or ""):
             self.connection.passing_queues.add(queue)
         if self._mailbox(queue) is None:
-            super().queue_bind(queue, exchange, routing_key, arguments)
+            self._client.bindings.add(Binding(exchange or "amq.direct", queue, routing_key or "", kind.type))
         elif exchange:
-            kind = self.typeof(exchange)
             table = [kind.prepare_bind(queue, exchange, routing_key, arguments)]
             self._bound_mailboxes.add(queue)
             self._client.broadcasts.bind(queue, exchange, routing_key, lambda key: bool(kind.lookup(table, exchange, key, None)))
@@ -111,17 +121,36 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         self, queue: str, exchange: str | None = None, routing_key: str = "", arguments: Any = None, **_: Any
     ) -> None:
         if self._mailbox(queue) is None:
-            super().queue_unbind(queue, exchange, routing_key, arguments)
+            self._client.bindings.remove(lambda binding: binding[:3] == (exchange or "amq.direct", queue, routing_key or ""))
         else:
             self._client.broadcasts.unbind(queue, exchange or "", routing_key)
 
     def queue_delete(self, queue: str, if_unused: bool = False, if_empty: bool = False, **kwargs: Any) -> None:
-        """A lasting queue is only emptied: its topics are the administrator's."""
+        """A lasting queue is only unbound and emptied: its topics are the administrator's."""
         if queue in self.connection.passing_queues:
             self.connection.passing_queues.discard(queue)
             self._client.broadcasts.delete(queue)
-        elif not if_empty and not if_unused:
-            self._purge(queue)
+        elif not if_unused and not (if_empty and any(Queue(self._client.cluster, queue).counts()[:3])):
+            self._client.bindings.remove(lambda binding: binding.queue == queue)
+            if not if_empty:
+                self._purge(queue)
+
+    def exchange_delete(self, exchange: str, if_unused: bool = False, nowait: bool = False) -> None:
+        """Its queues keep their messages."""
+        if not (if_unused and self._client.bindings.of_exchange(exchange)):
+            self._client.bindings.remove(lambda binding: binding.exchange == exchange)
+            self.state.exchanges.pop(exchange, None)
+
+    def get_table(self, exchange: str) -> list[tuple[str, str | None, str]]:
+        """The bindings of an exchange in kombu's form."""
+        return [self._row_of(binding) for binding in self._client.bindings.of_exchange(exchange)]
+
+    def _row_of(self, binding: Binding) -> Any:
+        return self._kind_of(binding).prepare_bind(binding.queue, binding.exchange, binding.key, None)
+
+    def _kind_of(self, binding: Binding) -> Any:
+        """The stored type counts, since a sender may name an exchange without declaring it."""
+        return self.exchange_types.get(binding.kind) or self.exchange_types["direct"]
 
     def after_reply_message_received(self, queue: str) -> None:
         if queue in self.connection.passing_queues:
@@ -139,16 +168,11 @@ class Channel(virtual.Channel):  # type: ignore[misc]
     def basic_publish(self, message: dict[str, Any], exchange: str, routing_key: str, **kwargs: Any) -> None:
         self._inplace_augment_message(message, exchange, routing_key)
         client, value, headers = self._client, dumps(message).encode(), message.get("headers") or {}
-        if exchange and "task" in headers:
-            self._declare_task_queues(exchange)
-        queues = self._lasting_queues_for(exchange, routing_key)
-        is_fanout = bool(exchange) and self.typeof(exchange).type == "fanout"
         try:
-            if "task" in headers and not queues and not is_fanout and not self._has_had_listeners(exchange):
-                raise Refused(f"no queue is known for exchange {exchange!r}, routing key {routing_key!r}; send with queue=NAME")
+            queues, has_listeners = self._route(message, exchange, routing_key or "", bool(kwargs.get("mandatory")))
             for queue in queues:
                 client.sender.send(queue, value, headers, self._get_message_priority(message))
-            if is_fanout or not queues:
+            if has_listeners:
                 client.sender.check_size(value)
                 options, record = client.cluster.options, Outgoing((routing_key or "").encode(), value)
                 seconds = min(BROADCAST_TIMEOUT_S, options.send_timeout)
@@ -157,26 +181,57 @@ class Channel(virtual.Channel):  # type: ignore[misc]
             # Not a connection error: kombu would send again, and the broker could not tell that it is the same message.
             raise OperationalError(f"the brokers did not confirm the message: {error}") from error
 
+    def _route(self, message: dict[str, Any], exchange: str, routing_key: str, mandatory: bool) -> tuple[list[str], bool]:
+        """The lasting queues that get a message, and whether it also goes to the processes that listen to the exchange."""
+        is_task, options = "task" in (message.get("headers") or {}), self._client.cluster.options
+        if not exchange:
+            is_reply = not is_task and self._is_reply_queue(routing_key, message)
+            return [] if is_reply else [routing_key], is_reply
+        if _is_celerys_own(exchange):
+            return [], True
+        if is_task:
+            self._declare_task_queues(exchange)
+        bindings = self._client.bindings.of_exchange(exchange)
+        queues = sorted(
+            {one.queue for one in bindings if self._kind_of(one).lookup([self._row_of(one)], exchange, routing_key, None)}
+        )
+        # The first listener creates the topic of an exchange.
+        has_listeners = self._exists(exchange_topic(options, exchange))
+        if queues or has_listeners:
+            return queues, has_listeners
+        if self.deadletter_queue:
+            return [self.deadletter_queue], False
+        # Publish/subscribe without a subscriber is no error. A task, or a message for one particular queue, would be lost.
+        kind = self._kind_of(bindings[0]) if bindings else self.typeof(exchange)
+        if is_task or mandatory or kind.type == "direct" or self._client.bindings.is_blind:
+            raise Refused(
+                f"no queue is known for exchange {exchange!r}, routing key {routing_key!r}; "
+                "declare a queue that is bound to it, or send with queue=NAME"
+            )
+        return [], False
+
+    def _is_reply_queue(self, queue: str, message: dict[str, Any]) -> bool:
+        """A result of `rpc://` has a correlation id, which saves asking the cluster for a lasting queue of that name."""
+        if queue in self.connection.lasting_queues or not _REPLY_QUEUE.fullmatch(queue):
+            return False
+        topic = QueueTopics.of(self._client.cluster.options, queue).waiting[0]
+        return bool(message["properties"].get("correlation_id")) or not self._exists(topic)
+
+    def _exists(self, topic: Topic) -> bool:
+        cluster = self._client.cluster
+        try:
+            return cluster.persist(lambda: cluster.find(topic)) is not None
+        except NotAllowed:
+            return False
+
     def _declare_task_queues(self, exchange: str) -> None:
-        """Celery declares one queue, for a retry the default one, and expects the broker to have stored the other bindings."""
+        """Celery declares only one queue. The application's others must get the task, too, even before their first worker."""
         for app in list(_get_active_apps()):
             if app.configured and self.connection.urls[0] in str(app.conf.broker_write_url):
                 for queue in list(app.amqp.queues.values()):
                     exchanges = [bound.exchange.name for bound in (queue, *queue.bindings) if bound.exchange]
                     if exchange in exchanges and not queue.auto_delete:
-                        queue.bind(self).declare()
-
-    def _has_had_listeners(self, exchange: str) -> bool:
-        """Celery does not declare the exchange of a `Broadcast` queue when it sends there."""
-        cluster = self._client.cluster
-        return cluster.persist(lambda: cluster.find(exchange_topic(cluster.options, exchange))) is not None
-
-    def _lasting_queues_for(self, exchange: str, routing_key: str) -> list[str]:
-        if exchange:
-            return list(self._lookup(exchange, routing_key))
-        if routing_key in self.connection.lasting_queues:
-            return [routing_key]
-        return [] if _REPLY_QUEUE.fullmatch(routing_key) else [routing_key]
+                        maybe_declare(queue.bind(self), self)
 
     # Receiving.
 

@@ -3,6 +3,7 @@
 import os
 from weakref import WeakSet
 
+from tinykraft_celery.bindings import Bindings
 from tinykraft_celery.broadcasts import Broadcasts
 from tinykraft_celery.cluster import Cluster
 from tinykraft_celery.options import Options
@@ -17,6 +18,7 @@ class Client:
         self.cluster = Cluster(options)
         self.producer = Producer(self.cluster)
         self.sender = Sender(self.producer)
+        self.bindings = Bindings(self.producer)
         self.broadcasts = Broadcasts(self.cluster)
         self.users: WeakSet[object] = WeakSet()
 

@@ -9,7 +9,7 @@ from tinykraft_celery.admin import Counts, Queue
 from tinykraft_celery.cluster import Cluster
 from tinykraft_celery.errors import Refused, TransportError
 from tinykraft_celery.options import Options
-from tinykraft_celery.topics import exchange_topic
+from tinykraft_celery.topics import bindings_topic, exchange_topic
 
 # Of remote control, its replies, events, and the results of `rpc://`.
 CELERY_EXCHANGES = ("celery.pidbox", "reply.celery.pidbox", "celeryev", "")
@@ -55,6 +55,8 @@ def _run(cluster: Cluster, given: argparse.Namespace) -> None:
     if given.command == "create":
         for exchange in CELERY_EXCHANGES:
             cluster.persist(partial(cluster.place, exchange_topic(cluster.options, exchange)))
+        if cluster.options.bindings:
+            cluster.persist(partial(cluster.place, bindings_topic(cluster.options)))
     for queue in (Queue(cluster, name) for name in given.queues):
         if given.command == "create":
             queue.create(priorities=given.priorities)

@@ -29,7 +29,7 @@ _RANGES: dict[str, tuple[type, float, float]] = {
     "max_task_bytes": (int, 1000, 50_000_000),
 }
 SECRET = re.compile(r"[\w.]*(?:password|secret|jaas|key)[\w.]*")
-_SWITCHES = ("create", "priorities")
+_SWITCHES = ("create", "priorities", "bindings")
 _TRUTH = {"true": True, "yes": True, "on": True, "1": True, "false": False, "no": False, "off": False, "0": False}
 
 
@@ -49,6 +49,7 @@ class Options:
     idle_wait: float = 0.4
     max_deliveries: int = 5
     max_task_bytes: int = 1_000_000
+    bindings: bool = True
 
     @classmethod
     def parse(cls, url: str, transport_options: Mapping[str, Any] | None = None) -> "Options":

@@ -62,6 +62,11 @@ def exchange_topic(options: Options, exchange: str) -> Topic:
     return _topic(options, "exchange", exchange or "amq.default", configs)
 
 
+def bindings_topic(options: Options) -> Topic:
+    """For the bindings of all lasting queues of the namespace."""
+    return _topic(options, "bindings", "all", {"cleanup.policy": "compact", "segment.ms": 24 * _HOUR_MS})
+
+
 def _topic(options: Options, kind: str, name: str, configs: dict[str, object]) -> Topic:
     legal = re.sub(r"[^A-Za-z0-9._-]", "-", name)[:NAME_MAX]
     if legal != name:

@@ -46,7 +46,9 @@ def url() -> str:
 def options() -> dict[str, Any]:
     """Celery's `broker_transport_options`. ImproperlyConfigured."""
     idle_wait = max(fetch_wait_ms() / 1000, Options.idle_wait)
-    return {"idle_wait": idle_wait, "send_timeout": SEND_SECONDS, "priorities": False, "client_file": client_file()}
+    # Priorities and stored bindings need more topics than the three that the service's ACLs name.
+    only_three_topics = {"priorities": False, "bindings": False}
+    return {"idle_wait": idle_wait, "send_timeout": SEND_SECONDS, **only_three_topics, "client_file": client_file()}
 
 
 def has_share_groups() -> bool | None:
