@@ -5,11 +5,13 @@ import os
 import shutil
 import subprocess
 import sys
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
-from demo.services import GROUPS, ROOT, SERVICES, TOPICS, BadManifest, load
+from demo.layout import Layout
+from demo.services import GROUPS, PORTS, ROOT, SERVICES, TOPICS, USER_PORTS, BadManifest, load
 from events.catalog import CATALOG
 
 from demo import compose
@@ -67,6 +69,30 @@ def test_a_new_service_is_found_by_everything(copy: Path) -> None:
     assert found["layers"].count("\n    trending\n") == found["layers"].count("\n    popular\n") > 1
     for part in ("  trending:\n", "  trending-worker:\n", "  trending-jobs:\n", f"for group in {' '.join(GROUPS)} trending;"):
         assert part in found["topics"]
+
+
+@pytest.mark.parametrize(
+    ("port", "search", "notification"), [(5, 8065, 8007), (7, 8005, 8067), (8, 8005, 8007), (30, 8005, 8007), (39, 8005, 8007)]
+)
+def test_a_users_service_keeps_every_port_that_was_ever_free(copy: Path, port: int, search: int, notification: int) -> None:
+    manifest = copy / "services" / "trending" / "pyproject.toml"
+    manifest.write_text(manifest.read_text("utf-8").replace("port = 9", f"port = {port}"), "utf-8")
+    services, layout = load(copy / "services"), Layout(Path("/data"))
+    assert [layout.web_port(services[name]) for name in ("trending", "search", "notification")] == [
+        8000 + port,
+        search,
+        notification,
+    ]
+    assert f"${{SEARCH_PORT:-{search}}}:8000" in compose.renewed(compose.FILE.read_text("utf-8"), services.values())
+
+
+def test_no_two_processes_can_get_one_port_and_the_board_leaves_the_users_ports_alone() -> None:
+    layout = Layout(Path("/data"))
+    services = [replace(SERVICES["popular"], port=port) for port in PORTS]
+    ports = [port(one) for one in services for port in (layout.web_port, layout.health_port, layout.jobs_port)]
+    assert len({*ports, layout.valkey_port, layout.control_port}) == len(ports) + 2
+    own = [SERVICES[name] for name in ("web", "article", "comment", "popular", "read-view", "search", "notification")]
+    assert not {port for one in own for port in (one.port, one.fallback_port)} & set(USER_PORTS)
 
 
 def test_two_services_on_one_port_are_named(copy: Path) -> None:

@@ -8,7 +8,7 @@ import itertools
 import sys
 import tomllib
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -19,8 +19,11 @@ IN_CHECKOUT = PACKAGE == ROOT / "demo/src/demo"
 DIRECTORY = ROOT / "services"
 # The manifests that wheels carry, below a directory of `sys.path`; setup.py puts them there, each beside its manage.py.
 INSTALLED = "board_services/*/service.toml"
-# Offsets from the port base. Valkey has one in the middle.
-PORTS = (0, 1, 2, 3, 4, 5, 7, 8, 9)
+# Offsets from the port base. A service also takes the ports 10 and 20 above its own, and Valkey has 6.
+# No service of the board will ever take one of the users' ports: new ones get theirs from 60 to 69.
+USER_PORTS = (8, 9, *range(30, 40))
+PORTS = tuple(sorted((0, 1, 2, 3, 4, 5, 7, *range(60, 70), *USER_PORTS)))
+ADVICE = "8, 9 and 30 to 39 are reserved for your own services"
 
 
 class BadManifest(Exception):
@@ -56,6 +59,8 @@ class Service:
     writes: tuple[str, ...] = ()
     # Whether its worker runs Celery tasks.
     tasks: bool = False
+    # Where it moves when another service asks for `port`, which was free for users' services in an earlier release.
+    fallback_port: int | None = None
 
     @property
     def consumed(self) -> tuple[str, ...]:
@@ -89,12 +94,18 @@ def installed() -> dict[str, Service]:
 
 
 def _by_port(manifests: Iterable[Path]) -> dict[str, Service]:
-    found = sorted(map(read, manifests), key=lambda service: service.port)
+    asked = list(map(read, manifests))
+    found = sorted((_moved_if_taken(service, asked) for service in asked), key=lambda service: service.port)
     for one, next_one in itertools.pairwise(found):
         if one.port == next_one.port:
-            free = ", ".join(str(port) for port in PORTS if port not in {service.port for service in found})
+            free = ", ".join(str(port) for port in USER_PORTS if port not in {service.port for service in found})
             raise BadManifest(f"services {one.name} and {next_one.name} both have port = {one.port}; free are {free}")
     return {service.name: service for service in found}
+
+
+def _moved_if_taken(service: Service, services: list[Service]) -> Service:
+    is_taken = any(other.port == service.port and other.fallback_port is None for other in services)
+    return replace(service, port=service.fallback_port) if service.fallback_port is not None and is_taken else service
 
 
 def read(path: Path) -> Service:
@@ -102,12 +113,12 @@ def read(path: Path) -> Service:
     manifest = tomllib.loads(path.read_text("utf-8"))
     table: dict[str, Any] = manifest.get("tool", {}).get("board", {})
     types = {"port": int, "database": bool, "jobs": bool, "tasks": bool, "keys": bool, "group": str}
-    types |= dict.fromkeys(("topics", "reads", "writes"), list)
+    types |= dict.fromkeys(("topics", "reads", "writes"), list) | {"fallback_port": int}
     for key, value in table.items():
         if type(value) is not types.get(key):
             raise BadManifest(f"{path}: [tool.board] {key} = {value!r} is not allowed; fields are {', '.join(types)}")
-    if table.get("port") not in PORTS:
-        raise BadManifest(f"{path}: [tool.board] needs a port, one of {', '.join(map(str, PORTS))}")
+    if table.get("port") not in PORTS or table.get("fallback_port", 0) not in PORTS:
+        raise BadManifest(f"{path}: [tool.board] needs a port, one of {', '.join(map(str, PORTS))}; {ADVICE}")
     in_source = [settings.parent.name for settings in path.parent.glob("src/*/settings.py")]
     packages = [manifest["package"]] if "package" in manifest else in_source
     if len(packages) != 1:
