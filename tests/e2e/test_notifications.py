@@ -85,6 +85,16 @@ def test_from_a_comment_to_the_badge_the_list_and_the_comment(own_board: Embedde
     assert (len(exported["notifications"]), exported["mutes"]) == (4, [{"article_id": muted}])
 
 
+def test_verify_is_right_after_a_member_blocks_another(own_board: EmbeddedBoard) -> None:
+    minji, jun = Member(own_board), Member(own_board)
+    post = jun.ask("article", "POST", "articles", {"board_id": "1", "title": "제목", "content": f"@{minji.name} 보세요"})["id"]
+    jun.ask("comment", "POST", "comments", {"article_id": post, "content": "답글", "parent_id": minji.comment(post)})
+    wait_until(lambda: len(minji.all()) == 2, "the mention and the reply")
+    minji.send(f"/u/{jun.name}/block")
+    wait_until(lambda: all(one["article_blocked"] for one in minji.all()), "the block")
+    assert own_board.must("verify").endswith("no difference\n")
+
+
 def test_one_for_each_comment_through_kills_and_a_rebuild(own_board: EmbeddedBoard) -> None:
     minji, jun = Member(own_board), Member(own_board)
     post = minji.post("제목")

@@ -52,6 +52,14 @@ def test_the_right_ones_make_no_difference() -> None:
     assert compared(right()) == ""
 
 
+def test_a_post_of_a_blocked_writer_has_no_title() -> None:
+    rows = right()
+    rows["2"][0] |= {"article_blocked": True, "title": ""}
+    assert compared(rows) == ""
+    rows["2"][0]["title"] = "제목"
+    assert "title: expected '', found '제목'" in compared(rows)
+
+
 @pytest.mark.parametrize(("person", "place"), [("1", 0), ("2", 0), ("3", 0), ("3", 1)])
 def test_one_that_is_missing_or_there_twice_is_found(person: str, place: int) -> None:
     rows = right()

@@ -88,7 +88,8 @@ def _compare_item(causes: Causes, person: str, item: Json, differences: Differen
     article = causes.texts.get(("article", item["article_id"]))
     text = causes.texts.get(("comment", item["comment_id"])) if item["comment_id"] else article
     title = article.beginning if article is not None and article.writer_id not in causes.left else None
-    differences.expect(f"{name}, title", title or "", item["title"])
+    # The service leaves out the title of a post whose writer the member has blocked. Blocks are private, and not in the log.
+    differences.expect(f"{name}, title", "" if item.get("article_blocked") else title or "", item["title"])
     beginning = text.beginning if text is not None and item["comment_id"] and _is_shown(causes, text) else None
     excerpt = item["excerpt"] and item["excerpt"][: len(beginning) if beginning else None]
     differences.expect(f"{name}, excerpt", beginning or "", excerpt)
