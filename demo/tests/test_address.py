@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 from demo.__main__ import main
 from demo.containers import ComposeLayout
+from demo.errors import DemoError
 from demo.layout import Layout
 from demo.services import SERVICES
 
@@ -29,6 +30,33 @@ def test_a_bad_one_starts_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
     said = " ".join(capsys.readouterr().err.split())
     assert "BOARD_PUBLIC_URL='https://example.org/board' is not allowed" in said and "without a path" in said and URL in said
     assert list(tmp_path.iterdir()) == []
+
+
+def test_it_is_remembered_until_the_variable_says_otherwise(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv(address.VARIABLE, raising=False)
+    assert address.chosen(tmp_path, 8000) == ""
+    address.remember(tmp_path, 8000, URL)
+    assert address.chosen(tmp_path, 8000) == address.chosen(tmp_path, 9000) == URL
+    for given in ("https://other.example.org", ""):
+        monkeypatch.setenv(address.VARIABLE, given)
+        assert address.chosen(tmp_path, 8000) == given
+    address.remember(tmp_path, 8000, "")
+    assert address.remembered(tmp_path, 8000) == ""
+
+
+def test_a_moved_board_keeps_it_and_a_copy_beside_the_original_does_not(tmp_path: Path) -> None:
+    (tmp_path / "first").mkdir()
+    address.remember(tmp_path / "first", 8000, URL)
+    moved = (tmp_path / "first").rename(tmp_path / "second")
+    assert (address.remembered(moved, 8000), address.remembered(moved, 18000)) == (URL, "")
+
+
+@pytest.mark.parametrize("damage", ["", "[]", "{}", "\0\0"])
+def test_a_damaged_file_does_not_make_a_public_board_local(tmp_path: Path, damage: str) -> None:
+    address.remember(tmp_path, 8000, URL)
+    (tmp_path / address.FILE).write_text(damage)
+    with pytest.raises(DemoError, match="set BOARD_PUBLIC_URL for this start"):
+        address.remembered(tmp_path, 8000)
 
 
 def test_plain_http_gets_a_warning() -> None:

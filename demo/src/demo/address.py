@@ -1,9 +1,14 @@
-"""The address under which people reach a board: as BOARD_PUBLIC_URL gives it, and as a running board says it."""
+"""The address under which people reach a board: as BOARD_PUBLIC_URL gives it, as the board remembers it, and as a running
+board says it.
+"""
 
+import json
 import os
 import subprocess
 import sys
+from pathlib import Path
 
+from demo import origin
 from demo.errors import DemoError
 from demo.inherited import inherited
 from demo.installation import PROGRAM
@@ -11,6 +16,8 @@ from demo.loopback import probe
 
 VARIABLE = "BOARD_PUBLIC_URL"
 TIMEOUT_SECONDS = 10.0
+# Among the keys, so that a backup has it too.
+FILE = Path("keys", "public-url.json")
 
 
 def public_url() -> str:
@@ -24,9 +31,45 @@ def public_url() -> str:
     return done.stdout.strip()
 
 
+def chosen(data: Path, port_base: int) -> str:
+    """The address for this start: the variable if it is set, even to nothing, or else the remembered one. Raises DemoError."""
+    return public_url() if VARIABLE in os.environ else remembered(data, port_base)
+
+
+def remembered(data: Path, port_base: int) -> str:
+    """The address of the last start. A copy beside its original does not take the original's address. Raises DemoError."""
+    try:
+        stored = json.loads((data / FILE).read_bytes())
+        return "" if origin.is_elsewhere(stored, data, port_base) else str(stored["url"])
+    except (FileNotFoundError, NotADirectoryError):
+        return ""
+    except (OSError, ValueError, KeyError, TypeError) as error:
+        # Starting without the address would open the console, and make the next person who signs up staff.
+        raise DemoError(
+            f"the board's public address cannot be read from {data / FILE} ({error}); set {VARIABLE} for this start, "
+            "to nothing if the board is not public"
+        ) from error
+
+
+def remember(data: Path, port_base: int, url: str) -> None:
+    """Store the address of this start, or forget it when it is empty. Raises OSError."""
+    path = data / FILE
+    if not url:
+        path.unlink(missing_ok=True)
+        return
+    path.parent.mkdir(mode=0o700, exist_ok=True)
+    temporary = path.with_suffix(".tmp")
+    with temporary.open("w", encoding="utf-8") as file:
+        json.dump({"url": url, **origin.place(data, port_base)}, file)
+        file.flush()
+        os.fsync(file.fileno())
+    temporary.replace(path)
+
+
 def announcement(url: str) -> list[str]:
     """What the operator of a public board is told at its start."""
     lines = [f"public at {url}, through your proxy; to become staff, sign up there and run {PROGRAM} staff NAME"]
+    lines += [f"the board remembers this address; to forget it, start with {VARIABLE}= (empty)"]
     if url.startswith("http://"):
         lines += ["warning: without https:// passwords cross the network readable; use this in a private network only"]
     return lines

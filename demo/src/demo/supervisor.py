@@ -14,7 +14,7 @@ import socket
 import time
 from collections.abc import Callable, Iterator
 
-from demo import feature_levels, lock, origin, prepare, queues, republishing
+from demo import address, feature_levels, lock, origin, prepare, queues, republishing
 from demo.child import Child
 from demo.control import Control
 from demo.drills import journal, turn
@@ -116,6 +116,7 @@ class Supervisor:
         self._security.prepare()
         prepare.name_cluster(self.layout)
         origin.note(self.layout.data, self.layout.port_base)
+        address.remember(self.layout.data, self.layout.port_base, self.layout.public_url)
         for spec in self.layout.processes():
             self.children.append(Child(spec, self.layout.log_directory / f"{spec.name.replace(' ', '-')}.log", self._forks.fork))
         if any(child.spec.forked for child in self.children):

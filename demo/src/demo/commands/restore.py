@@ -49,7 +49,7 @@ def run(arguments: argparse.Namespace) -> int:
     else:
         option = "" if layout.data == default_data().resolve() else f" --data {shlex.quote(str(layout.data))}"
         terminal.say(f"    {PROGRAM} up{option}")
-        terminal.say("set its variables first, such as BOARD_PUBLIC_URL: a backup does not have them")
+        terminal.say("set its variables first, such as BOARD_SMTP_URL; also BOARD_PUBLIC_URL, unless the board remembers it")
         terminal.say(f"beside a running board, add other ports, such as --port-base {PORT_BASE + 10000}")
     return 0
 

@@ -24,6 +24,8 @@ from demo.terminal import Terminal, plain_table
 PROBE_TIMEOUT_SECONDS = 3.0
 # The component of a worker that compares its database with the log, and the health of one that has found a fault.
 LOG_WATCH, NEEDS_REPAIR = "log watch", "needs repair"
+# The warning of the web service that it refuses the requests that come through a proxy, and the health that says so.
+PROXY, REFUSES_VISITORS = "proxy", "refuses visitors"
 # The components whose warnings are shown although the worker is well, and how such a health begins.
 OF_TASKS, NOTED = ("tasks", "errands"), "ok, but "
 
@@ -64,9 +66,9 @@ def _show_processes(terminal: Terminal, state: State, specs: dict[str, ProcessSp
     for process in state.processes:
         spec = specs[process.name]
         health = _health(process, spec)
-        if health.startswith(NEEDS_REPAIR):
+        if health.startswith((NEEDS_REPAIR, REFUSES_VISITORS)):
             faults.append(f"{process.name.removesuffix(' worker')} {health}")
-            health = NEEDS_REPAIR
+            health = health.partition(":")[0]
         if health.startswith(NOTED):
             faults.append(f"{process.name}: {health.removeprefix(NOTED)}")
             health = "ok"
@@ -103,6 +105,8 @@ def _readiness(url: str) -> str:
         return f"no answer ({type(error).__name__})"
     with contextlib.suppress(ValueError, LookupError, TypeError):
         return f"{NEEDS_REPAIR}: {republishing.with_program(answer.json()['warnings'][LOG_WATCH])}"
+    with contextlib.suppress(ValueError, LookupError, TypeError):
+        return f"{REFUSES_VISITORS}: {answer.json()['warnings'][PROXY]}"
     with contextlib.suppress(ValueError, LookupError, TypeError):
         if answer.ok and (notes := [text for name, text in answer.json()["warnings"].items() if name in OF_TASKS]):
             return NOTED + "; ".join(notes)

@@ -39,9 +39,8 @@ def run(arguments: argparse.Namespace) -> int:
     if not SERVICES:
         raise DemoError("no service is installed; install the whole board: pip install PATH/OF/THE/CHECKOUT")
     servers, config = _cluster()
-    layout = Layout(
-        arguments.data, arguments.port_base, servers, arguments.brokers, valkey_maxmemory(), address.public_url(), config
-    )
+    public_url = address.chosen(arguments.data, arguments.port_base)
+    layout = Layout(arguments.data, arguments.port_base, servers, arguments.brokers, valkey_maxmemory(), public_url, config)
     wish, is_new = choice.wished(arguments.secure), not os.path.exists(layout.data / CLUSTER_FILE)
     is_secure = choice.decide(layout.public_key_file.parent, wish, is_new_and_public=is_new and bool(layout.public_url))
     layout = replace(layout, secure=is_secure)

@@ -39,6 +39,7 @@ INSTALLED_APPS = [
 ]
 MIDDLEWARE = [
     "servicekit.correlation.CorrelationMiddleware",
+    "board_web.proxy_health.ProxyHealthMiddleware",
     "board_web.pages.middleware.UnknownProxyMiddleware",
     "django.middleware.security.SecurityMiddleware",
     "board_web.pages.middleware.TextGZipMiddleware",

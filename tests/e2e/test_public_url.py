@@ -1,0 +1,35 @@
+"""A real board remembers its public address, and is not healthy while it refuses its visitors."""
+
+import pytest
+import requests
+from running_board import embedded_board, given_board
+from waiting import TIMEOUT_SECONDS
+
+pytestmark = [
+    pytest.mark.skipif(given_board() is not None, reason="the board that runs is not the launcher's"),
+    pytest.mark.timeout(600),
+]
+
+
+def visit(board, host):
+    """The status of a request as a proxy on this machine sends it."""
+    headers = {"Host": host, "X-Forwarded-For": "203.0.113.7", "X-Forwarded-Proto": "https"}
+    return requests.get(f"{board.urls['web']}/rules", headers=headers, allow_redirects=False, timeout=TIMEOUT_SECONDS).status_code
+
+
+def test_a_restart_keeps_the_address_and_status_notices_a_wrong_one(tmp_path):
+    environment = {"BOARD_PUBLIC_URL": "https://board.example.org", "BOARD_SECURE": "off"}
+    with embedded_board(tmp_path, brokers=1, environment=environment) as board:
+        board.down()
+        del board.environment["BOARD_PUBLIC_URL"]
+        board.up()
+        assert "https://board.example.org/signup" in board.must("invite")
+
+        assert visit(board, "club.example.org") == 400
+        done = board.run("status")
+        said = " ".join(done.stdout.split())
+        assert done.returncode == 1 and "not healthy" in said
+        assert "web refuses visitors: requests for 'club.example.org'" in said and "is https://board.example.org" in said
+
+        assert visit(board, "board.example.org") == 200
+        assert "refuses visitors" not in board.run("status").stdout
