@@ -3,9 +3,10 @@
 Requests can be begun on several connections and waited for afterwards. Leaves out: which broker to ask, and retries.
 """
 
+import _socket
 import socket
 import time
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import TypeVar
 
 from tinykraft_wire.client.exchange import ConnectionFailed, Exchange, LoginFailed, Outcome, RequestFailed
@@ -100,9 +101,12 @@ class BlockingConnection:
 
     def interrupt(self) -> None:
         """From any thread: end the connection, so that whoever waits on it gets ConnectionFailed. `close` it afterwards."""
-        with suppress(OSError):
-            # Not that of a TLS socket, which drops its session under the thread that reads.
-            socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
+        # Through a duplicate of the descriptor: a TLS socket's own `shutdown` drops its session under the thread that reads,
+        # and the sockets of gevent and eventlet may be used only in the thread that opened them.
+        descriptor = self._socket.fileno()
+        with suppress(OSError), closing(_socket.socket(fileno=_socket.dup(descriptor))) as duplicate:
+            if self._socket.fileno() == descriptor:  # or it was closed meanwhile, and the number may be another socket's
+                duplicate.shutdown(socket.SHUT_RDWR)
 
     def close(self) -> None:
         self._exchange.fail("this side closed the connection")
