@@ -6,6 +6,7 @@ from weakref import WeakSet
 from tinykraft_celery.bindings import Bindings
 from tinykraft_celery.broadcasts import Broadcasts
 from tinykraft_celery.cluster import Cluster
+from tinykraft_celery.link import Link
 from tinykraft_celery.options import Options
 from tinykraft_celery.producer import Producer
 from tinykraft_celery.sender import Sender
@@ -21,20 +22,26 @@ class Client:
         self.bindings = Bindings(self.producer)
         self.broadcasts = Broadcasts(self.cluster)
         self.users: WeakSet[object] = WeakSet()
+        # The users on which a Celery worker takes tasks.
+        self.workers: WeakSet[object] = WeakSet()
 
     def leave(self, user: object) -> None:
         """The last one closes the idle connections."""
         self.users.discard(user)
+        self.workers.discard(user)
         if not self.users:
             self.cluster.close()
 
 
-_clients: dict[Options, Client] = {}
+# By process id as well, because servers such as uWSGI fork without running Python's fork hooks.
+_clients: dict[tuple[int, Options], Client] = {}
 
 
 def client_for(options: Options) -> Client:
-    return _clients.get(options) or _clients.setdefault(options, Client(options))
-
-
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_clients.clear)
+    key = os.getpid(), options
+    if key not in _clients:
+        for inherited in [other for other in list(_clients) if other[0] != key[0]]:
+            _clients.pop(inherited, None)
+        Link.close_inherited()
+        _clients.setdefault(key, Client(options))
+    return _clients[key]

@@ -26,6 +26,7 @@ from tinykraft_wire.protocol.types import UUID
 from tinykraft_celery.errors import BadOption, NotAllowed, Refused, Unavailable, check
 from tinykraft_celery.link import REQUEST_TIMEOUT_S, Link, R, time_left, within
 from tinykraft_celery.options import Address, Options
+from tinykraft_celery.threads import socket_owner
 from tinykraft_celery.topics import Topic
 
 IDLE_LINKS_MAX = 16
@@ -65,7 +66,7 @@ class Cluster:
         self._broker_count = 0
         # When a background thread last failed in an outage, by the monotonic clock.
         self.outage_at = 0.0
-        self._idle: dict[Address, deque[Link]] = {}
+        self._idle: dict[tuple[int, Address], deque[Link]] = {}
         self._placements: dict[str, Placement] = {}
         self._coordinators: dict[str, Address] = {}
 
@@ -74,7 +75,7 @@ class Cluster:
         return Link(address, self._security)
 
     def ask(self, address: Address, request: Request, response: type[R]) -> R:
-        idle = self._idle.setdefault(address, deque())
+        idle = self._idle.setdefault((socket_owner(), address), deque())
         try:
             link = idle.pop()
         except IndexError:
@@ -125,8 +126,8 @@ class Cluster:
 
     def close(self) -> None:
         """Close the idle connections. The next request opens one again."""
-        for idle in list(self._idle.values()):
-            _close(idle)
+        for key in [key for key in list(self._idle) if key[0] == socket_owner()]:
+            _close(self._idle[key])
 
     def metadata(self, *names: str) -> MetadataResponse:
         request = MetadataRequest(topics=[MetadataRequestTopic(name=name) for name in names], allow_auto_topic_creation=False)

@@ -5,7 +5,6 @@ delivered three times is written again as a suspect. While a worker has a suspec
 that failed in this way lead to the dead-letter topic.
 """
 
-import threading
 import time
 from collections import deque
 from collections.abc import Callable, Iterator
@@ -19,6 +18,7 @@ from tinykraft_celery.member import Member
 from tinykraft_celery.producer import Producer
 from tinykraft_celery.scheduler import Scheduler
 from tinykraft_celery.session import HOLDING_WAIT_S, Acquired, Credit, Session
+from tinykraft_celery.threads import new_mutex
 from tinykraft_celery.topics import LEVELS, QueueTopics
 
 # In place of a prefetch count of 0, which means no limit.
@@ -40,7 +40,7 @@ class Intake:
 
     def __init__(self, producer: Producer, on_ready: Callable[[], None]) -> None:
         self._producer, self._cluster, self._on_ready = producer, producer.cluster, on_ready
-        self._mutex = threading.Condition()
+        self._mutex = new_mutex()
         self._custody = Custody(producer, self._mutex)
         self._custody.loop.start()
         # By group.

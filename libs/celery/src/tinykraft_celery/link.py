@@ -1,7 +1,8 @@
 """One connection to one broker, opened when it is needed, and the deadline that bounds all waiting of a thread.
 
 Invariant: a forked child keeps no socket of its parent. A broker gives a dead worker's tasks to others when its connection
-closes, and a copy in a child would keep it open.
+closes, and a copy in a child would keep it open. A child that was forked without Python's fork hooks, as uWSGI's workers are,
+closes its copies when it first uses the transport, and never reads, writes or shuts down one of them.
 """
 
 import os
@@ -51,6 +52,8 @@ class Link:
         self.address = address
         self._security = security
         self._connection: BlockingConnection | None = None
+        # The process that opened the connection.
+        self._process = os.getpid()
         self._interrupted = False
         self._all.add(self)
 
@@ -60,6 +63,10 @@ class Link:
         timeout_s = min(wait_s + REQUEST_TIMEOUT_S, time_left())
         if timeout_s <= 0:
             raise Unavailable(f"{where}: no response in time")
+        if self._process != os.getpid():
+            self.close()
+            self._process = os.getpid()
+            self.close_inherited()
         try:
             return (self._connection or self._connect(timeout_s)).ask(request, response, timeout_s=timeout_s)
         except BaseException as error:
@@ -84,7 +91,7 @@ class Link:
     def interrupt(self) -> None:
         """End the request that is waiting, and refuse all later ones."""
         self._interrupted = True
-        if connection := self._connection:
+        if (connection := self._connection) and self._process == os.getpid():
             connection.interrupt()
 
     def close(self) -> None:
@@ -97,10 +104,12 @@ class Link:
         cls._forks += 1
 
     @classmethod
-    def _close_all(cls) -> None:
+    def close_inherited(cls) -> None:
+        """Close this process's copies of the sockets that its parent opened."""
         for link in list(cls._all):
-            link.close()
+            if link._process != os.getpid():
+                link.close()
 
 
 if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_parent=Link._count_fork, after_in_child=Link._close_all)
+    os.register_at_fork(after_in_parent=Link._count_fork, after_in_child=Link.close_inherited)

@@ -5,11 +5,11 @@ A step that fails is logged and tried again later; the thread's other steps go o
 
 import logging
 import math
-import threading
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from tinykraft_celery import threads
 from tinykraft_celery.cluster import Cluster
 from tinykraft_celery.errors import TransportError, Unavailable
 
@@ -39,10 +39,10 @@ class Loop:
     def __init__(self, name: str, cluster: Cluster, *steps: Step, finish: Callable[[], None] = lambda: None) -> None:
         self._name, self._cluster, self._steps, self._finish = name, cluster, steps, finish
         self._troubles: dict[Step, _Trouble] = {}
-        self._woken = threading.Event()
+        self._woken = threads.new_event()
         self._next_at = NEVER
         self.stopping = False
-        self._thread = threading.Thread(target=self._run, name=name, daemon=True)
+        self._thread = threads.new_thread(name, self._run)
 
     def start(self) -> None:
         self._thread.start()
@@ -70,6 +70,8 @@ class Loop:
             if (pause_s := self._next_at - time.monotonic()) > 0:
                 self._woken.wait(None if pause_s == NEVER else pause_s)
         self._finish()
+        if threads.socket_owner():
+            self._cluster.close()  # no other thread can use the idle connections of this one
 
     def _take(self, step: Step) -> float:
         """When the step is due again."""

@@ -1,0 +1,148 @@
+"""The threads, locks and wake-ups of the background work: those of `threading`, except under gevent's monkey patching.
+
+There a `threading.Thread` is a greenlet, and a task that blocks in C (a database driver, say) stops all greenlets. Its record
+lock would expire and another worker would start it again. So under gevent the background work runs in operating system
+threads. gevent's own locks cannot be used between those, because their wake-ups pass through the hub that the task blocks.
+
+Under eventlet the threads stay green: its locks, which `logging` uses too, hang when two real threads contend for them.
+"""
+
+import sys
+import threading
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+POLL_S = 0.001
+
+
+def _has_gevent() -> bool:
+    monkey = sys.modules.get("gevent.monkey")
+    return monkey is not None and bool(monkey.is_module_patched("threading"))
+
+
+def _unpatched(name: str) -> Any:
+    return sys.modules["gevent.monkey"].get_original("_thread", name)
+
+
+def socket_owner() -> int:
+    """Callers that get the same number may use each other's sockets. A gevent socket belongs to the thread that opened it."""
+    return int(_unpatched("get_ident")()) if _has_gevent() else 0
+
+
+def new_thread(name: str, run: Callable[[], None]) -> "threading.Thread | _NativeThread":
+    """A daemon thread that has not been started."""
+    return _NativeThread(run) if _has_gevent() else threading.Thread(target=run, name=name, daemon=True)
+
+
+def new_event() -> "threading.Event | _NativeEvent":
+    """Any thread may set it, and one background thread waits for it."""
+    return _NativeEvent() if _has_gevent() else threading.Event()
+
+
+def new_mutex() -> threading.Condition:
+    """A reentrant lock with a condition, for the application's threads and the background threads alike."""
+    return _PollingCondition() if _has_gevent() else threading.Condition()
+
+
+def setter_of(event: threading.Event) -> Callable[[], None]:
+    """A function with which any thread can set an event that the calling thread waits for."""
+    if _has_gevent():
+        return partial(sys.modules["gevent"].get_hub().loop.run_callback_threadsafe, event.set)
+    return event.set
+
+
+class _NativeThread:
+    def __init__(self, run: Callable[[], None]) -> None:
+        self._run = run
+        self._is_alive = False
+
+    def start(self) -> None:
+        self._is_alive = True
+        _unpatched("start_new_thread")(self._main, ())
+
+    def _main(self) -> None:
+        try:
+            self._run()
+        finally:
+            # gevent gives each thread that uses a socket an event loop, whose file descriptors would leak.
+            sys.modules["gevent"].get_hub().destroy(destroy_loop=True)
+            self._is_alive = False
+
+    def is_alive(self) -> bool:
+        return self._is_alive
+
+    def join(self, timeout: float) -> None:
+        deadline = time.monotonic() + timeout
+        while self._is_alive and time.monotonic() < deadline:
+            time.sleep(POLL_S)
+
+
+class _NativeEvent:
+    """An operating system lock that is free while the event is set."""
+
+    def __init__(self) -> None:
+        self._lock = _unpatched("allocate_lock")()
+        self.clear()
+
+    def is_set(self) -> bool:
+        return not self._lock.locked()
+
+    def set(self) -> None:
+        with suppress(RuntimeError):  # it was set already
+            self._lock.release()
+
+    def clear(self) -> None:
+        self._lock.acquire(blocking=False)
+
+    def wait(self, timeout: float | None) -> None:
+        if self._lock.acquire(timeout=-1 if timeout is None else timeout):
+            self.set()
+
+
+class _CooperativeLock:
+    """A reentrant operating system lock whose waiters let other greenlets run, since its holder may be one of them."""
+
+    def __init__(self) -> None:
+        self._lock = _unpatched("allocate_lock")()
+        self._owner: int | None = None
+        self._depth = 0
+
+    def acquire(self) -> bool:
+        if self._owner != threading.get_ident():
+            while not self._lock.acquire(timeout=POLL_S):
+                time.sleep(POLL_S)
+            self._owner = threading.get_ident()
+        self._depth += 1
+        return True
+
+    def release(self) -> None:
+        self._depth -= 1
+        if not self._depth:
+            self._owner = None
+            self._lock.release()
+
+    __enter__ = acquire
+
+    def __exit__(self, *_: object) -> None:
+        self.release()
+
+
+class _PollingCondition(threading.Condition):
+    """`wait_for` polls its predicate, which only a shutdown uses, so there is nobody to notify."""
+
+    def __init__(self) -> None:
+        super().__init__(_CooperativeLock())  # type: ignore[arg-type]
+
+    def wait(self, timeout: float | None = None) -> bool:
+        self.release()
+        try:
+            time.sleep(POLL_S)
+        finally:
+            self.acquire()
+        return True
+
+    def notify(self, n: int = 1) -> None:
+        pass
