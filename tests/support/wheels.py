@@ -63,3 +63,10 @@ def install(directory: Path, *packages: str | Path) -> Path:
     python = directory / "venv/bin/python"
     must(directory, *pip(python), "install", "-q", "--no-compile", "-c", ROOT / "constraints.txt", *packages)
     return python
+
+
+def install_into(target: Path, *packages: str) -> Path:
+    """Pinned wheels that only a few tests need, in a directory for their PYTHONPATH, so that other runs need not install them."""
+    options = ("-q", "--no-compile", "--only-binary=:all:", "-c", ROOT / "constraints.txt", "--target", target)
+    must(target.parent, sys.executable, "-m", "pip", "install", *options, *packages)
+    return target

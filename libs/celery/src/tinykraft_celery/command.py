@@ -2,13 +2,15 @@
 
 import argparse
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
+from typing import Any
 
 from tinykraft_celery.admin import Counts, Queue
 from tinykraft_celery.cluster import Cluster
 from tinykraft_celery.errors import Refused, TransportError
 from tinykraft_celery.options import Options
+from tinykraft_celery.revocations import revocations_topic
 from tinykraft_celery.topics import bindings_topic, exchange_topic
 
 # Of remote control, its replies, events, and the results of `rpc://`.
@@ -33,13 +35,13 @@ def _parser() -> argparse.ArgumentParser:
     return parser
 
 
-def main(arguments: Sequence[str] | None = None) -> int:
+def main(arguments: Sequence[str] | None = None, transport_options: Mapping[str, Any] | None = None) -> int:
     parser = _parser()
     given = parser.parse_args(arguments)
     if given.command in ("requeue", "discard") and given.all == bool(given.ids):
         parser.error("name the ids of tasks, or --all")
     try:
-        cluster = Cluster(Options.parse(given.url))
+        cluster = Cluster(Options.parse(given.url, transport_options))
         try:
             cluster.metadata()  # a wrong address is refused at once
             _run(cluster, given)
@@ -57,6 +59,7 @@ def _run(cluster: Cluster, given: argparse.Namespace) -> None:
             cluster.persist(partial(cluster.place, exchange_topic(cluster.options, exchange)))
         if cluster.options.bindings:
             cluster.persist(partial(cluster.place, bindings_topic(cluster.options)))
+        cluster.persist(partial(cluster.place, revocations_topic(cluster.options, "celery.pidbox")))
     for queue in (Queue(cluster, name) for name in given.queues):
         if given.command == "create":
             queue.create(priorities=given.priorities)

@@ -7,6 +7,7 @@ import os
 import socket
 import threading
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property
@@ -15,12 +16,13 @@ from typing import Any
 from kombu.transport import virtual
 from tinykraft_wire import __version__
 
-from tinykraft_celery.channel import Channel
 from tinykraft_celery.client import Client, client_for
 from tinykraft_celery.errors import BadOption, Unavailable
 from tinykraft_celery.link import within
 from tinykraft_celery.loop import log
 from tinykraft_celery.options import DEFAULT_PORT, SECRET, Options, without_secrets
+from tinykraft_celery.threads import setter_of
+from tinykraft_celery.worker_channel import WorkerChannel
 
 # Celery's loop gets its turn after this time. With the solo pool, which runs a task as it gets it, that is after each task.
 TURN_S = 0.005
@@ -45,7 +47,7 @@ def _unmask(value: Any) -> Any:
 class Transport(virtual.Transport):  # type: ignore[misc]
     """See the module."""
 
-    Channel = Channel
+    Channel = WorkerChannel
     driver_type = driver_name = "tinykraft"
     default_port = DEFAULT_PORT
     can_parse_url = True
@@ -65,6 +67,7 @@ class Transport(virtual.Transport):  # type: ignore[misc]
         self.passing_queues: set[str] = set()
         self._process = os.getpid()
         self._rung = threading.Event()
+        self._set_rung: Callable[[], None] = self._rung.set
         # For Celery's event loop: the end that it watches, the end that `ring` writes to, and the loop.
         self._bell: tuple[socket.socket, socket.socket, Any] | None = None
 
@@ -87,8 +90,10 @@ class Transport(virtual.Transport):  # type: ignore[misc]
         return ";".join(url if include_password else without_secrets(url, mask) for url in self.urls)
 
     def establish_connection(self) -> Any:
-        with within(self.client.connect_timeout or self._options.send_timeout):
-            self.shared.cluster.metadata()
+        # A running worker opens connections for events and replies in its main loop, where kombu would retry for a whole outage.
+        if not self.shared.workers:
+            with within(self.client.connect_timeout or self._options.send_timeout):
+                self.shared.cluster.metadata()
         self.shared.users.add(self)
         return super().establish_connection()
 
@@ -105,7 +110,7 @@ class Transport(virtual.Transport):  # type: ignore[misc]
     def ring(self) -> None:
         """From any thread: a channel may have a message."""
         if not self._rung.is_set():
-            self._rung.set()
+            self._set_rung()
             if bell := self._bell:
                 with suppress(OSError):
                     bell[1].send(b"!")
@@ -115,6 +120,7 @@ class Transport(virtual.Transport):  # type: ignore[misc]
 
     def drain_events(self, connection: Any, timeout: float | None = None) -> None:
         deadline = None if timeout is None else time.monotonic() + timeout
+        self._set_rung = setter_of(self._rung)
         while True:
             self._rung.clear()
             if self._deliver_one():

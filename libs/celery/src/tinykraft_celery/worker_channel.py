@@ -1,0 +1,67 @@
+"""What Celery's remote control and monitoring need of a channel beyond AMQP's operations.
+
+Revocations are stored, and a worker reads them before it takes a task (`revocations`). A worker's events and replies leave
+through a buffer (`send_buffer`): Celery sends them from its main loop, which also enforces time limits and handles signals,
+and so must not wait for a broker that is down.
+"""
+
+import os
+import sys
+from copy import deepcopy
+from typing import Any
+
+from celery import current_app  # type: ignore[import-untyped]
+from kombu.exceptions import OperationalError
+
+from tinykraft_celery import revocations
+from tinykraft_celery.channel import Channel
+from tinykraft_celery.errors import Unavailable
+from tinykraft_celery.send_buffer import SendBuffer, is_unreachable
+
+
+class WorkerChannel(Channel):
+    """The channel of every connection. Outside a Celery worker it only stores revocations."""
+
+    _buffer: SendBuffer | None = None
+
+    def basic_consume(self, queue: str, *args: Any, **kwargs: Any) -> None:
+        # Only a worker imports this module.
+        if "celery.worker.consumer" in sys.modules:
+            takes_tasks, is_control = self._mailbox(queue) is None, revocations.CONTROL_EXCHANGE.fullmatch(queue)
+            # Both, because the pools gevent and eventlet may take tasks before they listen to remote control.
+            if (takes_tasks and not self._receivers) or (is_control and ".reply." not in queue):
+                self._recall_revocations()
+            if takes_tasks:
+                self._client.workers.add(self.connection)
+        super().basic_consume(queue, *args, **kwargs)
+
+    def _recall_revocations(self) -> None:
+        if current_app.conf.worker_enable_remote_control:
+            state, exchange = sys.modules["celery.worker.state"], current_app.control.mailbox.exchange.name
+            state.revoked.update(revocations.stored(self._client.cluster, exchange, state.REVOKES_MAX))
+
+    def basic_publish(self, message: dict[str, Any], exchange: str, routing_key: str, **kwargs: Any) -> Any:
+        publish = super().basic_publish
+        if self._client.workers and self._process == os.getpid() and self._is_buffered(message, exchange or ""):
+            self._buffer = self._buffer or SendBuffer(self._client.cluster)
+            # Publishing encodes the message in place, so each attempt gets a copy.
+            return self._buffer.add(lambda: publish(deepcopy(message), exchange, routing_key, **kwargs))
+        if revocations.CONTROL_EXCHANGE.fullmatch(exchange or ""):
+            try:
+                revocations.store(self._client.producer, exchange, message)
+            except Unavailable as error:
+                raise OperationalError(f"the brokers did not confirm the revocation: {error}") from error
+        return publish(message, exchange, routing_key, **kwargs)
+
+    def _is_buffered(self, message: dict[str, Any], exchange: str) -> bool:
+        if exchange:
+            return exchange == current_app.conf.event_exchange or (exchange.startswith("reply.") and exchange.endswith(".pidbox"))
+        # The main loop also sends results of `rpc://`: that of a task that it is about to kill for its time limit, for one.
+        is_result = "correlation_id" in message["properties"] and not message.get("headers")
+        return is_result and is_unreachable(self._client.cluster)
+
+    def close(self) -> None:
+        if self._buffer is not None and self._process == os.getpid():
+            self._buffer.close()
+        self._buffer = None
+        super().close()

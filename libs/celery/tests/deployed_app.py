@@ -1,0 +1,29 @@
+"""sample_app.py with what the tests of pools and web servers need: a task that blocks in C, and a WSGI application."""
+
+import ctypes
+import os
+
+from sample_app import add, app, note, work
+
+__all__ = ["app", "application"]
+
+
+@app.task(name="block")
+def block(name: object, fifo: str) -> None:
+    """It blocks in a C call that releases the GIL, as a database driver does, until the test opens the named pipe."""
+    note("began", name)
+    os.close(ctypes.CDLL(None).open(fifo.encode(), os.O_RDONLY))
+    note("ended", name)
+
+
+def application(environ, start_response):
+    """Each request sends a task and waits for a result. The answer is the process id and that result."""
+    number = int(environ["QUERY_STRING"])
+    work.delay(number)
+    result = add.delay(number, 1).get(timeout=120)
+    start_response("200 OK", [])
+    return [f"{os.getpid()} {result}".encode()]
+
+
+if os.environ.get("SAMPLE_SEND_WHILE_LOADING"):
+    work.delay("loading")

@@ -1,0 +1,119 @@
+"""The transport in the real gevent, eventlet and uWSGI, which are installed for these tests alone."""
+
+import json
+import os
+import subprocess
+import sys
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from pathlib import Path
+from urllib.request import ProxyHandler, build_opener
+
+import pytest
+from tinykraft.testing.ports import free_ports
+from waiting import wait_until
+from wheels import install_into
+
+pytestmark = pytest.mark.full
+
+
+@pytest.fixture(scope="session")
+def packages(tmp_path_factory):
+    return install_into(tmp_path_factory.mktemp("pools") / "packages", "eventlet", "gevent", "pyuwsgi")
+
+
+@pytest.fixture
+def start(project, packages):
+    """Starts `python ARGUMENTS...` with deployed_app.py. Its output is in the file `output`."""
+    started = []
+
+    def start(*arguments, **variables):
+        environment = os.environ | {
+            "PYTHONPATH": f"{Path(__file__).parent}{os.pathsep}{packages}",
+            "SAMPLE_URL": project.url,
+            "SAMPLE_SETTINGS": json.dumps({"worker_prefetch_multiplier": 1}),
+            "SAMPLE_DIRECTORY": str(project.directory),
+            **variables,
+        }
+        with (project.directory / "output").open("a") as log:
+            command = [sys.executable, *arguments]
+            started.append(subprocess.Popen(command, env=environment, stdout=log, stderr=log, start_new_session=True))
+        return started[-1]
+
+    yield start
+    project.kill(*started)
+    print((project.directory / "output").read_text())
+
+
+def start_worker(start, pool, *arguments):
+    return start("-m", "celery", "-A", "deployed_app", "-q", "worker", "--pool", pool, *arguments)
+
+
+@pytest.mark.parametrize("pool", ["gevent", "eventlet"])
+def test_a_green_pool_runs_tasks_at_once_obeys_remote_control_and_shuts_down_warm(project, start, pool):
+    project.app.control.revoke("revoked")
+    project.send("work", "revoked", task_id="revoked")
+    worker = start_worker(start, pool, "--concurrency=20", "--task-events")
+    for number in range(10):
+        project.send("work", number, 0, "gate")
+    project.wait_for("began", 10)
+    project.send("flaky", "flaky", 1.5)
+    assert project.send("add", 2, 3, ignore_result=False).get(timeout=120) == 5
+    wait_until(lambda: project.app.control.ping(limit=1, timeout=5), "the worker to answer")
+    project.wait_for("ended", 1)
+
+    worker.terminate()
+    project.wait_for("stopping", 1)
+    project.open("gate")
+    assert worker.wait(120) == 0
+    assert Counter(project.names("ended")) == Counter(["flaky", *range(10)])
+    project.wait_for_counts()
+    assert "Traceback" not in (project.directory / "output").read_text()
+
+
+def test_under_gevent_the_lock_of_a_task_that_blocks_in_c_is_renewed(project, start):
+    project.set_group(share_record_lock_duration_ms=6000)
+    fifo = project.directory / "fifo"
+    os.mkfifo(fifo)
+    project.send("block", "blocks", str(fifo))
+    start_worker(start, "gevent", "--concurrency=2")
+    project.wait_for("began", 1)
+    assert project.consume().drain(8) == []
+    fifo.open("w").close()
+    project.wait_for_counts()
+    assert project.names("began") == project.names("ended") == ["blocks"]
+
+
+def connections_to(bootstrap, process):
+    """The inodes of the TCP sockets that a process has open to the broker."""
+    port, opened = f":{int(bootstrap.rpartition(':')[2]):04X}", set()
+    for descriptor in Path(f"/proc/{process}/fd").iterdir():
+        with suppress(FileNotFoundError):
+            opened.add(os.readlink(descriptor))
+    rows = map(str.split, Path("/proc/net/tcp").read_text().splitlines())
+    return {row[9] for row in rows if row[2].endswith(port) and f"socket:[{row[9]}]" in opened}
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="it reads /proc")
+def test_the_processes_of_uwsgi_share_no_connection_though_the_master_has_sent_a_task(project, start, bootstrap):
+    project.start_worker("--pool=solo")
+    address = f"127.0.0.1:{free_ports(1)[0]}"
+    options = ("--master", "--processes=4", "--need-app", f"--http-socket={address}", "--module=deployed_app")
+    master = start("-c", "import pyuwsgi; pyuwsgi.run()", *options, SAMPLE_SEND_WHILE_LOADING="1")
+    project.wait_for("ended", 1)
+
+    def ask(number):
+        with build_opener(ProxyHandler({})).open(f"http://{address}/?{number}", timeout=120) as answer:
+            process, result = map(int, answer.read().split())
+        assert result == number + 1
+        return process
+
+    with ThreadPoolExecutor(8) as threads:
+        processes = set(threads.map(ask, range(40)))
+    assert len(processes) > 1
+    connections = [connections_to(bootstrap, process) for process in (master.pid, *processes)]
+    assert all(connections)
+    assert set(Counter(inode for some in connections for inode in some).values()) == {1}
+    project.wait_for_counts()
+    assert Counter(project.names("ended")) == Counter(["loading", *range(40)])
