@@ -16,8 +16,8 @@ PRUNE_ROWS = 1000
 class Pruning:
     """Removes rows that are older than `keep`. `times`: the field of each model that says when it was done with."""
 
-    def __init__(self, keep: timedelta, times: Mapping[type[Model], str]) -> None:
-        self._keep, self._times = keep, times
+    def __init__(self, keep: timedelta, times: Mapping[type[Model], str], using: str | None = None) -> None:
+        self._keep, self._times, self._using = keep, times, using
         self._pruned_at = time.monotonic()
 
     def turn(self) -> None:
@@ -25,14 +25,15 @@ class Pruning:
         if time.monotonic() - self._pruned_at < PRUNE_SECONDS:
             return
         old = timezone.now() - self._keep
-        if max(_remove(model, field, old) for model, field in self._times.items()) < PRUNE_ROWS:
+        if max(_remove(model, field, old, self._using) for model, field in self._times.items()) < PRUNE_ROWS:
             self._pruned_at = time.monotonic()
 
 
-def _remove(model: type[Model], field: str, old: datetime) -> int:
+def _remove(model: type[Model], field: str, old: datetime, using: str | None) -> int:
     """Delete the first rows that are older; how many there were."""
-    keys = list(model._default_manager.filter(**{f"{field}__lt": old}).values_list("pk", flat=True)[:PRUNE_ROWS])
+    rows = model._default_manager.db_manager(using)
+    keys = list(rows.filter(**{f"{field}__lt": old}).values_list("pk", flat=True)[:PRUNE_ROWS])
     if not keys:
         return 0
-    with turn():
-        return model._default_manager.filter(pk__in=keys).delete()[0]
+    with turn(using):
+        return rows.filter(pk__in=keys).delete()[0]

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
-from django.db import OperationalError, connection
+from django.db import DEFAULT_DB_ALIAS, OperationalError, connections
 
 # As for a lock of PostgreSQL.
 WAIT_SECONDS = 10.0
@@ -61,11 +61,12 @@ _queues: dict[Path, _Queue] = {}
 
 
 @contextmanager
-def turn() -> Iterator[None]:
+def turn(using: str | None = None) -> Iterator[None]:
     """Use it around a transaction that writes. Other databases and nested transactions do not need it.
 
     OperationalError when the turn does not come in time.
     """
+    connection = connections[using or DEFAULT_DB_ALIAS]
     database = Path(str(connection.settings_dict["NAME"]))
     if connection.vendor != "sqlite" or connection.in_atomic_block or not database.is_absolute():
         yield
