@@ -15,7 +15,13 @@ from servicekit.consuming.runner import GroupConsumer
 from servicekit.inbox.handling import Inbox
 from servicekit.outbox import waking
 from servicekit.outbox.relay import make_producer
-from servicekit.project import bootstrap_servers, service_name
+from servicekit.project import (
+    bootstrap_servers,
+    consumer_stall_seconds,
+    inbox_retry_delays,
+    inbox_retry_later_seconds,
+    service_name,
+)
 
 
 def test_a_service_is_called_as_the_package_of_its_settings_unless_it_says_more(
@@ -34,6 +40,32 @@ def test_kafkas_address_is_needed_and_named(settings: Any) -> None:
     del settings.KAFKA_BOOTSTRAP_SERVERS
     with pytest.raises(ImproperlyConfigured, match="KAFKA_BOOTSTRAP_SERVERS is missing: host:port"):
         bootstrap_servers()
+
+
+@pytest.mark.parametrize("given", ["a:1,b:2", ["a:1", "b:2"], ("a:1", "b:2")])
+def test_kafkas_addresses_may_be_a_list(settings: Any, given: Any) -> None:
+    settings.KAFKA_BOOTSTRAP_SERVERS = given
+    assert bootstrap_servers() == "a:1,b:2"
+
+
+@pytest.mark.parametrize(
+    ("name", "read", "wrong"),
+    [
+        ("KAFKA_BOOTSTRAP_SERVERS", bootstrap_servers, [9092, ("a", 9092), [["a:1"]], b"a:1", []]),
+        ("INBOX_RETRY_DELAYS", inbox_retry_delays, [60, "1,2", [-1], ["1"], [float("nan")], [10**9], None]),
+        ("INBOX_RETRY_LATER_SECONDS", inbox_retry_later_seconds, ["60", float("inf"), True]),
+        ("CONSUMER_STALL_SECONDS", consumer_stall_seconds, [0, None]),
+    ],
+)
+def test_a_wrong_setting_is_refused_by_its_name(settings: Any, name: str, read: Callable[[], Any], wrong: list[Any]) -> None:
+    for value in wrong:
+        setattr(settings, name, value)
+        with pytest.raises(ImproperlyConfigured, match=name):
+            read()
+
+
+def test_by_default_the_inbox_retries_for_about_a_minute() -> None:
+    assert inbox_retry_delays() == (1, 2, 4, 8, 16, 32)
 
 
 def test_every_client_of_kafka_has_the_options(settings: Any) -> None:

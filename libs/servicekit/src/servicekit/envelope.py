@@ -12,7 +12,7 @@ only the attributes that CloudEvents requires, so that events of other producers
 import json
 import uuid
 from collections.abc import Callable, Container, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, cast
 
@@ -98,6 +98,7 @@ class Envelope:
 
     `aggregate` and `aggregateversion`: the changed object and its new version. Only types in KINDS must have them.
     `republished`: nothing has happened; the event states again what is, for the republish that began at this time.
+    `topic`: where a consumer has read it. It is not part of the event.
     """
 
     id: str
@@ -112,6 +113,7 @@ class Envelope:
     data: dict[str, Any]
     causationid: str | None = None
     republished: datetime | None = None
+    topic: str | None = field(default=None, compare=False)
 
 
 def format_time(time: datetime) -> str:

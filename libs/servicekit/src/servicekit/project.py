@@ -11,6 +11,9 @@ from django.core.exceptions import ImproperlyConfigured
 
 from servicekit.kafka_config import client_file
 
+# The bound of every setting that is a time: one day.
+SECONDS_MAX = 86_400
+
 
 def service_name() -> str:
     """SERVICE; without it, the package that the settings are in. Others see it: the source of events, the consumer group.
@@ -26,9 +29,38 @@ def inbox_group() -> str:
     return getattr(settings, "INBOX_GROUP", "") or f"{service_name()}-inbox"
 
 
+def inbox_retry_delays() -> tuple[float, ...]:
+    """INBOX_RETRY_DELAYS: the seconds before each retry of an event whose handler has failed. ImproperlyConfigured."""
+    found = getattr(settings, "INBOX_RETRY_DELAYS", (1, 2, 4, 8, 16, 32))
+    if not isinstance(found, list | tuple):
+        raise ImproperlyConfigured(f"the setting INBOX_RETRY_DELAYS must be a list of seconds, as [1, 2, 4], found {found!r}")
+    return tuple(_seconds("INBOX_RETRY_DELAYS", delay) for delay in found)
+
+
+def inbox_retry_later_seconds() -> float:
+    """INBOX_RETRY_LATER_SECONDS: how long a handler may postpone one event in all, with `RetryLater`. ImproperlyConfigured."""
+    return _seconds("INBOX_RETRY_LATER_SECONDS", getattr(settings, "INBOX_RETRY_LATER_SECONDS", 3600))
+
+
+def consumer_stall_seconds() -> float:
+    """CONSUMER_STALL_SECONDS: after so long without progress, a consumer that has lag is not ready. ImproperlyConfigured."""
+    # An idle consumer reports only once a second that it is well.
+    return _seconds("CONSUMER_STALL_SECONDS", getattr(settings, "CONSUMER_STALL_SECONDS", 20), smallest=2)
+
+
+def _seconds(name: str, found: object, smallest: int = 0) -> float:
+    if isinstance(found, bool) or not isinstance(found, int | float) or not smallest <= found <= SECONDS_MAX:
+        raise ImproperlyConfigured(f"the setting {name} takes seconds from {smallest} to {SECONDS_MAX}, found {found!r}")
+    return float(found)
+
+
 def bootstrap_servers() -> str:
-    """KAFKA_BOOTSTRAP_SERVERS; without it, `bootstrap.servers` of BOARD_KAFKA_CONFIG. ImproperlyConfigured."""
-    found = getattr(settings, "KAFKA_BOOTSTRAP_SERVERS", "")
+    """KAFKA_BOOTSTRAP_SERVERS (or a list); without it, `bootstrap.servers` of BOARD_KAFKA_CONFIG. ImproperlyConfigured."""
+    found = getattr(settings, "KAFKA_BOOTSTRAP_SERVERS", "") or ""
+    if isinstance(found, list | tuple) and all(isinstance(address, str) for address in found):
+        found = ",".join(found)
+    if not isinstance(found, str):
+        raise ImproperlyConfigured(f'the setting KAFKA_BOOTSTRAP_SERVERS must be "host:port" or a list of them, found {found!r}')
     if not found and (file := client_file()):
         found = file.bootstrap_servers
     return _needed("KAFKA_BOOTSTRAP_SERVERS", found, "host:port, several with commas")

@@ -13,6 +13,7 @@ from confluent_kafka import Message
 
 from servicekit.consuming.positions import DependencyDown, Partition, PositionMoved, Step
 from servicekit.consuming.records import open_record
+from servicekit.consuming.retries import RetryLater
 from servicekit.envelope import BadEvent, Envelope, NewerVersion, UnknownType
 
 log = logging.getLogger(__name__)
@@ -51,6 +52,8 @@ def apply_batch(projection: object, messages: Sequence[Message], positions: Mapp
         projection.apply_all([Step(*key, positions[key], end) for key, end in batch.positions.items()], batch.envelopes)
     except (PositionMoved, DependencyDown):
         raise
+    except RetryLater:
+        return Batch()
     except Exception:
         log.exception("a batch of %d records has failed; they are taken one by one", len(batch))
         return Batch()

@@ -16,6 +16,8 @@ from servicekit.project import kafka_options
 
 log = logging.getLogger(__name__)
 ACKNOWLEDGE_SECONDS = 10.0
+# An exception may quote a whole response, and a letter that is too large even without its value could never be sent.
+REASON_MAX = 2000
 Headers = records.Headers
 
 
@@ -53,8 +55,9 @@ class DeadLetters:
 
     def send(self, message: Message, reason: str) -> None:
         """Send a dead letter. DeadLetterFailed without an acknowledgement."""
+        reason = reason[:REASON_MAX]
         why: Headers = [
-            ("dlt.reason", reason.encode()),
+            ("dlt.reason", reason.encode(errors="backslashreplace")),
             ("dlt.topic", str(message.topic()).encode()),
             ("dlt.partition", str(message.partition()).encode()),
             ("dlt.offset", str(message.offset()).encode()),

@@ -67,6 +67,10 @@ class GroupProtocol:
     def assigned(self) -> None:
         self._has_joined = True
 
+    def is_joining(self) -> bool:
+        """Whether the consumer is known to be no member yet. Under KIP-848, librdkafka reports no empty first assignment."""
+        return self.name == CLASSIC and not self._has_joined
+
     def revoked(self) -> None:
         """Perhaps because a topic was deleted."""
         self._knows_topics = False

@@ -6,6 +6,7 @@ Both modes of the Kafka binding of CloudEvents are read: the value is the whole 
 
 import re
 from collections.abc import Container
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any, cast
 
@@ -25,7 +26,7 @@ def open_record(message: Message, types: Container[str]) -> Envelope:
     envelope = from_fields(_fields(message, types), types, defaults)
     if envelope.type in KINDS and key != envelope.subject.encode():
         raise BadEvent("subject", f"it is {envelope.subject!r}, the record's key is {key!r}")
-    return envelope
+    return replace(envelope, topic=message.topic())
 
 
 def headers_of(message: Message) -> Headers:

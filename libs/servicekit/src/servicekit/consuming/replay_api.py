@@ -15,7 +15,7 @@ from servicekit.consuming.positions import DependencyDown
 from servicekit.fields import StringField
 from servicekit.identity import caller_of
 from servicekit.problems import Conflict, NotFound, Unavailable
-from servicekit.project import inbox_group
+from servicekit.project import bootstrap_servers, inbox_group
 
 TOPIC_MAX = 249
 PARTITION_MAX, OFFSET_MAX = 2**31 - 1, 2**63 - 2
@@ -55,7 +55,7 @@ class ReplaysView(APIView):
         from servicekit.consuming.replaying import NoRecord, StillFails, replay  # noqa: PLC0415
 
         try:
-            event = replay(settings.KAFKA_BOOTSTRAP_SERVERS, projection, **address)
+            event = replay(bootstrap_servers(), projection, **address)
         except NoRecord as error:
             raise NotFound(str(error)) from error
         except StillFails as error:

@@ -30,25 +30,34 @@ class StillFails(Exception):
 
 def replay(bootstrap_servers: str, projection: Projection, topic: str, partition: int, offset: int) -> Envelope:
     """The event, which has taken effect. NoRecord, StillFails, DependencyDown."""
-    message = _read(bootstrap_servers, topic, partition, offset)
+    envelope = open_again(read_record(bootstrap_servers, topic, partition, offset), projection)
+    apply_again(projection, Step(topic, partition, offset, offset + 1, is_repeated=True), envelope)
+    return envelope
+
+
+def open_again(message: Message, projection: Projection) -> Envelope:
+    """The event in a record. StillFails."""
     try:
-        envelope = open_record(message, projection.types)
+        return open_record(message, projection.types)
     except (BadEvent, UnknownType, NewerVersion) as error:
         raise StillFails(str(error)) from error
+
+
+def apply_again(projection: Projection, step: Step, envelope: Envelope) -> None:
+    """Try the event once. StillFails, DependencyDown."""
     try:
         with correlated(envelope.correlationid):
-            projection.apply(Step(topic, partition, offset, offset + 1, is_repeated=True), envelope)
+            projection.apply(step, envelope)
     except DependencyDown:
         raise
     except Exception as error:
         log.exception("event %s of type %s has no effect again", envelope.id, envelope.type)
         raise StillFails(f"the effect failed: {error!r}") from error
-    log.info("replayed %s-%d at offset %d", topic, partition, offset)
-    return envelope
+    log.info("replayed %s-%d at offset %d", step.topic, step.partition, step.expected)
 
 
-def _read(bootstrap_servers: str, topic: str, partition: int, offset: int) -> Message:
-    """NoRecord, DependencyDown."""
+def read_record(bootstrap_servers: str, topic: str, partition: int, offset: int) -> Message:
+    """The record at this offset. NoRecord, DependencyDown."""
     address = f"{topic}-{partition}"
     consumer = reader(bootstrap_servers, "replay", tells_end=True)
     try:

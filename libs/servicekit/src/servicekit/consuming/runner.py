@@ -3,9 +3,10 @@
 Invariants: the projection's own position decides where reading continues; Kafka's committed offset follows it, also backwards
 when the projection was emptied, rebuilt, or restored from an older state, which an idle consumer checks as well. A record is
 done when its effect, or its dead letter, is stored. While the store fails, reading pauses. An unreadable record becomes a dead
-letter at once, one whose effect fails after TRIES_MAX; BRAKE_AFTER dead letters in a row stop the consumer, because then the
-consumer itself is probably wrong. An event of a newer version stops it as well: it leaves the group, so that a worker of a newer
-release takes over the partitions, and no event becomes a dead letter.
+letter at once. One whose effect fails pauses its partition, and becomes a dead letter when its `RetryPolicy` allows no further
+try. BRAKE_AFTER dead letters in a row stop the consumer, because then the consumer itself is probably wrong. An event of a newer
+version stops it as well: it leaves the group, so that a worker of a newer release takes over the partitions, and no event becomes
+a dead letter.
 """
 
 import logging
@@ -35,10 +36,12 @@ from servicekit.consuming.positions import (
 )
 from servicekit.consuming.projecting import configured_projection, live_store
 from servicekit.consuming.records import open_record
+from servicekit.consuming.retries import Retries, RetryLater, RetryPolicy
+from servicekit.consuming.stalls import StallWatch
 from servicekit.correlation import correlated
 from servicekit.envelope import BadEvent, Envelope, NewerVersion, UnknownType
 from servicekit.gathering import Gathering
-from servicekit.project import fetch_wait_ms, kafka_options
+from servicekit.project import bootstrap_servers, consumer_stall_seconds, fetch_wait_ms, kafka_options
 
 log = logging.getLogger(__name__)
 BATCH = 200
@@ -50,9 +53,11 @@ QUIET_SECONDS = 5.0
 # librdkafka counts whole milliseconds, so a wait may end a little before its time.
 EARLY_SECONDS = 0.01
 BRAKE_AFTER = 20
-TRIES_MAX = 3
+DEFAULT_RETRIES = RetryPolicy()
+TRIES_MAX = len(DEFAULT_RETRIES.delays) + 1
 SESSION_TIMEOUT_MS = CLASSIC_SESSION_TIMEOUT_MS
 BACK_OFF_SECONDS = (0.1, 0.3, 1.0, 2.0)
+_NOT_STARTED = "it has not started yet"
 
 
 class Projection(Protocol):
@@ -76,9 +81,13 @@ def read(consumer: Consumer, timeout_seconds: float) -> list[Message]:
     return [first, *consumer.consume(BATCH - 1, timeout=0)] if first is not None else []
 
 
+def _partition_of(message: Message) -> Partition:
+    return str(message.topic()), int(message.partition() or 0)
+
+
 def _known_ends(consumer: Consumer, messages: Sequence[Message]) -> dict[Partition, int]:
     """Where the logs of these records ended when they were last fetched."""
-    partitions = {(str(one.topic()), int(one.partition() or 0)) for one in messages if one.error() is None}
+    partitions = {_partition_of(one) for one in messages if one.error() is None}
     return {partition: consumer.get_watermark_offsets(TopicPartition(*partition), cached=True)[1] for partition in partitions}
 
 
@@ -96,6 +105,8 @@ class GroupConsumer:
         topics: Sequence[str],
         projection: Projection,
         overrides: Mapping[str, str | int] | None = None,
+        *,
+        retries: RetryPolicy = DEFAULT_RETRIES,
     ) -> None:
         """`overrides`: settings of librdkafka that differ from ours."""
         self.name = f"consumer of {group}"
@@ -106,9 +117,13 @@ class GroupConsumer:
         self._dead_letters = DeadLetters(bootstrap_servers, group)
         store = projection.store
         self._continuity = Continuity(bootstrap_servers, group, store) if isinstance(store, PositionsWithIds) else None
+        self._retries = Retries(retries)
+        self._stalls = StallWatch(consumer_stall_seconds())
+        # The partitions that the client has paused because a record of theirs waits for a retry.
+        self._paused: set[Partition] = set()
         self._dead_in_a_row = 0
         self._failures = 0
-        self._problem: str | None = "it has not started yet"
+        self._problem: str | None = _NOT_STARTED
         self.skipped_unknown = 0
         # The expected offset of the next record in each assigned partition.
         self._next: dict[Partition, int] = {}
@@ -133,7 +148,13 @@ class GroupConsumer:
         return self._group, self._topics
 
     def problem(self) -> str | None:
-        return self._problem or (self._continuity.problem() if self._continuity is not None else None)
+        # A known cause says more than the stall that follows from it.
+        if self._problem not in (None, _NOT_STARTED):
+            return self._problem
+        return self._stalls.problem() or self._problem or (self._continuity.problem() if self._continuity is not None else None)
+
+    def warning(self) -> str | None:
+        return self._retries.describe()
 
     def run(self, stop: threading.Event) -> None:
         while not stop.is_set():
@@ -178,6 +199,7 @@ class GroupConsumer:
         )
         self._next, self._uncommitted, self._gaps, self._at_end = {}, set(), {}, set()
         self._committing = self._lost_the_store = False
+        self._retries.waiting, self._paused = {}, set()
         consumer.subscribe(self._topics, on_assign=self._assigned, on_revoke=self._revoked, on_lost=self._lost)
         try:
             while not stop.is_set() and not self._protocol.is_outdated():
@@ -213,6 +235,11 @@ class GroupConsumer:
             self._next.pop((partition.topic, partition.partition), None)
             self._uncommitted.discard((partition.topic, partition.partition))
             self._at_end.discard((partition.topic, partition.partition))
+            self._retries.waiting.pop((partition.topic, partition.partition), None)
+        # librdkafka would keep them paused when they are assigned again.
+        if gone := self._paused - self._next.keys():
+            self._paused -= gone
+            consumer.resume([TopicPartition(*partition) for partition in gone])
 
     def _commit(self, consumer: Consumer, partitions: Iterable[Partition], *, asynchronous: bool) -> None:
         """Commit the positions of these partitions, unless they are committed already."""
@@ -242,7 +269,8 @@ class GroupConsumer:
 
     def _turn(self, consumer: Consumer, stop: threading.Event) -> None:
         is_quiet = time.monotonic() - self._read_at > QUIET_SECONDS and not self._uncommitted
-        messages = read(consumer, max(POLL_SECONDS, self._looked_at + LOOK_SECONDS - time.monotonic() if is_quiet else 0))
+        timeout_seconds = max(POLL_SECONDS, self._looked_at + LOOK_SECONDS - time.monotonic() if is_quiet else 0)
+        messages = read(consumer, min(timeout_seconds, self._retries.seconds_until_due()))
         self._protocol.check_fatal(messages)
         if messages:
             self._read_at = time.monotonic()
@@ -255,12 +283,7 @@ class GroupConsumer:
                 raise DependencyDown("the store was not available when partitions were assigned")
             if self._continuity is not None:
                 self._continuity.check_ids(consumer, list(self._next), is_idle=not messages)
-            for message in messages[self._take_batch(messages) :]:
-                if stop.is_set():
-                    break
-                self._check_range(consumer, message)
-                self._pass_markers(consumer, message)
-                self._take(message)
+            self._take_all(consumer, messages, stop)
             self._caught_up |= {partition for partition, end in ends.items() if 0 <= end <= self._next.get(partition, -1)}
             self._look(consumer, is_idle=not messages)
         except PositionMoved as error:
@@ -270,9 +293,43 @@ class GroupConsumer:
             self._wait_out(consumer, error, stop)
         else:
             self._problem, self._failures = None, 0
+        self._update_pauses(consumer)
         self._commit(consumer, self._next, asynchronous=not stop.is_set())
         if pause := self._gathering.pause_seconds(sum(message.error() is None for message in messages)):
             stop.wait(pause)
+
+    def _take_all(self, consumer: Consumer, messages: Sequence[Message], stop: threading.Event) -> None:
+        """Handle the records that were read, and then those whose retry is due."""
+        for message in messages[self._take_batch(messages) :]:
+            if stop.is_set():
+                return
+            # What follows a waiting record is fetched again when that one is done.
+            if _partition_of(message) not in self._retries.waiting:
+                self._check_range(consumer, message)
+                self._pass_markers(consumer, message)
+                self._take(message)
+        for partition in self._retries.due():
+            if stop.is_set():
+                return
+            # The record may be due before its partition was paused, and only resuming fetches the dropped records again.
+            self._update_pauses(consumer)
+            self._take(self._retries.waiting.pop(partition).message)
+
+    def _update_pauses(self, consumer: Consumer) -> None:
+        """Pause the partitions in which a record waits for its retry, and resume the others at their positions."""
+        waiting = set(self._retries.waiting)
+        if begun := waiting - self._paused:
+            consumer.pause([TopicPartition(*partition) for partition in begun])
+        for partition in self._paused - waiting:
+            consumer.seek(TopicPartition(*partition, self._next[partition]))
+            consumer.resume([TopicPartition(*partition)])
+        self._paused = waiting
+
+    def _advance(self, partition: Partition, position: int) -> None:
+        """The store has this new position."""
+        self._next[partition] = position
+        self._uncommitted.add(partition)
+        self._stalls.advanced(partition)
 
     def _look(self, consumer: Consumer, *, is_idle: bool) -> None:
         """Mark partitions that are up to date; when idle, check the projection's position. PositionMoved, DependencyDown."""
@@ -291,8 +348,12 @@ class GroupConsumer:
             self._at_end, self._in_doubt = set(), False
         store, ended = self._projection.store, self._at_end | (self._caught_up & self._next.keys())
         store.mark_ends(ended)
+        ends = {key: consumer.get_watermark_offsets(TopicPartition(*key), cached=True)[1] for key in self._next}
+        if not self._protocol.is_joining():
+            # A partition that was read to its end has no lag, even if an open transaction keeps its log end further on.
+            behind = {key for key, at in self._next.items() if at < ends[key]} - self._at_end
+            self._stalls.observe(self._next, has_lag=bool(behind))
         if isinstance(store, KeepsProgress):
-            ends = {key: consumer.get_watermark_offsets(TopicPartition(*key), cached=True)[1] for key in self._next}
             store.note_progress({key: Progress(at, max(at, ends[key]), key in ended) for key, at in self._next.items()})
         self._caught_up.clear()
 
@@ -302,7 +363,7 @@ class GroupConsumer:
 
     def _check_range(self, consumer: Consumer, message: Message) -> None:
         """A record, or the end of a log, at another offset than expected may mean that records are lost."""
-        partition, error = (str(message.topic()), int(message.partition() or 0)), message.error()
+        partition, error = _partition_of(message), message.error()
         has_offset = error is None or error.code() == KafkaError._PARTITION_EOF
         if self._continuity is not None and has_offset and self._next.get(partition) not in (None, message.offset()):
             self._continuity.check_range(consumer, partition, self._next[partition])
@@ -311,21 +372,21 @@ class GroupConsumer:
         """At the end of a log: go past markers and aborted records, or the position would never reach it."""
         if not is_end(message):
             return
-        partition, end = (str(message.topic()), int(message.partition() or 0)), int(message.offset() or 0)
+        partition, end = _partition_of(message), int(message.offset() or 0)
         position = self._next.get(partition, end)
         if position < end and offsets_of(consumer, partition).start <= position:
             self._check_gap(partition, end)
             del self._gaps[partition]
             self._projection.store.skip(Step(*partition, position, end))
-            self._next[partition] = end
-            self._uncommitted.add(partition)
+            self._advance(partition, end)
 
     def _take_batch(self, messages: Sequence[Message]) -> int:
         """How many of the first records have taken effect together."""
-        batch = apply_batch(self._projection, messages, self._next)
+        ready = {partition: at for partition, at in self._next.items() if partition not in self._retries.waiting}
+        batch = apply_batch(self._projection, messages, ready)
         if batch:
-            self._next |= batch.positions
-            self._uncommitted |= batch.positions.keys()
+            for partition, position in batch.positions.items():
+                self._advance(partition, position)
             self._at_end -= batch.positions.keys()
             self.skipped_unknown += len(batch.skipped)
             if batch.envelopes:
@@ -348,10 +409,11 @@ class GroupConsumer:
             return
         self._at_end.discard(partition)
         self._check_gap(partition, offset)
+        self._stalls.trying(partition, self._next[partition])
         self._handle(message, Step(topic, number, self._next[partition], offset + 1))
-        self._next[partition] = offset + 1
-        self._uncommitted.add(partition)
-        crash_points.reach("consumer.after-effect-before-commit")
+        if partition not in self._retries.waiting:
+            self._advance(partition, offset + 1)
+            crash_points.reach("consumer.after-effect-before-commit")
 
     def _check_gap(self, partition: Partition, offset: int) -> None:
         """A record of another offset than expected was read before a seek, and PositionMoved reads it again; when it comes
@@ -361,7 +423,7 @@ class GroupConsumer:
             raise PositionMoved(f"{partition[0]}-{partition[1]}: expected {self._next[partition]}, read {offset}")
 
     def _handle(self, message: Message, step: Step) -> None:
-        """Apply one record, or send its dead letter."""
+        """Apply one record, schedule its retry, or send its dead letter."""
         try:
             envelope = open_record(message, self._projection.types)
         except UnknownType as unknown:
@@ -374,32 +436,31 @@ class GroupConsumer:
             return
         with correlated(envelope.correlationid):
             crash_points.reach("consumer.before-effect")
-            failure = self._try(step, envelope)
-        if failure is None:
-            self._dead_in_a_row = 0
-        else:
-            self._bury(message, step, f"the effect failed {TRIES_MAX} times: {failure!r}")
-
-    def _try(self, step: Step, envelope: Envelope) -> Exception | None:
-        """Apply the event; returns the last error when every attempt failed."""
-        failure: Exception | None = None
-        for _ in range(TRIES_MAX):
             try:
                 self._projection.apply(step, envelope)
             except (PositionMoved, DependencyDown):
                 raise
-            except Exception as error:
-                log.exception("event %s of type %s has no effect", envelope.id, envelope.type)
-                failure = error
+            except Exception as error:  # noqa: BLE001 - it is logged with the time of its retry
+                self._retry_or_bury(message, step, envelope, error)
             else:
-                return None
-        return failure
+                self._dead_in_a_row = 0
+
+    def _retry_or_bury(self, message: Message, step: Step, envelope: Envelope, error: Exception) -> None:
+        partition = (step.topic, step.partition)
+        delay = self._retries.schedule(partition, message, envelope.id, error)
+        outlook = "it has no try left" if delay is None else f"the next try is in {delay:g} s"
+        if isinstance(error, RetryLater):
+            log.warning("event %s of type %s is postponed by %r; %s", envelope.id, envelope.type, error, outlook)
+        else:
+            log.error("event %s of type %s has no effect; %s", envelope.id, envelope.type, outlook, exc_info=error)
+        if delay is None:
+            self._bury(message, step, f"the effect failed {self._retries.count(partition)} times: {error!r}")
 
     def _bury(self, message: Message, step: Step, reason: str) -> None:
         if self._dead_in_a_row >= BRAKE_AFTER:
             raise BrakePulled(
-                f"{BRAKE_AFTER} records in a row could not be read, the last at {step.topic}-{step.partition} offset "
-                f"{step.expected}: {reason}. Consuming stopped until this process is restarted"
+                f"{BRAKE_AFTER} records in a row became dead letters, and the next would too, at {step.topic}-{step.partition} "
+                f"offset {step.expected}: {reason}. Consuming stopped until this process is restarted"
             )
         self._dead_letters.send(message, reason)
         crash_points.reach("consumer.after-dead-letter-before-commit")
@@ -413,6 +474,7 @@ class GroupConsumer:
         stored = self._projection.store.begin(self._next)
         # Also those that stay: a seek waits for the Fetch under way, and a commit ends a long one (ADR 0060).
         self._uncommitted |= stored.keys()
+        self._retries.waiting = {key: one for key, one in self._retries.waiting.items() if stored[key] == self._next[key]}
         self._next, self._lost_the_store = stored, False
         self._at_end, self._caught_up = set(), set()
         for (topic, number), offset in self._next.items():
@@ -434,7 +496,7 @@ class GroupConsumer:
             except DependencyDown as still:
                 self._problem = str(still)
                 continue
-            consumer.resume([TopicPartition(*partition) for partition in paused])
+            consumer.resume([TopicPartition(*partition) for partition in paused - self._paused])
             log.info("resumed")
             return
 
@@ -442,4 +504,4 @@ class GroupConsumer:
 def make_consumer() -> GroupConsumer:
     """For the worker: the consumer of the service's projection."""
     projection = configured_projection()
-    return GroupConsumer(settings.KAFKA_BOOTSTRAP_SERVERS, settings.GROUP, projection.topics, projection.into(live_store()))
+    return GroupConsumer(bootstrap_servers(), settings.GROUP, projection.topics, projection.into(live_store()))

@@ -1,0 +1,65 @@
+"""Detects a consumer that makes no progress although it has lag, whatever the cause, so that /readyz can report it.
+
+The consumer's thread reports what it does, and the health server's thread judges by the clock. So a consumer is also found
+stalled when its thread hangs in a handler.
+"""
+
+import time
+from collections.abc import Callable, Mapping
+from typing import NamedTuple
+
+from servicekit.consuming.positions import Partition
+
+
+class _Unfinished(NamedTuple):
+    """A record that was tried, and is not done."""
+
+    position: int
+    first_try: float
+    last_try: float
+
+
+class StallWatch:
+    """A consumer is stalled when one record stays unfinished for `limit_seconds`, or when it finishes none for that long.
+
+    Lag of a single partition is not enough: while the client catches up, it delivers the partitions one after another.
+    """
+
+    def __init__(self, limit_seconds: float, now: Callable[[], float] = time.monotonic) -> None:
+        self._limit_seconds, self._now = limit_seconds, now
+        self._well_at = now()
+        self._unfinished: dict[Partition, _Unfinished] = {}
+
+    def trying(self, partition: Partition, position: int) -> None:
+        """The record at this position is about to be handled, perhaps not for the first time."""
+        now, known = self._now(), self._unfinished.get(partition)
+        first_try = known.first_try if known is not None and known.position == position else now
+        self._unfinished[partition] = _Unfinished(position, first_try, now)
+
+    def advanced(self, partition: Partition) -> None:
+        """A record of this partition is finished."""
+        self._unfinished.pop(partition, None)
+        self._well_at = self._now()
+
+    def observe(self, positions: Mapping[Partition, int], *, has_lag: bool) -> None:
+        """Called regularly by a member of the group, with the positions of all its partitions."""
+        now = self._now()
+        # A consumer that rejoins its group after each failure gets its partitions back, so those are remembered for a while.
+        self._unfinished = {
+            partition: one
+            for partition, one in self._unfinished.items()
+            if (positions[partition] == one.position if partition in positions else now - one.last_try < self._limit_seconds)
+        }
+        if not has_lag:
+            self._well_at = now
+
+    def problem(self) -> str | None:
+        """Any thread may call this."""
+        now = self._now()
+        for (topic, number), (position, since, _) in sorted(self._unfinished.copy().items()):
+            if now - since > self._limit_seconds:
+                return f"no progress for {now - since:.0f} s in {topic}-{number} at offset {position}; see the worker's log"
+        if now - self._well_at > self._limit_seconds:
+            causes = "it has not joined its group, cannot fetch its records, or waits for its store"
+            return f"no progress for {now - self._well_at:.0f} s: {causes}; see the worker's log"
+        return None

@@ -1,0 +1,115 @@
+"""A failed event waits for its retry without holding up other partitions, the group, or a shutdown."""
+
+import threading
+from datetime import timedelta
+
+import pytest
+from board_events import History
+from confluent_kafka import Message
+from servicekit.consuming.retries import Retries, RetryLater, RetryPolicy
+from servicekit.consuming.runner import GroupConsumer
+from servicekit.envelope import encode
+from waiting import wait_until
+
+PLACE = ("orders", 0)
+RECORD = Message(topic="orders", partition=0, offset=5)
+AN_HOUR = RetryPolicy((3600,))
+
+
+def delays(policy, errors):
+    retries = Retries(policy)
+    return [retries.schedule(PLACE, RECORD, "event", error) for error in errors]
+
+
+def test_failures_follow_the_delays_and_each_event_has_its_own_count():
+    assert delays(RetryPolicy((1, 2)), [ValueError()] * 3) == [1, 2, None]
+    assert delays(RetryPolicy(()), [ValueError()]) == [None]
+    retries = Retries(RetryPolicy((1, 2)))
+    assert [retries.schedule(PLACE, RECORD, event, ValueError()) for event in "aab"] == [1, 2, 1]
+
+
+def test_a_later_retry_uses_up_no_try_and_has_its_own_bound():
+    policy = RetryPolicy((7,), later_seconds=200)
+    assert delays(policy, [RetryLater()] * 10) == [1, 2, 4, 8, 16, 32, 60, 60, 17, None]
+    asked = [RetryLater(delay=timedelta(seconds=50)), ValueError(), RetryLater(delay=float("inf")), RetryLater(delay=1)]
+    assert delays(policy, asked) == [50, 7, 150, None]
+    assert delays(policy, [RetryLater(delay=0), RetryLater(delay=-5)]) == [0.1, 0.1]
+
+
+def test_a_wrong_delay_is_refused():
+    for delay in ("30", float("nan")):
+        with pytest.raises(ValueError, match="a number of seconds"):
+            RetryLater(delay=delay)
+    with pytest.raises(ValueError, match=r"RetryLater\(delay=30\)"):
+        RetryLater(30)
+
+
+def failing(diary, event, times):
+    """The effect of this event fails so often; returns the list of its tries."""
+    tries = []
+
+    def before(envelope):
+        if envelope.id == event.id:
+            tries.append(envelope)
+            if len(tries) <= times:
+                raise ConnectionError("the warehouse is down")
+
+    diary.before = before
+    return tries
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("delay", [0, 0.3])
+def test_a_retried_event_keeps_its_place_in_the_order(kafka, topic, name, diary, running, delay):
+    history = History("100")
+    events = [history.create(), *(history.update() for _ in range(300))]
+    tries = failing(diary, events[5], 3)
+    kafka.send(topic, *events)
+    consumer = GroupConsumer(kafka.bootstrap_servers, name, [topic], diary, retries=RetryPolicy([delay] * 3))
+    with running(consumer):
+        wait_until(lambda: diary.has_all(events), "all effects, in order")
+    assert (len(tries), consumer.warning(), sum(kafka.ends(f"{topic}.{name}.dlt").values())) == (4, None, 0)
+
+
+@pytest.mark.full
+def test_while_an_event_waits_other_partitions_go_on_and_the_consumer_is_not_ready(kafka, topic, name, diary, running, settings):
+    """It waits for an hour, so the end of `running` also shows that a shutdown does not wait for it."""
+    settings.CONSUMER_STALL_SECONDS = 2
+    stuck, other = History("100"), History("200")
+    first, second, elsewhere = stuck.create(), stuck.update(), other.create()
+    tries = failing(diary, first, 1)
+    kafka.send_raw(topic, encode(first), partition=0)
+    kafka.send_raw(topic, encode(second), partition=0)
+    consumer = GroupConsumer(kafka.bootstrap_servers, name, [topic], diary, retries=AN_HOUR)
+    with running(consumer):
+        wait_until(lambda: consumer.warning() == f"{topic}-0 at offset 0 waits for try 2 after ConnectionError", "the warning")
+        members = kafka.members(name)
+        wait_until(lambda: f"in {topic}-0 at offset 0" in (consumer.problem() or ""), "the stall")
+        kafka.send_raw(topic, encode(elsewhere), key=b"200", partition=1)
+        wait_until(lambda: diary.events("200") == [elsewhere.id], "the other partition")
+        assert f"in {topic}-0 at offset 0" in consumer.problem()
+        assert (kafka.members(name), diary.events("100"), len(tries)) == (members, [], 1)
+    assert kafka.members(name) == {}
+
+
+@pytest.mark.full
+def test_a_partition_that_was_taken_away_while_it_waited_is_read_when_it_comes_back(kafka, topic, name, diary, running):
+    histories, is_mended = [History(str(100 + number)) for number in range(3)], threading.Event()
+
+    def send(events):
+        for number, event in enumerate(events):
+            kafka.send_raw(topic, encode(event), key=event.subject.encode(), partition=number)
+
+    def member():
+        return GroupConsumer(kafka.bootstrap_servers, name, [topic], diary, {"heartbeat.interval.ms": 100}, retries=AN_HOUR)
+
+    diary.before = lambda envelope: is_mended.is_set() or 1 / 0
+    send([one.create() for one in histories])
+    with running(consumer := member()):
+        wait_until(lambda: (consumer.warning() or "").count("waits") == 3, "three waiting events")
+        is_mended.set()
+        with running(member()):
+            wait_until(lambda: diary.taken(topic) == 1, "the other member's effect")
+        send([one.update() for one in histories])
+        wait_until(lambda: diary.taken(topic) == 2, "the next event of the partition that came back")
+        assert consumer.warning().count("waits") == 2
