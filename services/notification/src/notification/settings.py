@@ -8,6 +8,8 @@ INSTALLED_APPS = [*COMMON_APPS, "servicekit.inbox", "notification"]
 DATABASES = {"default": environment.database()}
 INBOX_GROUP = GROUP = "notification"
 INBOX_IN_BATCHES = True
+# The handlers need only the database, so waiting cures none of their failures and would only delay other notifications.
+INBOX_RETRY_DELAYS = (0.1, 0.2)
 # A topic that the broker creates by itself has too few partitions, and deletes old events.
 OUTBOX_CREATES_TOPICS = False
 REBUILD = "notification.rebuilding.rebuild"

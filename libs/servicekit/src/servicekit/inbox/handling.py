@@ -1,97 +1,167 @@
 """Functions that handle events: `@handles("order.placed", topic="orders")` in the module `consumers` of an installed app.
 
-Invariant: what a function writes to the default database, the id of the event and the position of its record are committed in one
+Invariant: what a function writes to the inbox's database, the id of the event and the position of its record are committed in one
 transaction. So an event has its effect once, wherever a process dies, and also when the relay has sent it twice.
 """
 
-import hashlib
+import logging
+import re
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
 from django.conf import settings
-from django.db import transaction
+from django.core.exceptions import ImproperlyConfigured
+from django.db import InternalError, connections, transaction
 from django.utils.module_loading import autodiscover_modules
 
 from servicekit.consuming.positions import Step
+from servicekit.consuming.retries import RetryLater as RetryLater  # noqa: PLC0414 - handlers import it from here
+from servicekit.consuming.retries import RetryPolicy
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.correlation import correlated
 from servicekit.envelope import Envelope, topic_of
-from servicekit.inbox.models import EVENT_ID_MAX, ConsumedEvent
-from servicekit.inbox.positions import TablePositions, guarded
-from servicekit.project import bootstrap_servers, inbox_group, outbox_creates_topics
+from servicekit.inbox import deduplication
+from servicekit.inbox.calling import SAVEPOINT_ADVICE, HandlerFailed, call, check_handler
+from servicekit.inbox.models import database
+from servicekit.inbox.outages import close_broken_connections, guarded
+from servicekit.inbox.positions import TablePositions
+from servicekit.project import (
+    bootstrap_servers,
+    inbox_group,
+    inbox_retry_delays,
+    inbox_retry_later_seconds,
+    outbox_creates_topics,
+)
 from servicekit.sqlite_turns import turn
 
+log = logging.getLogger(__name__)
 Handler = Callable[[Envelope], Any]
 H = TypeVar("H", bound=Handler)
-_handlers: dict[str, list[Handler]] = {}
+
+
+@dataclass(frozen=True)
+class Subscription:
+    """A handler and the topic that it has named. Without a topic it gets the events of all topics."""
+
+    handler: Handler
+    topic: str | None = None
+
+
+_handlers: dict[str, list[Subscription]] = {}
 _topics: set[str] = set()
 
 
 def handles(event_type: str, *, topic: str | None = None) -> Callable[[H], H]:
-    """The function is called with each event of this type. `topic`: see `servicekit.outbox.publishing.NewEvent`."""
+    """The function, which may be async, is called with each event of this type on this topic. TypeError, ValueError.
+
+    `topic`: see `servicekit.outbox.publishing.NewEvent`.
+    """
+    if not all(isinstance(name, str) for name in (event_type, topic or "")):
+        raise TypeError(f'write @handles("TYPE", topic="TOPIC"), once for each type and topic; found {event_type!r}, {topic!r}')
 
     def register(handler: H) -> H:
-        _topics.add(topic_of(event_type, topic))
-        _handlers.setdefault(event_type, []).append(handler)
+        check_handler(handler)
+        named = topic_of(event_type, topic)
+        _topics.add(named)
+        _handlers.setdefault(event_type, []).append(Subscription(handler, named))
         return handler
 
     return register
 
 
+def _matches(named: str | None, topic: str) -> bool:
+    """librdkafka subscribes to a name that begins with ^ as a regular expression."""
+    return named is None or named == topic or (named.startswith("^") and re.match(named, topic) is not None)
+
+
 class Inbox:
     """The effects of these functions: see `servicekit.consuming.runner.Projection`."""
 
-    def __init__(self, handlers: Mapping[str, Sequence[Handler]], topics: Iterable[str] = ()) -> None:
+    def __init__(self, handlers: Mapping[str, Sequence[Handler | Subscription]], topics: Iterable[str] = ()) -> None:
         self.store = TablePositions()
         self.types: Container[str] = handlers.keys()
         self._handlers = handlers
         self.topics = sorted(topics)
 
+    def reads(self, topic: str) -> bool:
+        """Whether a handler has named this topic."""
+        return any(_matches(named, topic) for named in self.topics)
+
+    def subscriptions(self, event_type: str, topic: str | None = None) -> list[Subscription]:
+        """Those that get this type on this topic; without a topic, on any."""
+        found = [one if isinstance(one, Subscription) else Subscription(one) for one in self._handlers[event_type]]
+        return [one for one in found if topic is None or _matches(one.topic, topic)]
+
     def apply(self, step: Step, envelope: Envelope) -> None:
-        is_new = False
-        with guarded(is_in_handler=lambda: is_new), transaction.atomic():
-            if not step.is_repeated:
-                self.store.take(step)
-            is_new = _note(envelope)
-            if is_new:
-                for handler in self._handlers[envelope.type]:
-                    handler(envelope)
+        if not step.is_repeated:
+            self._transact([step], [replace(envelope, topic=step.topic)], nullcontext())
+        else:
+            # A project's tests hand events in this way, with a made-up topic. All handlers of the type get those.
+            self._transact([], [replace(envelope, topic=step.topic if self.reads(step.topic) else None)], nullcontext())
+
+    def _transact(self, steps: Sequence[Step], envelopes: Sequence[Envelope], lock: AbstractContextManager[None]) -> None:
+        """Take the steps and handle the events in one transaction. It is committed unless this raises an exception."""
+        close_broken_connections()
+        is_in_handler, committed = False, list[bool]()
+        with guarded(is_in_handler=lambda: is_in_handler), lock:
+            try:
+                with transaction.atomic(using=database()):
+                    transaction.on_commit(lambda: committed.append(True), using=database())
+                    self.store.take_all(steps)
+                    work, keys = self._claim(envelopes)
+                    is_in_handler = True
+                    for envelope, handler in work:
+                        with correlated(envelope.correlationid):
+                            call(handler, envelope)
+                    if keys:
+                        _check_transaction(keys[0])
+            except Exception:
+                if not committed:
+                    raise
+                ids = ", ".join(one.id for one in envelopes)
+                log.exception("an on_commit callback failed, and it and later ones are not retried; committed events: %s", ids)
+
+    def _claim(self, envelopes: Sequence[Envelope]) -> tuple[list[tuple[Envelope, Handler]], list[str]]:
+        """Record the events. Returns the calls that are to be made, and the keys of the new rows."""
+        # An event that nobody takes from this topic is not recorded, since it may still arrive on the right one.
+        wanted = [one for one in envelopes if self.subscriptions(one.type, one.topic)]
+        noted = deduplication.note_all(wanted) if len(wanted) > 1 else [deduplication.note(one) for one in wanted]
+        work, keys = list[tuple[Envelope, Handler]](), [key for key in noted if key is not None]
+        for envelope, key in zip(wanted, noted, strict=True):
+            everywhere, here = self.subscriptions(envelope.type), self.subscriptions(envelope.type, envelope.topic)
+            due = here if key is not None else []
+            if len(here) < len(everywhere):
+                # The same event may arrive on several topics, and each of their handlers gets it once.
+                done = deduplication.noted_topics(envelope, {one.topic for one in everywhere if one.topic})
+                if done and key is None:
+                    served = [one.handler for one in everywhere if one.topic in done]
+                    due = [one for one in here if one.topic and one.handler not in served]
+                keys += [deduplication.note_topic(envelope, named) for named in {one.topic for one in due} - done if named]
+            work += [(envelope, one.handler) for one in due]
+        return work, keys
 
 
 class BatchInbox(Inbox):
     """With the setting INBOX_IN_BATCHES: see `servicekit.consuming.batches`. A function may run again after a rollback."""
 
     def apply_all(self, steps: Sequence[Step], envelopes: Sequence[Envelope]) -> None:
-        with guarded(is_in_handler=lambda: True), turn(), transaction.atomic():
-            for step in steps:
-                self.store.take(step)
-            for envelope in _note_all(envelopes):
-                with correlated(envelope.correlationid):
-                    for handler in self._handlers[envelope.type]:
-                        handler(envelope)
+        self._transact(steps, envelopes, turn(database()))
 
 
-def _digest(envelope: Envelope) -> str:
-    return hashlib.sha256(repr((envelope.source, envelope.id)).encode()).hexdigest()
+def _check_transaction(key: str) -> None:
+    """HandlerFailed unless the row that the transaction has written before its handlers can still be read.
 
-
-def _note_all(envelopes: Sequence[Envelope]) -> list[Envelope]:
-    """Record the events; those that are new. Mostly all are, which takes two statements."""
-    ids = {one.id for one in envelopes if len(one.id) <= EVENT_ID_MAX}
-    if len(ids) < len(envelopes) or ConsumedEvent.objects.filter(event_id__in=[*ids, *map(_digest, envelopes)]).exists():
-        return list(filter(_note, envelopes))
-    ConsumedEvent.objects.bulk_create(ConsumedEvent(event_id=one.id, source=one.source) for one in envelopes)
-    return list(envelopes)
-
-
-def _note(envelope: Envelope) -> bool:
-    """Record the event; whether it is new. It is kept under a digest if its id is too long, or is taken by another source."""
-    digest, source = _digest(envelope), {"source": envelope.source}
-    if len(envelope.id) <= EVENT_ID_MAX and not ConsumedEvent.objects.filter(event_id=digest).exists():
-        row, is_new = ConsumedEvent.objects.get_or_create(event_id=envelope.id, defaults=source)
-        if row.source in ("", envelope.source):
-            return is_new
-    return ConsumedEvent.objects.get_or_create(event_id=digest, defaults=source)[1]
+    Django does not notice when raw SQL aborts or ends a transaction, and PostgreSQL answers the COMMIT of an aborted one with a
+    silent rollback.
+    """
+    try:
+        is_intact = deduplication.exists(key)
+    except InternalError as error:
+        raise HandlerFailed(f"a handler returned after an SQL error had aborted its transaction. {SAVEPOINT_ADVICE}") from error
+    if not is_intact:
+        raise HandlerFailed("a handler returned after its transaction was rolled back. To undo its writes, raise an exception")
 
 
 def make_inbox() -> Inbox:
@@ -105,6 +175,9 @@ def make_consumer() -> GroupConsumer | None:
     inbox = make_inbox()
     if not inbox.topics:
         return None
+    if not connections[database()].settings_dict["AUTOCOMMIT"]:
+        raise ImproperlyConfigured(f"the inbox needs AUTOCOMMIT in the database {database()}: Django commits nothing without it")
     # The broker creates a topic without any events yet, if its settings allow that.
     overrides = {"allow.auto.create.topics": "true" if outbox_creates_topics() else "false"}
-    return GroupConsumer(bootstrap_servers(), inbox_group(), inbox.topics, inbox, overrides)
+    retries = RetryPolicy(inbox_retry_delays(), inbox_retry_later_seconds())
+    return GroupConsumer(bootstrap_servers(), inbox_group(), inbox.topics, inbox, overrides, retries=retries)

@@ -1,8 +1,13 @@
 """The positions in the topics, and the events that have taken effect."""
 
-from django.db import models
+from django.db import models, router
 
 EVENT_ID_MAX = 255
+
+
+def database() -> str:
+    """The alias of the inbox's database. Its reads go there too, because a router may send reads to a replica that lags."""
+    return router.db_for_write(ConsumedPosition)
 
 
 class ConsumedPosition(models.Model):
@@ -31,3 +36,14 @@ class ConsumedEvent(models.Model):
 
     class Meta:
         db_table = "consumed_event"
+
+
+class ClosedLetter(models.Model):
+    """A dead letter that was replayed or dropped. The letter itself stays in its topic, where nothing can be changed."""
+
+    # See `servicekit.inbox.letters.Letter.digest`.
+    digest = models.CharField(max_length=64, primary_key=True)
+    closed_at = models.DateTimeField(auto_now_add=True)
+
+    class Meta:
+        db_table = "closed_letter"

@@ -9,7 +9,7 @@ import sqlite3
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from django.db import Error, InterfaceError, OperationalError, connection
+from django.db import Error, InterfaceError, OperationalError, connections
 
 from servicekit.consuming.positions import DependencyDown
 
@@ -40,6 +40,16 @@ def is_outage(error: Error, *, of_handler: bool) -> bool:
     return isinstance(error, OperationalError) and not MISTAKE.search(str(error))
 
 
+def close_broken_connections() -> None:
+    """Let Django reconnect where a handler has caught the error of a lost connection, as it does between two requests."""
+    for connection in connections.all(initialized_only=True):
+        if connection.errors_occurred and connection.connection is not None and not connection.in_atomic_block:
+            if connection.is_usable():
+                connection.errors_occurred = False
+            else:
+                connection.close()
+
+
 @contextmanager
 def guarded(is_in_handler: Callable[[], bool] = lambda: False) -> Iterator[None]:
     """Turn an unavailable or locked database into DependencyDown. Use it around a transaction, never inside one."""
@@ -48,5 +58,6 @@ def guarded(is_in_handler: Callable[[], bool] = lambda: False) -> Iterator[None]
     except Error as error:
         if not is_outage(error, of_handler=is_in_handler()):
             raise
-        connection.close()
+        # The error does not tell which database has failed. Django reconnects at the next query.
+        connections.close_all()
         raise DependencyDown(f"the database: {error}") from error

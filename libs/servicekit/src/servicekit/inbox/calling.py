@@ -1,0 +1,62 @@
+"""Calls a handler so that it has either done its work inside the inbox's transaction, or raised an exception."""
+
+import asyncio
+import inspect
+from collections.abc import Callable
+from typing import Any
+
+from asgiref.sync import async_to_sync
+from django.db import connections
+
+from servicekit.envelope import Envelope
+from servicekit.inbox.models import database
+
+Handler = Callable[[Envelope], Any]
+SAVEPOINT_ADVICE = "To catch a database error, put the statement into a `with transaction.atomic():` inside the `try`"
+_GENERATOR = "is a generator, whose body would never run. Remove its `yield`"
+
+
+class HandlerFailed(Exception):
+    """A handler has not done its work, although it raised no ordinary exception."""
+
+
+def check_handler(handler: Handler) -> None:
+    """TypeError for what cannot be a handler."""
+    if not callable(handler):
+        raise TypeError(f"a handler must be callable, found {handler!r}")
+    for function in (handler, type(handler).__call__):
+        if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+            raise TypeError(f"the handler {_name(handler)} {_GENERATOR}")
+
+
+def call(handler: Handler, envelope: Envelope) -> None:
+    """Run the handler to its end, also an async one. HandlerFailed, and whatever the handler raises."""
+    try:
+        result = handler(envelope)
+        # Only the result tells reliably: a decorator, a partial or a callable object can hide an `async def`.
+        if inspect.isawaitable(result):
+            # Django's async ORM runs its queries in the thread that waits here, and so in this thread's transaction.
+            result = async_to_sync(_resolve)(result)
+    except (SystemExit, asyncio.CancelledError) as error:
+        # These are no `Exception`, and would end the worker at the same event after every restart.
+        raise HandlerFailed(f"the handler {_name(handler)} ended with {error!r}") from error
+    if inspect.isgenerator(result) or inspect.isasyncgen(result):
+        raise HandlerFailed(f"the handler {_name(handler)} {_GENERATOR}")
+    connection = connections[database()]
+    if connection.closed_in_transaction:
+        raise HandlerFailed(f"the handler {_name(handler)} closed the database connection, which rolled its transaction back")
+    if connection.needs_rollback:
+        # Django would roll back at the end of the transaction without raising anything.
+        raise HandlerFailed(
+            f"the handler {_name(handler)} returned, but left its transaction marked for rollback. {SAVEPOINT_ADVICE}"
+        ) from getattr(connection, "rollback_exc", None)
+
+
+async def _resolve(result: Any) -> Any:
+    while inspect.isawaitable(result):
+        result = await result
+    return result
+
+
+def _name(handler: Handler) -> str:
+    return f"{handler.__module__}.{handler.__qualname__}" if inspect.isfunction(handler) else repr(handler)
