@@ -218,6 +218,40 @@ def test_the_failure_of_a_part_ends_the_worker(caplog: pytest.LogCaptureFixture)
     assert "broken has a defect" in caplog.text
 
 
+def test_a_part_that_exits_has_failed(caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Part, "run", lambda self, stop: sys.exit(0))
+    assert Worker([Part("leaving")]).run("127.0.0.1", None) == 1
+    assert "leaving failed; the worker ends" in caplog.text
+
+
+HANGS_IN_A_COROUTINE = """
+import asyncio, os, signal
+from django.core.management import call_command
+from servicekit import processes
+from servicekit.inbox.calling import call
+
+async def handler(event):
+    os.kill(os.getpid(), signal.SIGTERM)
+    await asyncio.sleep(3600)
+
+class Consumer:
+    name = "consumer"
+
+    def run(self, stop):
+        call(handler, None)
+
+processes.STOP_TIMEOUT_SECONDS = 0.1
+processes.make_worker = lambda: processes.Worker([Consumer()])
+call_command("worker")
+"""
+
+
+def test_an_async_handler_that_hangs_does_not_keep_the_process_alive() -> None:
+    command = [sys.executable, str(MANAGE), "shell", "-c", f"exec({HANGS_IN_A_COROUTINE!r}, {{}})"]
+    ended = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+    assert (ended.returncode, "was abandoned" in ended.stderr) == (0, True), ended.stderr
+
+
 def test_a_part_that_does_not_stop_is_left_behind(caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(processes, "STOP_TIMEOUT_SECONDS", 0.1)
     stubborn = Part("stubborn", stops=False, asks_to_end=True)

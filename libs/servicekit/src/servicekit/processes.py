@@ -147,13 +147,17 @@ class Worker:
             health.stop()
         return 1 if self._failed else 0
 
+    def has_abandoned(self) -> bool:
+        """After `run`: whether a component is still running."""
+        return any(thread.is_alive() for thread in self._threads)
+
     def _on_signal(self, number: int, frame: FrameType | None) -> None:
         self._stop.set()
 
     def _run(self, component: Component) -> None:
         try:
             component.run(self._stop)
-        except Exception:
+        except BaseException:  # SystemExit too, which would end only this thread, and without a word.
             log.exception("%s failed; the worker ends", component.name)
             self._failed = True
         finally:

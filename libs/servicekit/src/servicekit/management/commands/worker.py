@@ -1,6 +1,7 @@
 """`manage.py worker`: the service's worker process."""
 
 import logging
+import os
 import sys
 from typing import Any
 
@@ -22,7 +23,13 @@ class Command(BaseCommand):
         # Where the settings leave the logs to Django, they would say nothing of what a worker does.
         logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
         try:
-            status = make_worker().run(options["health_host"], options["health_port"])
+            worker = make_worker()
+            status = worker.run(options["health_host"], options["health_port"])
         except (CannotListen, ImproperlyConfigured) as error:
             raise CommandError(str(error)) from error
+        if worker.has_abandoned():
+            # An ordinary exit waits for all thread pools, and an async handler that hangs runs in one.
+            logging.shutdown()
+            sys.stdout.flush()
+            os._exit(status)
         sys.exit(status)
