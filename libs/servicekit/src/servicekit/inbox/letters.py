@@ -1,0 +1,124 @@
+"""The dead letters of the inbox: reading those that are open, replaying them, and dropping them.
+
+A replay handles the copy of the event that is in the letter, so it works after retention has deleted the original. The group's
+position stays as it is, and no other group gets the event again.
+"""
+
+import hashlib
+import time
+from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import dataclass
+
+from confluent_kafka import KafkaException, Message, TopicPartition
+
+from servicekit.consuming import replaying
+from servicekit.consuming.dead_letters import dead_letter_topic
+from servicekit.consuming.log_ends import POLL_SECONDS, is_end, reader
+from servicekit.consuming.positions import DependencyDown, Partition, Step
+from servicekit.consuming.records import headers_of
+from servicekit.consuming.topics import Topics
+from servicekit.inbox.handling import Inbox
+from servicekit.inbox.models import ClosedLetter, ConsumedPosition, database
+from servicekit.inbox.outages import guarded
+
+SILENCE_SECONDS = 15.0
+
+
+@dataclass(frozen=True)
+class Letter:
+    """A record of a dead letter topic. `topic`, `partition` and `offset` are those of the original record."""
+
+    message: Message
+    topic: str
+    partition: int
+    offset: int
+    time: str
+    reason: str
+    has_value: bool
+
+    @property
+    def id(self) -> str:
+        return f"{self.topic}:{self.partition}:{self.offset}"
+
+    @property
+    def digest(self) -> str:
+        """Identifies the letter itself. The timestamp tells it from one at the same offset of a recreated topic."""
+        place = (self.message.topic(), self.message.partition(), self.message.offset(), self.message.timestamp()[1])
+        return hashlib.sha256(repr(place).encode()).hexdigest()
+
+
+def _letter(message: Message, topic: str) -> Letter:
+    """A record that somebody else wrote to the dead letter topic lacks our headers, and is named by its own offset."""
+    headers = {name: value.decode(errors="replace") for name, value in headers_of(message) if isinstance(value, bytes)}
+    try:
+        partition, offset = int(headers["dlt.partition"]), int(headers["dlt.offset"])
+    except (KeyError, ValueError):
+        partition, offset = message.partition() or 0, message.offset() or 0
+    when, reason = headers.get("dlt.time", "unknown time"), headers.get("dlt.reason", "no reason is given")
+    return Letter(message, topic, partition, offset, when, reason, has_value="dlt.value" not in headers)
+
+
+class Letters:
+    """The dead letters of one inbox. All methods raise DependencyDown when Kafka or the database does not answer."""
+
+    def __init__(self, bootstrap_servers: str, group: str, inbox: Inbox) -> None:
+        self._bootstrap_servers, self._group, self._inbox = bootstrap_servers, group, inbox
+
+    def open(self) -> Iterator[Letter]:
+        """Those that were neither replayed nor dropped. Letters of one key come in the order in which they failed."""
+        with guarded():
+            # The positions have the topics that a regular expression stands for.
+            read = set(ConsumedPosition.objects.using(database()).values_list("topic", flat=True))
+            closed = set(ClosedLetter.objects.using(database()).values_list("digest", flat=True))
+        topics = {topic for topic in read.union(self._inbox.topics) if self._inbox.reads(topic) and not topic.startswith("^")}
+        origins = {dead_letter_topic(topic, self._group): topic for topic in topics}
+        try:
+            for message in self._read(self._ranges(sorted(origins))):
+                letter = _letter(message, origins[str(message.topic())])
+                if letter.digest not in closed:
+                    yield letter
+        except KafkaException as error:
+            raise DependencyDown(f"the dead letters cannot be read from {self._bootstrap_servers}: {error}") from error
+
+    def _ranges(self, names: list[str]) -> dict[Partition, range]:
+        """The offsets of the partitions that have letters. A topic may not exist before its first letter."""
+        cluster = Topics(self._bootstrap_servers, "dead-letters")
+        found = cluster.describe(names) if names else {}
+        partitions = [(name, number) for name, topic in found.items() for number in range(topic.partitions)]
+        return {partition: offsets for partition in partitions if (offsets := cluster.offsets(*partition))}
+
+    def _read(self, ranges: dict[Partition, range]) -> Iterator[Message]:
+        with closing(reader(self._bootstrap_servers, "dead-letters", tells_end=True)) as consumer:
+            for partition, offsets in ranges.items():
+                consumer.assign([TopicPartition(*partition, offsets.start)])
+                position, heard_at = offsets.start, time.monotonic()
+                while position < offsets.stop:
+                    if (message := consumer.poll(POLL_SECONDS)) is None:
+                        if time.monotonic() - heard_at > SILENCE_SECONDS:
+                            raise DependencyDown(f"{partition[0]}-{partition[1]} sent nothing for {SILENCE_SECONDS:g} s")
+                        continue
+                    if is_end(message):
+                        break
+                    if message.error() is not None:
+                        raise KafkaException(message.error())
+                    yield message
+                    position, heard_at = int(message.offset() or 0) + 1, time.monotonic()
+
+    def replay(self, letter: Letter) -> None:
+        """Handle the event, unless it has taken effect already, and close the letter. StillFails, NoRecord."""
+        message = letter.message
+        if not letter.has_value:
+            message = replaying.read_record(self._bootstrap_servers, letter.topic, letter.partition, letter.offset)
+        envelope = replaying.open_again(message, self._inbox)
+        if not self._inbox.subscriptions(envelope.type, letter.topic):
+            raise replaying.StillFails(f"no handler takes {envelope.type} from {letter.topic} any more")
+        step = Step(letter.topic, letter.partition, letter.offset, letter.offset + 1, is_repeated=True)
+        replaying.apply_again(self._inbox, step, envelope)
+        # If the process dies here, the next replay finds the event's id in the inbox and only closes the letter.
+        self.close(letter)
+
+    def close(self, letter: Letter) -> None:
+        """The letter is no longer listed or replayed."""
+        with guarded():
+            ClosedLetter.objects.using(database()).get_or_create(digest=letter.digest)
