@@ -9,8 +9,8 @@ from pathlib import Path
 import tinykraft_celery  # noqa: F401 - it registers the URL's scheme
 from celery import Celery, Task, signals
 
-app = Celery("sample", broker=os.environ["SAMPLE_URL"], backend="rpc://", fixups=[])
-app.conf.update(task_acks_late=True, task_reject_on_worker_lost=True, task_ignore_result=True)
+app = Celery("sample", broker=os.environ["SAMPLE_URL"], fixups=[])
+app.conf.update(result_backend="rpc://", task_acks_late=True, task_reject_on_worker_lost=True, task_ignore_result=True)
 app.conf.update(json.loads(os.environ["SAMPLE_SETTINGS"]))
 DIRECTORY = Path(os.environ["SAMPLE_DIRECTORY"])
 
@@ -44,6 +44,23 @@ def work(self: Task, name: object, seconds: float = 0, gate: str | None = None) 
 @app.task(name="add", ignore_result=False)
 def add(first: int, second: int) -> int:
     return first + second
+
+
+@app.task(name="text", ignore_result=False)
+def text(size: int) -> str:
+    return "x" * size
+
+
+@app.task(name="length", ignore_result=False)
+def length(texts: str | list[str]) -> int:
+    return sum(map(len, texts))
+
+
+@app.task(bind=True, name="again", ignore_result=False)
+def again(self: Task, text: str) -> int:
+    if not self.request.retries:
+        raise self.retry(countdown=1.5)
+    return len(text)
 
 
 @app.task(name="fan_out")

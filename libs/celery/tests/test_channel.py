@@ -12,6 +12,8 @@ from celery.utils import worker_direct
 from kombu import Exchange, Queue
 from kombu.common import Broadcast
 from kombu.exceptions import ChannelError, DecodeError
+from tinykraft_celery import records
+from tinykraft_celery.broadcasts import BYTES_MAX, Mailbox
 from tinykraft_celery.command import main
 from tinykraft_celery.errors import Refused, TaskTooLarge
 from tinykraft_celery.producer import Outgoing, Producer
@@ -123,6 +125,76 @@ def test_a_busy_queue_starves_no_other_whatever_its_name(project):
     first = held.decode()[0][0]
     held.ack()
     assert "rare" in [first, *consumer.finish(10)]
+
+
+@pytest.mark.parametrize(("strategy", "first"), [("priority", "urgent"), ("sorted", "bulk")])
+def test_queues_can_have_an_order(make_project, bootstrap, strategy, first):
+    project = make_project(bootstrap, queue_order_strategy=strategy)
+    consumer = project.consume("urgent", "bulk")
+    project.send("work", "held", queue=first)
+    held = consumer.take()
+    for queue in ("bulk", "urgent") * 10:
+        project.send("work", queue, queue=queue)
+    held.ack()
+    order = consumer.finish(20)
+    # As with priorities, a short fetch that a broker answers with nothing gives the other queue a turn.
+    assert order[:12].count(first) == 10, order
+
+
+def test_queues_whose_names_differ_only_in_dots_and_underscores_are_both_usable(project):
+    for queue in ("send.mail", "send_mail"):
+        project.send("work", queue, queue=queue, countdown=1.2)
+        project.send("work", queue, queue=queue, priority=9)
+    for queue in ("send_mail", "send.mail"):
+        assert project.consume(queue).finish(2) == [queue, queue]
+    assert project.cluster.metadata(f"{project.namespace}.queue9.send.mail").topics[0].error_code == 0
+    assert main([project.url, "create", "send_mail"]) == main([project.url, "status", "send.mail", "send_mail"]) == 0
+
+
+def test_consumers_together_hold_more_tasks_than_the_window_of_their_group(project, caplog, monkeypatch):
+    monkeypatch.setattr("tinykraft_celery.custody.LONG_S", 0.2)
+    project.set_group(share_partition_max_record_locks=100)
+    for number in range(250):
+        project.send("work", number)
+    consumers = [project.consume(prefetch=80) for _ in range(3)]
+    wait_until(lambda: [len(consumer.drain(0)) for consumer in consumers] == [80] * 3, "every consumer to be full")
+    project.wait_for_counts(waiting=10, held=240)
+    assert "have reached share.partition.max.record.locks=100" in caplog.text
+    finished = consumers[0].finish(80) + consumers[1].finish(80)
+    consumers[1].connection.close()
+    consumers[2].connection.close()
+    assert sorted(finished + consumers[0].finish(90)) == list(range(250))
+    project.wait_for_counts()
+
+
+def make_suspect(project, name, deliveries):
+    envelope = {"body": json.dumps([[name]]), "content-type": "application/json", "content-encoding": "utf-8", "properties": {}}
+    record = Outgoing(None, json.dumps(envelope).encode(), records.headers(deliveries=deliveries))
+    Producer(project.cluster).send(project.queue.topics.waiting[0], [record])
+
+
+def test_a_long_suspect_does_not_block_its_consumer_but_has_its_last_delivery_apart_from_others(project, monkeypatch):
+    monkeypatch.setattr("tinykraft_celery.intake.ISOLATION_S", 0.2)
+    monkeypatch.setattr("tinykraft_celery.intake.PUT_OFF_S", 3600)
+    consumer = project.consume(prefetch=8)
+    for name in ("long", "also long"):
+        make_suspect(project, name, 3)
+        assert consumer.take().decode() == [[name]]
+    make_suspect(project, "last chance", 4)
+    for number in range(20):
+        project.send("work", number)
+    assert sorted(consumer.finish(20)) == list(range(20))
+    project.wait_for_counts(held=2, delayed=1)
+
+
+def test_unread_results_are_kept_up_to_a_size_and_then_dropped_with_a_warning(caplog):
+    mailbox = Mailbox("results")
+    for number in range(20_000):
+        mailbox.put(b"%600d" % number)
+    assert (int(mailbox.take()), caplog.text) == (0, "")
+    mailbox.put(bytes(BYTES_MAX - 600 * 15_000))
+    assert int(mailbox.take()) == 5000
+    assert "Queue results is full" in caplog.text
 
 
 def test_purge_counts_and_deletes_waiting_and_delayed_tasks(project):

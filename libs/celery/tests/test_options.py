@@ -46,6 +46,28 @@ def test_a_mistake_is_named_and_no_password_is(url, words):
     assert "secret" not in str(raised.value)
 
 
+@pytest.mark.parametrize(
+    ("options", "words"),
+    [
+        ({"global_keyprefix": "secret"}, r"global_keyprefix \(give each application a namespace"),
+        ({"priority_steps": [0, 1], "visibility_timeout": 5}, "priority_steps .*opposite of Redis.*visibility_timeout"),
+        ({"region": "eu", "predefined_queues": {}}, "region .*predefined_queues"),
+        ({"kafka_common_config": {"sasl.password": "secret"}}, r"kafka_common_config \(use security.protocol"),
+        ({"idle_wiat": 1}, "idle_wiat"),
+        ({"queue_order_strategy": "random"}, "none of round_robin, priority, sorted"),
+    ],
+)
+def test_an_option_of_another_transport_is_refused_by_name(options, words):
+    with pytest.raises(BadOption, match=words) as raised:
+        Connection("tinykraft://127.0.0.1", transport_options=options).connect()
+    assert "secret" not in str(raised.value)
+
+
+def test_the_options_of_kombu_itself_are_accepted():
+    options = {"max_retries": 3, "interval_start": 0, "retry_errors": (), "confirm_publish": True, "polling_interval": 1}
+    assert Options.parse("tinykraft://host", options) == Options.parse("tinykraft://host")
+
+
 def test_a_connection_shows_no_secret_and_its_clone_has_them():
     connection = Connection("tinykraft://me:hush@a:1?ssl.key.password=hush;tinykraft://me:hush@b:2")
     assert "hush" not in f"{connection.info()} {connection.as_uri()} {connection!r}"
@@ -72,5 +94,5 @@ def test_every_queue_has_legal_topics_of_its_own():
     queues = ["mail", "mail.dead", "a b", "a:b", "a-b", "메일", "편지", "..", "x" * 300, "x" * 301, "\ud800"]
     every = [QueueTopics.of(Options.parse(f"tinykraft://host/{'n' * 64}"), queue) for queue in queues]
     names = [topic.name for topics in every for topic in (*topics.waiting.values(), topics.delayed, topics.dead)]
-    assert len(set(names)) == 6 * len(queues)
+    assert len(set(names)) == 7 * len(queues)
     assert all(re.fullmatch(r"[A-Za-z0-9._-]{1,249}", name) for name in names)

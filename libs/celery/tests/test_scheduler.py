@@ -49,6 +49,42 @@ def test_among_several_consumers_each_task_comes_once_and_not_before_its_time(pr
     assert sorted(came) == list(range(250))
 
 
+def come_due_behind_a_backlog(project, **options):
+    """The order in which a busy consumer then gets the tasks."""
+    for number in range(30):
+        project.send("work", number, **options)
+    consumer = project.consume()
+    held = consumer.take()
+    project.send("work", "due", countdown=1.2)
+    project.wait_for_counts(waiting=30, held=1)
+    held.ack()
+    return consumer.finish(30)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("priority", [0, 9])
+def test_a_task_that_is_due_goes_ahead_of_the_backlog(project, priority):
+    # The consumer may have prefetched one, and a broker may answer a short fetch with nothing.
+    assert come_due_behind_a_backlog(project, priority=priority).index("due") < 4
+
+
+@pytest.mark.full
+def test_a_task_that_is_due_goes_to_the_end_when_its_topic_cannot_be_created(make_project, bootstrap, caplog):
+    older = make_project(bootstrap, priorities=False)
+    older.queue.create()
+    assert come_due_behind_a_backlog(make_project(bootstrap, namespace=older.namespace, create=False))[-1] == "due"
+    assert "go to the end of their queue" in caplog.text and "URL create" in caplog.text
+
+
+def test_a_parked_task_is_due_when_the_note_of_its_worker_has_expired():
+    note = records.new_key(records.HELD)
+    parked, without_note = records.parked_key(note), records.new_key(records.PARKED)
+    rows = {key: records.Entry(0, due, 0, 0) for key, due in ((parked, 10), (without_note, 20), (note, 30))}
+    assert (records.due_time(rows, parked), records.due_time(rows, without_note)) == (30, 20)
+    del rows[note]
+    assert records.due_time(rows, parked) == 10
+
+
 @pytest.mark.full
 def test_the_claim_of_a_dead_worker_ends(project, monkeypatch):
     monkeypatch.setattr("tinykraft_celery.scheduler.LEASE_S", 2)

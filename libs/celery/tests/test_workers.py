@@ -5,6 +5,7 @@ import signal
 from collections import Counter
 
 import pytest
+from celery.exceptions import WorkerLostError
 from repeats import soak_after
 from waiting import wait_until
 
@@ -58,7 +59,7 @@ def test_locks_are_renewed_while_a_task_runs_in_the_workers_own_process(project,
 
 def test_a_task_that_kills_its_worker_is_dead_and_its_neighbours_are_not(make_project, bootstrap):
     project = make_project(bootstrap, max_deliveries=3)
-    poison = project.send("poison", "poison", True).id
+    result = project.send("poison", "poison", True, ignore_result=False)
     for number in range(5):
         project.send("work", number)
     workers = []
@@ -69,7 +70,9 @@ def test_a_task_that_kills_its_worker_is_dead_and_its_neighbours_are_not(make_pr
         return project.queue.counts() == (0, 0, 0, 0, 1)
 
     wait_until(is_over, "the poison to be dead and all else done", 280)
-    assert [(task.id, task.task) for task in project.queue.dead()] == [(poison, "poison")]
+    assert [(task.id, task.task) for task in project.queue.dead()] == [(result.id, "poison")]
+    with pytest.raises(WorkerLostError, match="delivered 3 times"):
+        result.get(timeout=120)
     assert sorted(set(project.names("ended"))) == list(range(5))
     assert 1 <= project.names("began").count("poison") <= 3
     project.open("cure")

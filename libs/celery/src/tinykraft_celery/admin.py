@@ -5,7 +5,7 @@ It imports nothing of Celery, so that a web page can show queues. Each step of a
 
 import time
 from collections.abc import Collection
-from contextlib import closing
+from contextlib import closing, suppress
 from datetime import UTC, datetime
 from functools import partial
 from typing import Any, NamedTuple
@@ -20,15 +20,18 @@ from tinykraft_wire.record.records import Record
 
 from tinykraft_celery import records
 from tinykraft_celery.cluster import Cluster, Placement
-from tinykraft_celery.errors import Refused, check
+from tinykraft_celery.configs import raise_size_limit
+from tinykraft_celery.errors import NotAllowed, Refused, check
 from tinykraft_celery.groups import prepare_group, progress_of, require_share_groups
 from tinykraft_celery.link import REQUEST_TIMEOUT_S
+from tinykraft_celery.loop import log
 from tinykraft_celery.options import Options
 from tinykraft_celery.producer import Outgoing, Producer
 from tinykraft_celery.reader import EARLIEST, Table, offset_of
 from tinykraft_celery.records import Entry
+from tinykraft_celery.references import task_in
 from tinykraft_celery.sender import Sender
-from tinykraft_celery.topics import QueueTopics
+from tinykraft_celery.topics import DUE, QueueTopics, Topic, size_limit
 
 
 class Counts(NamedTuple):
@@ -63,10 +66,21 @@ def can_create(options: Options, name: str) -> bool:
     """Whether the cluster lets this user set up the queue, as a worker does; it is then set up. Unavailable."""
     with closing(Cluster(options)) as cluster:
         try:
-            Queue(cluster, name).create()
+            Queue(cluster, name)._create_required()
         except Refused:
             return False
     return True
+
+
+def create_topic(cluster: Cluster, topic: Topic) -> None:
+    """Create it, or raise the size limit of the existing one to that of the options."""
+    try:
+        cluster.persist(lambda: raise_size_limit(cluster, cluster.place(topic), size_limit(cluster.options)))
+    except NotAllowed as error:
+        if size_limit(cluster.options) > size_limit(Options(())) or cluster.options.max_task_bytes > Options.max_task_bytes:
+            raise
+        cluster.persist(partial(cluster.place, topic))
+        log.warning("The size limit of topic %s stays as it is: %s", topic.name, error)
 
 
 class Queue:
@@ -80,13 +94,29 @@ class Queue:
         self._dead = Table(cluster, self.topics.dead, DeadTask.of)
 
     def create(self, *, priorities: bool = False) -> None:
-        """The topics and the groups' settings, for senders and workers that may not make them."""
+        """The topics, their size limits and the groups' settings, for senders and workers that may not make them."""
+        self._create_required()
+        for level, topic in self.topics.waiting.items():
+            if level and (priorities or level == DUE or self._cluster.persist(partial(self._find, topic))):
+                self._create_level(topic, is_optional=level == DUE)
+        for topic in self.topics.always:
+            create_topic(self._cluster, topic)
+
+    def _create_required(self) -> None:
         self._cluster.persist(partial(require_share_groups, self._cluster))
         for topic in self.topics.always:
             self._cluster.persist(partial(self._cluster.place, topic))
-        for level, topic in self.topics.waiting.items():
-            if priorities or not level:
-                self._cluster.persist(partial(prepare_group, self._cluster, topic))
+        self._cluster.persist(partial(prepare_group, self._cluster, self.topics.waiting[0]))
+
+    def _create_level(self, topic: Topic, is_optional: bool) -> None:
+        try:
+            self._cluster.persist(partial(prepare_group, self._cluster, topic))
+        except Refused as error:
+            if not is_optional:
+                raise
+            log.warning("Delayed tasks of queue %s will go to its end when they are due: %s", self.name, error)
+        else:
+            create_topic(self._cluster, topic)
 
     def exists(self) -> bool:
         return bool(self._cluster.persist(self._placements))
@@ -96,7 +126,7 @@ class Queue:
         self._read(self._delayed)
         now, rows = time.time(), self._delayed.rows.items()
         locked = min(unfinished, sum(entry.held for key, entry in rows if key.startswith(records.HELD) and entry.due > now))
-        parked = [entry.due > now for key, entry in rows if key.startswith(records.PARKED)]
+        parked = [records.due_time(self._delayed.rows, key) > now for key, _ in rows if key.startswith(records.PARKED)]
         delayed = [entry.retries > 0 for key, entry in rows if key.startswith(records.TASK)]
         waiting = unfinished - locked + parked.count(False)
         return Counts(waiting, locked + parked.count(True), len(delayed), sum(delayed), len(self.dead()))
@@ -122,7 +152,12 @@ class Queue:
         sender, count = Sender(self._producer), 0
         for task in self._chosen(ids):
             for record in self._cluster.persist(partial(self._look_up, task)):
-                sender.send(self.name, record.value or b"", {}, records.number(record, "level"))
+                value = self._cluster.persist(partial(task_in, record, self._cluster, self.topics))
+                if value is None:
+                    raise Refused(
+                        f"dead task {task.id} was too large for the dead-letter topic, and its queue has deleted it; discard it"
+                    )
+                sender.send(self.name, value, {}, records.number(record, "level"))
                 self._producer.send(self.topics.dead, [Outgoing(record.key)])
                 count += 1
         return count
@@ -140,7 +175,14 @@ class Queue:
         return list(self._dead.look_up([task.offset]))
 
     def _placements(self) -> list[Placement]:
-        return [placement for topic in self.topics.waiting.values() if (placement := self._cluster.find(topic))]
+        return [placement for topic in self.topics.waiting.values() if (placement := self._find(topic))]
+
+    def _find(self, topic: Topic) -> Placement | None:
+        if topic == self.topics.waiting.get(DUE):
+            with suppress(NotAllowed):  # ACLs that name each topic may leave this one out, and workers then do without it
+                return self._cluster.find(topic)
+            return None
+        return self._cluster.find(topic)
 
     def _unfinished(self) -> int:
         return sum(progress.unfinished for placement in self._placements() for progress in progress_of(self._cluster, placement))

@@ -6,42 +6,73 @@ one connection and reads it on another.
 """
 
 import threading
+import time
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from tinykraft_celery.cluster import Cluster
-from tinykraft_celery.loop import Loop
+from tinykraft_celery.loop import LOG_EVERY_S, Loop, log
 from tinykraft_celery.reader import Reader
+from tinykraft_celery.threads import new_mutex
 from tinykraft_celery.topics import exchange_topic
 
-# Beyond these, the oldest message of a queue is dropped, and the oldest queue that nobody consumes.
+# A queue that has more than this many unread messages, and more than this many bytes of them, drops its oldest with a warning.
 MESSAGES_MAX = 10_000
-QUEUES_MAX = 1000
+BYTES_MAX = 64 << 20
+# Beyond this, the oldest queue that nobody consumes is dropped with a warning. `rpc://` has one for each thread or greenlet.
+QUEUES_MAX = 10_000
 WAIT_S = 20.0
 STOP_TIMEOUT_S = 1.0
+_ADVICE = "If they are results of rpc://, read them sooner, set ignore_result, or use a result backend that stores them"
 
 
 @dataclass
 class Mailbox:
     """One such queue."""
 
+    name: str
     # (exchange, binding key) -> whether a routing key matches.
     bindings: dict[tuple[str, str], Callable[[str], bool]] = field(default_factory=dict)
-    messages: deque[bytes] = field(default_factory=lambda: deque(maxlen=MESSAGES_MAX))
+    messages: deque[bytes] = field(default_factory=deque)
     # Set while it is consumed.
     on_ready: Callable[[], None] | None = None
+    _bytes: int = 0
+    _dropped: int = 0
+    _warn_at: float = 0
+    _mutex: threading.Condition = field(default_factory=new_mutex)
 
     def put(self, value: bytes) -> None:
-        self.messages.append(value)
+        with self._mutex:
+            self.messages.append(value)
+            self._bytes += len(value)
+            while len(self.messages) > MESSAGES_MAX and self._bytes > BYTES_MAX:
+                self._drop_oldest()
         if on_ready := self.on_ready:
             on_ready()
 
     def take(self) -> bytes | None:
-        try:
+        with self._mutex:
+            if not self.messages:
+                return None
+            self._bytes -= len(self.messages[0])
             return self.messages.popleft()
-        except IndexError:
-            return None
+
+    def _drop_oldest(self) -> None:
+        self.take()
+        self._dropped += 1
+        if time.monotonic() >= self._warn_at:
+            self._warn_at = time.monotonic() + LOG_EVERY_S
+            log.warning("Queue %s is full and has dropped %d unread messages so far. %s", self.name, self._dropped, _ADVICE)
+
+
+class _Listener(Reader):
+    """The reader of an exchange's topic."""
+
+    def begin_again(self) -> None:
+        log.warning(
+            "Topic %s has deleted messages that this process may not have read: results, events or commands", self.topic.name
+        )
 
 
 class Broadcasts:
@@ -56,15 +87,18 @@ class Broadcasts:
     def declare(self, queue: str) -> Mailbox:
         with self._mutex:
             if queue not in self.mailboxes and len(self.mailboxes) >= QUEUES_MAX:
-                self.delete(next((name for name, mailbox in self.mailboxes.items() if mailbox.on_ready is None), ""))
-            return self.mailboxes.setdefault(queue, Mailbox())
+                oldest = next((name for name, mailbox in self.mailboxes.items() if mailbox.on_ready is None), "")
+                if oldest:
+                    log.warning("Dropping queue %s, since this process has %d temporary queues. %s", oldest, QUEUES_MAX, _ADVICE)
+                    self.delete(oldest)
+            return self.mailboxes.get(queue) or self.mailboxes.setdefault(queue, Mailbox(queue))
 
     def bind(self, queue: str, exchange: str, key: str, matches: Callable[[str], bool]) -> None:
         """What is published after this has returned reaches the queue."""
         with self._mutex:
             self.declare(queue).bindings[exchange, key] = matches
             if exchange not in self._listeners:
-                reader = Reader(self._cluster, exchange_topic(self._cluster.options, exchange))
+                reader = _Listener(self._cluster, exchange_topic(self._cluster.options, exchange))
                 self._cluster.persist(reader.skip_to_end)
                 loop = Loop(reader.topic.name, self._cluster, lambda: self._listen(exchange, reader), finish=reader.close)
                 self._listeners[exchange] = reader, loop
@@ -77,18 +111,21 @@ class Broadcasts:
     def delete(self, queue: str) -> None:
         with self._mutex:
             self.mailboxes.pop(queue, None)
-            bound = {exchange for mailbox in self.mailboxes.values() for exchange, _ in mailbox.bindings}
-            for exchange in set(self._listeners) - bound:
+            for exchange in [name for name in self._listeners if not self._is_bound(name)]:
                 reader, loop = self._listeners.pop(exchange)
                 loop.stop()
                 reader.interrupt()
                 loop.join(STOP_TIMEOUT_S)
 
+    def _is_bound(self, exchange: str) -> bool:
+        return any(name == exchange for mailbox in self.mailboxes.values() for name, _ in mailbox.bindings)
+
     def _listen(self, exchange: str, reader: Reader) -> float:
         """Without the mutex, which `bind` holds while it waits for the cluster; copies of dictionaries are made at once."""
         for record in reader.read(WAIT_S):
             routing_key = (record.key or b"").decode(errors="replace")
-            for mailbox in self.mailboxes.copy().values():
+            # Without an exchange, the routing key is the name of the queue.
+            for mailbox in self.mailboxes.copy().values() if exchange else filter(None, [self.mailboxes.get(routing_key)]):
                 if any(name == exchange and matches(routing_key) for (name, _), matches in mailbox.bindings.copy().items()):
                     mailbox.put(record.value or b"")
         return 0

@@ -12,7 +12,7 @@ from itertools import count
 from typing import Any
 
 from amqp.protocol import queue_declare_ok_t
-from celery._state import _get_active_apps  # type: ignore[import-untyped]
+from celery._state import _get_active_apps, get_current_worker_task  # type: ignore[import-untyped]
 from kombu.common import maybe_declare
 from kombu.exceptions import ChannelError, OperationalError
 from kombu.transport import virtual
@@ -25,9 +25,11 @@ from tinykraft_celery.broadcasts import Mailbox
 from tinykraft_celery.client import Client
 from tinykraft_celery.custody import Delivery
 from tinykraft_celery.errors import NotAllowed, Refused, Unavailable
+from tinykraft_celery.failures import mark_as_failed
 from tinykraft_celery.intake import Intake
 from tinykraft_celery.loop import log
 from tinykraft_celery.producer import Outgoing
+from tinykraft_celery.records import identify
 from tinykraft_celery.topics import QueueTopics, Topic, exchange_topic
 
 # A worker sends events and replies from its main loop, which has better things to do.
@@ -158,9 +160,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
 
     def _purge(self, queue: str) -> int:
         if mailbox := self._mailbox(queue):
-            size = len(mailbox.messages)
-            mailbox.messages.clear()
-            return size
+            return sum(1 for _ in iter(mailbox.take, None))
         return Queue(self._client.cluster, queue).purge()
 
     # Sending.
@@ -168,14 +168,15 @@ class Channel(virtual.Channel):  # type: ignore[misc]
     def basic_publish(self, message: dict[str, Any], exchange: str, routing_key: str, **kwargs: Any) -> None:
         self._inplace_augment_message(message, exchange, routing_key)
         client, value, headers = self._client, dumps(message).encode(), message.get("headers") or {}
+        is_result = not exchange and "task" not in headers and bool(_REPLY_QUEUE.fullmatch(routing_key or ""))
+        client.sender.check_size(value, from_worker=is_result or get_current_worker_task() is not None)
         try:
             queues, has_listeners = self._route(message, exchange, routing_key or "", bool(kwargs.get("mandatory")))
             for queue in queues:
                 client.sender.send(queue, value, headers, self._get_message_priority(message))
             if has_listeners:
-                client.sender.check_size(value)
                 options, record = client.cluster.options, Outgoing((routing_key or "").encode(), value)
-                seconds = min(BROADCAST_TIMEOUT_S, options.send_timeout)
+                seconds = min(BROADCAST_TIMEOUT_S, options.send_timeout) if _is_celerys_own(exchange) else None
                 client.producer.send(exchange_topic(options, exchange), [record], seconds)
         except Unavailable as error:
             # Not a connection error: kombu would send again, and the broker could not tell that it is the same message.
@@ -274,6 +275,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
             if (mailbox := self._mailbox(queue)) and (message := self._from_mailbox(queue, mailbox, no_ack)):
                 callback(message)
                 return True
+        self._report_dead()
         while self._intake is not None and (delivery := self._intake.next()):
             try:
                 message = self._message(delivery.lane.queue, delivery.value, delivery.count)
@@ -293,6 +295,15 @@ class Channel(virtual.Channel):  # type: ignore[misc]
                 raise
             return True
         return False
+
+    def _report_dead(self) -> None:
+        """In the worker's own thread, where Celery also calls its backend and errbacks for a lost task."""
+        while self._intake is not None and self._intake.dead:
+            delivery, reason = self._intake.dead.popleft()
+            try:
+                mark_as_failed(self._message(delivery.lane.queue, delivery.value, delivery.count), reason)
+            except Exception:  # noqa: BLE001 - the task is safe in the dead-letter topic, and the worker must go on
+                log.exception("Could not mark the dead task %s as failed in the result backend", identify(delivery.value)[0])
 
     def _from_mailbox(self, queue: str, mailbox: Mailbox, no_ack: bool) -> Received | None:
         while (value := mailbox.take()) is not None:

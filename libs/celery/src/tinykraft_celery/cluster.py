@@ -138,21 +138,29 @@ class Cluster:
         return answer
 
     def find(self, topic: Topic) -> Placement | None:
-        """None if there is no such topic."""
+        """None if there is no such topic. The placement may have the topic's fallback name."""
         known = self._placements.get(topic.name)
         if known is not None and time.monotonic() - known.known_since < METADATA_AGE_MAX_S:
             return known
-        answer = self.metadata(topic.name)
+        found = self._look_up(topic.name)
+        if found is None and topic.fallback_name:
+            with suppress(NotAllowed):  # ACLs that name each topic do not name this one
+                found = self._look_up(topic.fallback_name)
+        if found is not None:
+            self._placements[topic.name] = found
+        return found
+
+    def _look_up(self, name: str) -> Placement | None:
+        answer = self.metadata(name)
         if not answer.brokers or not answer.topics:
             raise Unavailable("the cluster is starting")
         found = answer.topics[0]
         if found.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             return None
-        check(found.error_code, "Describe", f"topic {topic.name}")
+        check(found.error_code, "Describe", f"topic {name}")
         brokers = {broker.node_id: (broker.host, broker.port) for broker in answer.brokers}
         leaders = tuple(brokers.get(one.leader_id) for one in sorted(found.partitions, key=lambda one: one.partition_index))
-        known = self._placements[topic.name] = Placement(topic.name, found.topic_id, leaders, time.monotonic())
-        return known
+        return Placement(name, found.topic_id, leaders, time.monotonic())
 
     def place(self, topic: Topic) -> Placement:
         """As `find`, but a missing topic is created."""
@@ -178,7 +186,9 @@ class Cluster:
         )
         request = CreateTopicsRequest(topics=[wanted], timeout_ms=int(REQUEST_TIMEOUT_S * 1000))
         result = self.ask_any(request, CreateTopicsResponse).topics[0]
-        if result.error_code != ErrorCode.TOPIC_ALREADY_EXISTS:
+        if result.error_code == ErrorCode.INVALID_TOPIC_EXCEPTION and topic.fallback_name:
+            self._create(Topic(topic.fallback_name, topic.configs))
+        elif result.error_code != ErrorCode.TOPIC_ALREADY_EXISTS:
             try:
                 check(result.error_code, "Create", f"topic {topic.name}", result.error_message)
             except NotAllowed as error:

@@ -3,10 +3,9 @@
 import argparse
 import sys
 from collections.abc import Mapping, Sequence
-from functools import partial
 from typing import Any
 
-from tinykraft_celery.admin import Counts, Queue
+from tinykraft_celery.admin import Counts, Queue, create_topic
 from tinykraft_celery.cluster import Cluster
 from tinykraft_celery.errors import Refused, TransportError
 from tinykraft_celery.options import Options
@@ -21,7 +20,7 @@ def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="tinykraft-celery", description="Looks after the queues of Celery on Kafka.")
     parser.add_argument("url", help="Celery's broker URL, such as tinykraft://localhost:9092")
     commands = parser.add_subparsers(dest="command", required=True)
-    create = commands.add_parser("create", help="make the topics and group settings, for workers that may not")
+    create = commands.add_parser("create", help="make topics and group settings, and raise size limits")
     create.add_argument("--priorities", action="store_true", help="also those for tasks with a priority")
     status = commands.add_parser("status", help="count the waiting, held, delayed, retried and dead tasks")
     dead = commands.add_parser("dead", help="list the dead tasks")
@@ -56,14 +55,14 @@ def main(arguments: Sequence[str] | None = None, transport_options: Mapping[str,
 def _run(cluster: Cluster, given: argparse.Namespace) -> None:
     if given.command == "create":
         for exchange in CELERY_EXCHANGES:
-            cluster.persist(partial(cluster.place, exchange_topic(cluster.options, exchange)))
+            create_topic(cluster, exchange_topic(cluster.options, exchange))
         if cluster.options.bindings:
-            cluster.persist(partial(cluster.place, bindings_topic(cluster.options)))
-        cluster.persist(partial(cluster.place, revocations_topic(cluster.options, "celery.pidbox")))
+            create_topic(cluster, bindings_topic(cluster.options))
+        create_topic(cluster, revocations_topic(cluster.options, "celery.pidbox"))
     for queue in (Queue(cluster, name) for name in given.queues):
         if given.command == "create":
             queue.create(priorities=given.priorities)
-            print(f"{queue.name}: ready, in topic and group {queue.topics.waiting[0].name}")
+            print(f"{queue.name}: ready, in topic and group {cluster.place(queue.topics.waiting[0]).name}")
         elif not queue.exists():
             raise Refused(f"there is no queue {queue.name!r} in namespace {cluster.options.namespace}")
         elif given.command == "status":

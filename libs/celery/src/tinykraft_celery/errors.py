@@ -58,5 +58,6 @@ def check(code: int, operation: str, resource: str, detail: str | None = None) -
     if error in _DENIED:
         raise NotAllowed(f"{text}; give this user an ACL that allows it (README of tinykraft-celery, 'Permissions')")
     if error in (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE):
-        raise TaskTooLarge(f"{text}; pass a reference in place of the data, or raise max.message.bytes of the topic")
+        fix = "raise max.message.bytes of all the queue's topics with `tinykraft-celery 'URL?max_task_bytes=N' create QUEUE`"
+        raise TaskTooLarge(f"{text}; pass a reference in place of the data, or {fix}")
     raise Refused(f"{text}; {_FIXES[error]}" if error in _FIXES else text)

@@ -5,32 +5,21 @@ from typing import NamedTuple
 
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
-from tinykraft_wire.protocol.messages.describe_configs import (
-    DescribeConfigsRequest,
-    DescribeConfigsResource,
-    DescribeConfigsResponse,
-)
 from tinykraft_wire.protocol.messages.describe_share_group_offsets import (
     DescribeShareGroupOffsetsRequest,
     DescribeShareGroupOffsetsRequestGroup,
     DescribeShareGroupOffsetsRequestTopic,
     DescribeShareGroupOffsetsResponse,
 )
-from tinykraft_wire.protocol.messages.incremental_alter_configs import (
-    AlterableConfig,
-    AlterConfigsResource,
-    IncrementalAlterConfigsRequest,
-    IncrementalAlterConfigsResponse,
-)
 from tinykraft_wire.protocol.messages.share_fetch import ShareFetchRequest
 
+from tinykraft_celery import configs
 from tinykraft_celery.cluster import Cluster, Placement
 from tinykraft_celery.errors import NoShareGroups, NotAllowed, Refused, Unavailable, check
 from tinykraft_celery.options import Address
 from tinykraft_celery.reader import EARLIEST, LATEST, offset_of
 from tinykraft_celery.topics import Topic
 
-GROUP_RESOURCE = 32
 RESET, DELIVERIES, WINDOW = "share.auto.offset.reset", "share.delivery.count.limit", "share.partition.max.record.locks"
 # A broker drops a record silently at this limit. It allows 10 unless told otherwise, and never more than 25.
 DELIVERY_LIMITS = (25, 10)
@@ -71,7 +60,8 @@ def require_share_groups(cluster: Cluster) -> None:
 
 def prepare_group(cluster: Cluster, topic: Topic) -> Limits:
     """Make the topic's group begin with the oldest task. By default it would skip all that were sent before its first fetch."""
-    group, placement = topic.name, cluster.place(topic)
+    placement = cluster.place(topic)
+    group = placement.name
     leaders = sorted({placement.leader(partition) for partition in range(len(placement.leaders))})
     try:
         settings = _settings(cluster, leaders[0], group)
@@ -97,18 +87,11 @@ def prepare_group(cluster: Cluster, topic: Topic) -> Limits:
 
 
 def _settings(cluster: Cluster, broker: Address, group: str) -> dict[str, str | None]:
-    keys = [RESET, DELIVERIES, WINDOW]
-    resource = DescribeConfigsResource(resource_type=GROUP_RESOURCE, resource_name=group, configuration_keys=keys)
-    result = cluster.ask(broker, DescribeConfigsRequest(resources=[resource]), DescribeConfigsResponse).results[0]
-    check(result.error_code, "DescribeConfigs", f"group {group}")
-    return {config.name: config.value for config in result.configs}
+    return configs.describe(cluster, broker, "group", group, [RESET, DELIVERIES, WINDOW])
 
 
 def _set(cluster: Cluster, group: str, settings: dict[str, str]) -> None:
-    configs = [AlterableConfig(name=name, config_operation=0, value=value) for name, value in settings.items()]
-    resource = AlterConfigsResource(resource_type=GROUP_RESOURCE, resource_name=group, configs=configs)
-    result = cluster.ask_any(IncrementalAlterConfigsRequest(resources=[resource]), IncrementalAlterConfigsResponse).responses[0]
-    check(result.error_code, "AlterConfigs", f"group {group}", result.error_message)
+    configs.alter(cluster, "group", group, settings)
 
 
 def progress_of(cluster: Cluster, placement: Placement) -> list[Progress]:

@@ -1,13 +1,16 @@
 """Takes tasks from the queues of one channel: as many as its prefetch count allows, the most urgent first.
 
 A task that kills its worker costs its neighbours a delivery, too, and a broker cannot tell them apart. So a task that was
-delivered three times is written again as a suspect. While a worker has a suspect it takes nothing else, and only deliveries
-that failed in this way lead to the dead-letter topic.
+delivered three times is written again as a suspect, and only the deliveries of a suspect lead to the dead-letter topic. For a
+suspect's first seconds the worker takes nothing else. After that it does, since a long task may only have outlived three
+deployments; but a suspect's last delivery never shares a worker with another suspect.
 """
 
 import time
 from collections import deque
 from collections.abc import Callable, Iterator
+from dataclasses import replace
+from functools import partial
 
 from tinykraft_celery import records
 from tinykraft_celery.custody import Custody, Delivery, Lane
@@ -19,11 +22,14 @@ from tinykraft_celery.producer import Producer
 from tinykraft_celery.scheduler import Scheduler
 from tinykraft_celery.session import HOLDING_WAIT_S, Acquired, Credit, Session
 from tinykraft_celery.threads import new_mutex
-from tinykraft_celery.topics import LEVELS, QueueTopics
+from tinykraft_celery.topics import DUE, LEVELS, QueueTopics
 
 # In place of a prefetch count of 0, which means no limit.
 UNLIMITED = 1000
 ORDINARY_DELIVERIES = 3
+ISOLATION_S = 3.0
+# How long a suspect waits in the delayed topic when it may not run beside another.
+PUT_OFF_S = 10.0
 # A new cluster makes its internal topics when the first worker joins.
 JOIN_TIMEOUT_S = 60.0
 CLOSE_TIMEOUT_S = 5.0
@@ -41,15 +47,18 @@ class Intake:
     def __init__(self, producer: Producer, on_ready: Callable[[], None]) -> None:
         self._producer, self._cluster, self._on_ready = producer, producer.cluster, on_ready
         self._mutex = new_mutex()
-        self._custody = Custody(producer, self._mutex)
+        self._custody = Custody(producer, self._mutex, lambda queue: self._schedulers[queue].held_by_all())
         self._custody.loop.start()
         # By group.
         self._lanes: dict[str, Lane] = {}
         self._schedulers: dict[str, Scheduler] = {}
         self._consumed: set[str] = set()
-        self._inbox: dict[int, deque[Delivery]] = {level: deque() for level in reversed(LEVELS)}
+        self._inbox: dict[int, deque[Delivery]] = {level: deque() for level in (DUE, *reversed(LEVELS))}
         self._limit = UNLIMITED
         self._suspect: Delivery | None = None
+        self._isolated_until = NEVER
+        # Tasks that have died of their deliveries, with the reason. The channel takes them and tells the result backend.
+        self.dead: deque[tuple[Delivery, str]] = deque()
         # Suspects come in a row, and all but one of a fetch would have to be given back.
         self._one_by_one = False
         self._closing = False
@@ -60,7 +69,8 @@ class Intake:
         if queue not in self._schedulers:
             topics = QueueTopics.of(self._cluster.options, queue)
             self._cluster.persist(lambda: self._prepare(queue, topics), JOIN_TIMEOUT_S)
-            self._schedulers[queue] = Scheduler(self._producer, topics, lambda level: self._add_lane(queue, level, topics))
+            on_level = partial(self._add_lane, queue, topics=topics)
+            self._schedulers[queue] = Scheduler(self._producer, topics, on_level, partial(self._has_backlog, queue))
             self._schedulers[queue].loop.start()
         with self._mutex:
             self._consumed.add(queue)
@@ -71,11 +81,12 @@ class Intake:
         for topic in topics.always:
             self._cluster.place(topic)
         for level, topic in topics.waiting.items():
-            if level == 0 or self._cluster.find(topic) is not None:
+            if level == 0 or (level != DUE and self._cluster.find(topic) is not None):
                 self._add_lane(queue, level, topics)
 
     def _add_lane(self, queue: str, level: int, topics: QueueTopics) -> None:
-        topic = topics.waiting[level]
+        # The group has the name that the topic really has, which may be its fallback name.
+        topic = replace(topics.waiting[level], name=self._cluster.place(topics.waiting[level]).name, fallback_name="")
         if topic.name not in self._lanes:
             member = Member(self._cluster, topic, self, self._mutex)
             member.join()
@@ -83,6 +94,14 @@ class Intake:
                 if not self._closing:
                     self._lanes[topic.name] = Lane(queue, level, topics, member)
                     member.start()
+
+    def _has_backlog(self, queue: str) -> bool:
+        """Whether tasks may be waiting: this worker has not just seen the queue empty."""
+        with self._mutex:
+            return any(self._may_have_tasks(lane) for lane in self._lanes.values() if lane.queue == queue)
+
+    def _may_have_tasks(self, lane: Lane) -> bool:
+        return lane.member.is_starting or any(session.promising for session in lane.member.sessions.values())
 
     def cancel(self, queue: str) -> None:
         """Take no more from it. What `next` has given out can still be settled."""
@@ -105,6 +124,8 @@ class Intake:
             if len(self._custody.deliveries) - sum(map(len, self._inbox.values())) < self._limit:
                 for waiting in self._inbox.values():
                     if waiting and not self._is_held_back(waiting[0]):
+                        if waiting[0] is self._suspect:
+                            self._isolated_until = time.monotonic() + ISOLATION_S
                         return waiting.popleft()
             return None
 
@@ -128,6 +149,9 @@ class Intake:
                 self._made_room()
 
     def _made_room(self) -> None:
+        # The topic of due tasks is mostly empty, so a busy worker looks there only a few times a second.
+        for session in (one for lane in self._lanes.values() if lane.level == DUE for one in lane.member.sessions.values()):
+            session.promising |= not session.fetching and time.monotonic() > session.fetched_at + HOLDING_WAIT_S
         self._wake_sessions(GATHER_S if self._has_plenty() else 0)
         if any(self._inbox.values()):
             self._on_ready()
@@ -166,8 +190,10 @@ class Intake:
             self._on_ready()
             pause_s = min(pause_s, GATHER_S if self._is_held_back(self._suspect) else HOLDING_WAIT_S)
         free = self._limit - len(self._custody.deliveries)
-        if lane.queue not in self._consumed or free <= 0 or self._suspect in self._custody.deliveries:
-            session.promising = True
+        if is_isolating := self._is_isolating():
+            pause_s = min(pause_s, HOLDING_WAIT_S)
+        if lane.queue not in self._consumed or free <= 0 or is_isolating:
+            session.promising |= lane.level != DUE
             return Credit(0, pause_s)
         if self._has_plenty() and (gather_s := session.fetched_at + GATHER_S - time.monotonic()) > 0:
             return Credit(0, gather_s)
@@ -176,7 +202,7 @@ class Intake:
         return self._share_of(session, lane, free)
 
     def _share_of(self, session: Session, lane: Lane, free: int) -> Credit:
-        """Sessions that have something take turns, higher levels of a queue before its lower ones."""
+        """Sessions that have something take turns, unless one goes before the other."""
         sessions = list(self._sessions())
         if self._is_outranked(lane):
             session.promising = True
@@ -193,8 +219,20 @@ class Intake:
         return len(self._custody.deliveries) > self._limit / 2
 
     def _is_outranked(self, lane: Lane) -> bool:
-        above = [other.member for other in self._lanes.values() if other.queue == lane.queue and other.level > lane.level]
-        return any(member.is_starting or any(session.promising for session in member.sessions.values()) for member in above)
+        return any(
+            other.queue in self._consumed and self._goes_before(other, lane) and self._may_have_tasks(other)
+            for other in self._lanes.values()
+        )
+
+    def _goes_before(self, one: Lane, other: Lane) -> bool:
+        """Due tasks go first. Priorities count within a queue, and across queues if those have an order."""
+        strategy = self._cluster.options.queue_order_strategy
+        if one.level != other.level:
+            return one.level > other.level and (one.queue == other.queue or one.level == DUE or strategy != "round_robin")
+        if strategy == "priority":
+            order = [lane.queue for lane in self._lanes.values()]
+            return order.index(one.queue) < order.index(other.queue)
+        return strategy == "sorted" and one.queue < other.queue
 
     def _wants_turn(self, session: Session) -> bool:
         lane = self._lanes[session.membership.group]
@@ -212,11 +250,13 @@ class Intake:
     def fetched(self, session: Session, acquired: list[Acquired]) -> None:
         lane = self._lanes[session.membership.group]
         fit = [delivery for one in acquired if (delivery := self._examine(lane, one))]
-        if fit and self._suspect not in self._custody.deliveries:
-            self._suspect = next(filter(self._is_suspect, fit), None)
-            self._one_by_one = self._suspect is not None
+        if fit and not self._is_isolating():
+            self._suspect = next((one for one in fit if self._is_suspect(one) and not self._must_keep_apart(one)), None)
+            self._one_by_one, self._isolated_until = self._suspect is not None, NEVER
         for delivery in fit:
-            if lane.queue in self._consumed and self._suspect in (None, delivery):
+            if self._must_keep_apart(delivery):
+                self._custody.put_off(delivery, PUT_OFF_S)
+            elif lane.queue in self._consumed and self._suspect in (None, delivery):
                 self._custody.take(delivery)
                 self._inbox[lane.level].append(delivery)
             else:
@@ -237,10 +277,25 @@ class Intake:
         if not self._is_suspect(delivery) and (is_last or delivery.count > self._ordinary_deliveries):
             self._custody.write_again(delivery, self._ordinary_deliveries)
         elif is_last or delivery.count > self._cluster.options.max_deliveries:
-            self._custody.bury(delivery, f"it was delivered {delivery.count - 1} times and never finished")
+            reason = f"it was delivered {delivery.count - 1} times and never finished"
+            self._custody.bury(delivery, reason, then=partial(self._report_dead, delivery, reason))
         else:
             return delivery
         return None
+
+    def _report_dead(self, delivery: Delivery, reason: str) -> None:
+        self.dead.append((delivery, reason))
+        self._on_ready()
+
+    def _is_isolating(self) -> bool:
+        return self._suspect in self._custody.deliveries and time.monotonic() < self._isolated_until
+
+    def _must_keep_apart(self, delivery: Delivery) -> bool:
+        """Whether one suspect could cause the death of another."""
+        if not self._is_suspect(delivery):
+            return False
+        counts = [other.count for other in self._custody.deliveries if self._is_suspect(other)]
+        return bool(counts) and max(delivery.count, *counts) >= self._cluster.options.max_deliveries
 
     @property
     def _ordinary_deliveries(self) -> int:

@@ -27,9 +27,28 @@ _RANGES: dict[str, tuple[type, float, float]] = {
     "idle_wait": (float, 0.05, 60),
     "max_deliveries": (int, 3, 10),
     "max_task_bytes": (int, 1000, 50_000_000),
+    "max_worker_bytes": (int, 1000, 50_000_000),
 }
+_CHOICES = {"queue_order_strategy": ("round_robin", "priority", "sorted")}
 SECRET = re.compile(r"[\w.]*(?:password|secret|jaas|key)[\w.]*")
 _SWITCHES = ("create", "priorities", "bindings")
+_OWN = (*_SWITCHES, *_RANGES, *_CHOICES)
+# kombu reads these itself, and copies a publisher's retry policy among them. The last two ask for what is always so here.
+_KOMBUS = {
+    *("max_retries", "interval_start", "interval_step", "interval_max", "connect_retries_timeout", "timeout"),
+    *("errback", "callback", "on_revive", "retry_errors", "body_encoding", "deadletter_queue"),
+    *("confirm_publish", "polling_interval"),
+}
+# What to do instead of an option of another transport, by a pattern for its name.
+_ADVICE = {
+    r"global_keyprefix|queue_name_prefix": "give each application a namespace, as in tinykraft://host:9092/staging",
+    r"priority_steps|sep": "remove it; the levels are 0-2, 3-5, 6-8 and 9, and 9 goes first, the opposite of Redis",
+    r"visibility_timeout|ack_emulation|unacked_.*": "remove it; a worker keeps a task for as long as the worker lives",
+    r"socket_.*|.*_timeout|wait_time_seconds": "remove it; send_timeout and idle_wait set the times",
+    r"kafka_.*_config|security_protocol|sasl_.*|ssl.*": "use security.protocol, sasl.* and ssl.*, or client_file",
+    r"bootstrap.servers|master_name|sentinel.*|region|port": "name the brokers in the URL",
+    r"num_partitions|topic_config": "change the topics with kafka-topics or kafka-configs",
+}
 _TRUTH = {"true": True, "yes": True, "on": True, "1": True, "false": False, "no": False, "off": False, "0": False}
 
 
@@ -50,15 +69,23 @@ class Options:
     max_deliveries: int = 5
     max_task_bytes: int = 1_000_000
     bindings: bool = True
+    max_worker_bytes: int = 16_000_000
+    queue_order_strategy: str = "round_robin"
+
+    @property
+    def largest_message_bytes(self) -> int:
+        """A worker may send more than others: a chord's results or a chain's next step come when the work is already done."""
+        return max(self.max_task_bytes, self.max_worker_bytes)
 
     @classmethod
     def parse(cls, url: str, transport_options: Mapping[str, Any] | None = None) -> "Options":
-        """The URL's options go before `transport_options`, of which unknown ones are kombu's. BadOption."""
+        """The URL's options go before `transport_options`. BadOption, also for an option of another transport."""
         parts = _URL.fullmatch(url.strip())
         if parts is None:
             raise BadOption("the broker URL must look like tinykraft://host:9092")
         query = _query(parts["query"] or "")
         given = {name: value for name, value in (transport_options or {}).items() if value is not None} | query
+        _refuse_foreign(given)
         file = _client_file(given.get("client_file"))
         security = {name: str(value) for name, value in {**file.properties, **given}.items() if is_security_setting(name)}
         if parts["login"]:
@@ -68,7 +95,7 @@ class Options:
         if not re.fullmatch(r"[A-Za-z0-9._-]{1,64}", namespace):
             raise BadOption("the URL's path is a namespace of up to 64 letters, digits, '.', '_' and '-'")
         servers = _servers(parts["servers"] or file.bootstrap_servers or "localhost")
-        values = {name: _value(name, given[name]) for name in (*_RANGES, *_SWITCHES) if name in given}
+        values = {name: _value(name, given[name]) for name in _OWN if name in given}
         return cls(servers, namespace, tuple(sorted(security.items())), **values)
 
 
@@ -81,12 +108,23 @@ def without_secrets(url: str, mask: str = "**") -> str:
 def _query(text: str) -> dict[str, str]:
     """A plus sign stays one: paths and passwords have them."""
     found = {unquote(name): unquote(value) for name, _, value in (pair.partition("=") for pair in text.split("&") if pair)}
-    known = ("client_file", *_SWITCHES, *_RANGES)
+    known = ("client_file", *_OWN)
     for name in found:
         if name not in known and not is_security_setting(name):
             shown = f" {name}" if re.fullmatch(r"[a-z_.]+", name) else ""
             raise BadOption(f"the URL has an unknown option{shown}; there are {', '.join(known)}, security.*, sasl.* and ssl.*")
     return found
+
+
+def _refuse_foreign(given: Mapping[str, Any]) -> None:
+    """An option that is ignored can do harm: without its `global_keyprefix`, production would run the tasks of staging."""
+    problems = []
+    for name in given:
+        if name not in ("client_file", *_OWN, *_KOMBUS) and not is_security_setting(name):
+            advice = (text for pattern, text in _ADVICE.items() if re.fullmatch(pattern, name))
+            problems.append(f"{name} ({next(advice, 'remove it')})")
+    if problems:
+        raise BadOption(f"broker_transport_options has options that tinykraft:// does not have: {', '.join(problems)}")
 
 
 def _client_file(given: Any) -> ClientFile:
@@ -116,6 +154,10 @@ def _value(name: str, given: Any) -> Any:
         if text not in _TRUTH:
             raise BadOption(f"{name}={given} is neither true nor false")
         return _TRUTH[text]
+    if name in _CHOICES:
+        if text not in _CHOICES[name]:
+            raise BadOption(f"{name}={given} is none of {', '.join(_CHOICES[name])}")
+        return text
     kind, least, most = _RANGES[name]
     try:
         if least <= kind(text) <= most:

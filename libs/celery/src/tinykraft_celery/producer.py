@@ -8,6 +8,7 @@ import os
 import time
 from collections import deque
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import count
 from typing import NamedTuple
@@ -21,9 +22,10 @@ from tinykraft_wire.record.builder import RecordBatchBuilder
 from tinykraft_wire.record.records import Header
 
 from tinykraft_celery.cluster import Cluster, Placement
-from tinykraft_celery.errors import Unavailable, check
+from tinykraft_celery.configs import raise_size_limit
+from tinykraft_celery.errors import Refused, Unavailable, check
 from tinykraft_celery.link import REQUEST_TIMEOUT_S
-from tinykraft_celery.topics import Topic
+from tinykraft_celery.topics import RECORD_ROOM_BYTES, Topic, size_limit
 
 # A share consumer receives a whole batch for each record that it acquires from it.
 BATCH_BYTES = 16 << 10
@@ -102,9 +104,20 @@ class Producer:
         if result.error_code in _FORGOTTEN:
             batch.identity = None
             raise Unavailable(f"topic {placement.name} has forgotten this producer")
+        if result.error_code == ErrorCode.MESSAGE_TOO_LARGE and self._make_room(placement, batch):
+            raise Unavailable(f"max.message.bytes of topic {placement.name} is being raised")
         if result.error_code != ErrorCode.DUPLICATE_SEQUENCE_NUMBER:
             check(result.error_code, "Write", f"topic {placement.name}", result.error_message)
         identity.sequences[placement.id, batch.partition] = add_sequence(sequence, len(batch.records))
+
+    def _make_room(self, placement: Placement, batch: _Batch) -> bool:
+        """The topic was created under a lower limit than the message has passed. Whether this user could raise it."""
+        if self.cluster.options.create:
+            needed = sum(record.size for record in batch.records) + RECORD_ROOM_BYTES
+            with suppress(Refused):
+                raise_size_limit(self.cluster, placement, max(needed, size_limit(self.cluster.options)))
+                return True
+        return False
 
     def _next_partition(self, placement: Placement) -> int:
         led = [partition for partition, leader in enumerate(placement.leaders) if leader is not None] or [0]

@@ -86,26 +86,26 @@ class Reader:
     def begin_again(self) -> None:
         """The topic is new, or the position was not in it."""
 
-    def look_up(self, offsets: list[int]) -> Iterator[Record]:
+    def look_up(self, offsets: list[int], partition: int = 0) -> Iterator[Record]:
         """The records at these offsets, in the order of the log, without those that it no longer has."""
         placement = self._cluster.place(self.topic)
         wanted, reached = set(offsets), 0
         for offset in sorted(wanted):
             if offset < reached:
                 continue
-            found = self._fetch(placement, offset, LOOKUP_BYTES, 0)
+            found = self._fetch(placement, offset, LOOKUP_BYTES, 0, partition)
             if found.error_code != ErrorCode.OFFSET_OUT_OF_RANGE:
                 check(found.error_code, "Read", f"topic {placement.name}")
             for header, batch in batches_in(found.records):
                 yield from (record for record in iter_records(batch, header) if record.offset in wanted)
                 reached = header.next_offset
 
-    def _fetch(self, placement: Placement, offset: int, max_bytes: int, wait_s: float) -> PartitionData:
-        partitions = [FetchPartition(partition=0, fetch_offset=offset, partition_max_bytes=max_bytes)]
+    def _fetch(self, placement: Placement, offset: int, max_bytes: int, wait_s: float, partition: int = 0) -> PartitionData:
+        partitions = [FetchPartition(partition=partition, fetch_offset=offset, partition_max_bytes=max_bytes)]
         topics = [FetchTopic(topic=placement.name, topic_id=placement.id, partitions=partitions)]
         request = FetchRequest(max_wait_ms=int(wait_s * 1000), min_bytes=1, max_bytes=max_bytes, topics=topics)
         if wait_s <= 0:
-            answer = self._cluster.ask(placement.leader(), request, FetchResponse)
+            answer = self._cluster.ask(placement.leader(partition), request, FetchResponse)
         else:
             if self._link is None or self._link.address != placement.leader():
                 self.close()

@@ -3,6 +3,9 @@
 Headers, all optional and all text:
     deliveries   how often the task was delivered before it was written again
     due          in the delayed topic: when it is to be sent, or when a note expires, in ms since 1970
+    until        of a parked task: its `due`, unless its worker's note lasts longer. It has a name of its own so
+                 that a worker which knows no such leases leaves the task alone
+    stored_at    of a reference: where the task is (`references`)
     level        its level of priority
     retries      in the delayed topic: Celery's count of retries
     held         in a note of kind HELD: the number
@@ -14,15 +17,16 @@ Keys of the delayed topic begin with their kind.
 
 import json
 import uuid
+from collections.abc import Mapping
 from typing import NamedTuple
 
 from tinykraft_wire.record.records import Header, Record
 
 # A task that waits for its time.
 TASK = b"task:"
-# A task that a worker holds. It is due only if the worker stops renewing it.
+# A task that a worker holds. The key of the worker's note follows. It is due only when that note has expired.
 PARKED = b"parked:"
-# A worker's note of how many tasks it holds, for observers: brokers do not tell.
+# A worker's note of how many tasks it holds, since brokers do not tell. It is also the lease of the tasks that it has parked.
 HELD = b"held:"
 # A sender's note that a level of priority is in use, so that workers need not poll for its topic.
 LEVEL = b"level:"
@@ -42,7 +46,18 @@ class Entry(NamedTuple):
 
     @classmethod
     def of(cls, record: Record) -> "Entry":
-        return cls(record.offset, number(record, "due") / 1000, number(record, "retries"), number(record, "held"))
+        due_ms = number(record, "due") or number(record, "until")
+        return cls(record.offset, due_ms / 1000, number(record, "retries"), number(record, "held"))
+
+
+def due_time(rows: Mapping[bytes, Entry], key: bytes) -> float:
+    """When an entry of the delayed topic is due. The note of its worker extends the time of a parked task."""
+    note = rows.get(key[len(PARKED) :].partition(b"/")[0]) if key.startswith(PARKED) else None
+    return max(rows[key].due, note.due if note else 0)
+
+
+def parked_key(note_key: bytes) -> bytes:
+    return new_key(PARKED + note_key + b"/")
 
 
 def new_key(kind: bytes = b"") -> bytes:

@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Mapping
+from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any
 
@@ -24,7 +25,6 @@ class Sender:
 
     def send(self, queue: str, value: bytes, headers: Mapping[str, Any], priority: int) -> None:
         """`headers` are Celery's, which are also in the envelope `value`."""
-        self.check_size(value)
         topics = self._topics.get(queue) or self._topics.setdefault(queue, QueueTopics.of(self._options, queue))
         level = topics.level_of(priority)
         if level and (queue, level) not in self._announced:
@@ -34,15 +34,19 @@ class Sender:
         due = _time_of(headers.get("eta"))
         if due - time.time() > DELAY_MIN_S:
             noted = records.headers(due=int(due * 1000), level=level, retries=headers.get("retries"))
-            self._producer.send(topics.delayed, [Outgoing(records.new_key(records.TASK), value, noted)])
-        else:
-            self._producer.send(topics.waiting[level], [Outgoing(None, value)])
+            # A task that is too large for the delayed topic waits for its time in a worker, as it does on Redis.
+            with suppress(TaskTooLarge):
+                self._producer.send(topics.delayed, [Outgoing(records.new_key(records.TASK), value, noted)])
+                return
+        self._producer.send(topics.waiting[level], [Outgoing(None, value)])
 
-    def check_size(self, value: bytes) -> None:
-        if len(value) > self._options.max_task_bytes:
+    def check_size(self, value: bytes, from_worker: bool = False) -> None:
+        limit = self._options.largest_message_bytes if from_worker else self._options.max_task_bytes
+        if len(value) > limit:
+            option = "max_task_bytes" if limit == self._options.max_task_bytes else "max_worker_bytes"
             raise TaskTooLarge(
-                f"the message has {len(value)} bytes when encoded, and max_task_bytes is {self._options.max_task_bytes}; "
-                "pass a reference in place of the data, or raise that option and max.message.bytes of the queue's topics"
+                f"the message has {len(value)} bytes when encoded, and {option} is {limit}; "
+                "pass a reference in place of the data, or raise that option for senders and workers"
             )
 
 

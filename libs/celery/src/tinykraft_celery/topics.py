@@ -11,6 +11,8 @@ from tinykraft_celery.options import Options
 
 # Priorities 0 to 9 fall into these levels. A higher one goes first, as with RabbitMQ.
 LEVELS = (0, 3, 6, 9)
+# The level of delayed tasks that have come due while others were waiting. It goes before every priority.
+DUE = 10
 NAME_MAX = 160
 # What a task's record may need besides the task: its key, and the headers that it gets when it is delayed or dead.
 RECORD_ROOM_BYTES = 48_588
@@ -23,13 +25,15 @@ class Topic:
 
     name: str
     configs: tuple[tuple[str, str], ...]
+    # Kafka refuses a name that differs from an existing one only in '.' and '_'. The topic then gets this name.
+    fallback_name: str = ""
 
 
 @dataclass(frozen=True)
 class QueueTopics:
     """Everything that one queue uses."""
 
-    # By level. Those above 0 exist once a task has had such a priority.
+    # By level. Those above 0 exist once a task has needed them.
     waiting: dict[int, Topic]
     delayed: Topic
     dead: Topic
@@ -38,11 +42,9 @@ class QueueTopics:
     def of(cls, options: Options, queue: str) -> "QueueTopics":
         kept = {"retention.ms": int(options.retention_days * 24 * _HOUR_MS), "segment.ms": 24 * _HOUR_MS}
         compacted = {"min.compaction.lag.ms": 60_000, "segment.bytes": 64 << 20}
+        kinds = {level: f"queue{level or ''}" for level in LEVELS} | {DUE: "due"} if options.priorities else {0: "queue"}
         return cls(
-            {
-                level: _topic(options, f"queue{level or ''}", queue, {"cleanup.policy": "delete", **kept})
-                for level in (LEVELS if options.priorities else LEVELS[:1])
-            },
+            {level: _topic(options, kind, queue, {"cleanup.policy": "delete", **kept}) for level, kind in kinds.items()},
             _topic(options, "delayed", queue, {"cleanup.policy": "compact", "segment.ms": _HOUR_MS, **compacted}),
             _topic(options, "dead", queue, {"cleanup.policy": "compact,delete", **kept, **compacted}),
         )
@@ -53,7 +55,7 @@ class QueueTopics:
         return self.waiting[0], self.delayed, self.dead
 
     def level_of(self, priority: int) -> int:
-        return max(level for level in self.waiting if level <= max(priority, 0))
+        return max(level for level in self.waiting if level <= max(priority, 0) and level != DUE)
 
 
 def exchange_topic(options: Options, exchange: str) -> Topic:
@@ -69,8 +71,19 @@ def bindings_topic(options: Options) -> Topic:
 
 def _topic(options: Options, kind: str, name: str, configs: dict[str, object]) -> Topic:
     legal = re.sub(r"[^A-Za-z0-9._-]", "-", name)[:NAME_MAX]
+    whole = f"{options.namespace}.{kind}.{legal}"
+    fallback = f"{whole}-{_digest(whole + name)}" if re.search(r"[._]", options.namespace + legal) else ""
     if legal != name:
-        legal += "-" + hashlib.sha256(name.encode(errors="surrogatepass")).hexdigest()[:12]
+        whole += "-" + _digest(name)
     # A limit of the cluster on a topic's size would delete tasks that wait.
-    configs = {**configs, "retention.bytes": -1, "max.message.bytes": options.max_task_bytes + RECORD_ROOM_BYTES}
-    return Topic(f"{options.namespace}.{kind}.{legal}", tuple((key, str(value)) for key, value in configs.items()))
+    configs = {**configs, "retention.bytes": -1, "max.message.bytes": size_limit(options)}
+    return Topic(whole, tuple((key, str(value)) for key, value in configs.items()), fallback)
+
+
+def size_limit(options: Options) -> int:
+    """The `max.message.bytes` that a topic needs."""
+    return options.largest_message_bytes + RECORD_ROOM_BYTES
+
+
+def _digest(name: str) -> str:
+    return hashlib.sha256(name.encode(errors="surrogatepass")).hexdigest()[:12]

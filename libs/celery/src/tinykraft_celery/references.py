@@ -1,0 +1,35 @@
+"""A reference stands in for a task that is too large for the delayed or the dead-letter topic (the claim check pattern).
+
+It is a record with an empty value, whose header `stored_at` says where the task is in the topic of its queue. A finished record
+stays in that topic until retention or a purge deletes it.
+"""
+
+import re
+
+from tinykraft_wire.record.records import Record
+
+from tinykraft_celery import records
+from tinykraft_celery.cluster import Cluster
+from tinykraft_celery.locks import Position
+from tinykraft_celery.producer import Outgoing
+from tinykraft_celery.reader import Reader
+from tinykraft_celery.topics import QueueTopics
+
+_PLACE = re.compile(r"(?P<level>[0-9]+) (?P<partition>[0-9]+) (?P<offset>[0-9]+) (?P<topic_id>.+)")
+
+
+def as_reference(record: Outgoing, level: int, position: Position) -> Outgoing:
+    place = f"{level} {position.partition} {position.offset} {position.topic_id}"
+    return Outgoing(record.key, b"", [*record.headers, *records.headers(stored_at=place)])
+
+
+def task_in(record: Record, cluster: Cluster, topics: QueueTopics) -> bytes | None:
+    """The value of the record, or the task that it refers to. None if that has been deleted."""
+    place = None if record.value else _PLACE.fullmatch(records.text(record, "stored_at"))
+    if place is None:
+        return record.value or b""
+    topic = topics.waiting.get(int(place["level"]))
+    if topic is None or (placement := cluster.find(topic)) is None or str(placement.id) != place["topic_id"]:
+        return None
+    found = Reader(cluster, topic).look_up([int(place["offset"])], int(place["partition"]))
+    return next((task.value for task in found), None)
