@@ -105,6 +105,7 @@ async def is_cancelled(event):
         (catches_it_in_a_coroutine, "marked for rollback"),
         (lambda event: transaction.set_rollback(True), "marked for rollback"),
         (lambda event: close_old_connections(), "closed the database connection"),
+        (lambda event: (close_old_connections(), add(event)), "closed the database connection"),
         (rolls_back_and_goes_on, "rolled back"),
         (lambda event: sys.exit(0), "SystemExit"),
         (is_cancelled, "CancelledError"),

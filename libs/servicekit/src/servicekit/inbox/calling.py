@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 from asgiref.sync import async_to_sync
-from django.db import connections
+from django.db import Error, connections
 
 from servicekit.envelope import Envelope
 from servicekit.inbox.models import database
@@ -14,6 +14,7 @@ from servicekit.inbox.models import database
 Handler = Callable[[Envelope], Any]
 SAVEPOINT_ADVICE = "To catch a database error, put the statement into a `with transaction.atomic():` inside the `try`"
 _GENERATOR = "is a generator, whose body would never run. Remove its `yield`"
+_CLOSED = "closed the database connection, which rolled its transaction back. Leave closing and reconnecting to the inbox"
 
 
 class HandlerFailed(Exception):
@@ -31,6 +32,7 @@ def check_handler(handler: Handler) -> None:
 
 def call(handler: Handler, envelope: Envelope) -> None:
     """Run the handler to its end, also an async one. HandlerFailed, and whatever the handler raises."""
+    connection = connections[database()]
     try:
         result = handler(envelope)
         # Only the result tells reliably: a decorator, a partial or a callable object can hide an `async def`.
@@ -40,11 +42,15 @@ def call(handler: Handler, envelope: Envelope) -> None:
     except (SystemExit, asyncio.CancelledError) as error:
         # These are no `Exception`, and would end the worker at the same event after every restart.
         raise HandlerFailed(f"the handler {_name(handler)} ended with {error!r}") from error
+    except Error as error:
+        # A query on a connection that the handler has closed looks like an outage, which would be waited out forever.
+        if connection.closed_in_transaction:
+            raise HandlerFailed(f"the handler {_name(handler)} {_CLOSED}") from error
+        raise
     if inspect.isgenerator(result) or inspect.isasyncgen(result):
         raise HandlerFailed(f"the handler {_name(handler)} {_GENERATOR}")
-    connection = connections[database()]
     if connection.closed_in_transaction:
-        raise HandlerFailed(f"the handler {_name(handler)} closed the database connection, which rolled its transaction back")
+        raise HandlerFailed(f"the handler {_name(handler)} {_CLOSED}")
     if connection.needs_rollback:
         # Django would roll back at the end of the transaction without raising anything.
         raise HandlerFailed(
