@@ -1,8 +1,9 @@
 """Reads the log for a share fetch: which batches there are, and afterwards the bytes of those whose records were acquired.
 
 Only headers are read, and no more of them than the fetch can use; the records stay in their file until they are sent. With
-read_committed the broker leaves out aborted batches, since a share consumer is not told of them. Markers are given out like
-records, and the member acknowledges them as gaps. Source: ``DelayedShareFetch``, ``ShareFetchUtils``.
+read_committed the broker leaves out aborted batches, since a share consumer is not told of them. Transaction markers are never
+acquired, so their offsets are archived as gaps. Apache Kafka gives them out like records, but librdkafka does not acknowledge a
+response that has only markers, which stalls the partition. Source: ``DelayedShareFetch``, ``ShareFetchUtils``.
 """
 
 import sys
@@ -55,7 +56,7 @@ def read_log(
     if headers[0].size > max_bytes and not at_least_one:
         return None
     last = headers[-1].last_offset
-    with_records = [header for header in headers if header.records_count]
+    with_records = [header for header in headers if header.records_count and not header.is_control]
     if read_committed and (aborted := partition.log.aborted_among(range(headers[0].base_offset, last + 1))):
         with_records = _without_aborted(with_records, aborted)
     firsts, lasts = [header.base_offset for header in with_records], [header.last_offset for header in with_records]
@@ -75,4 +76,4 @@ def _without_aborted(headers: list[BatchHeader], aborted: Sequence[AbortedTransa
         following = bisect_left(own, header.base_offset, key=lambda one: one.last_offset)
         return following < len(own) and own[following].first_offset <= header.base_offset
 
-    return [header for header in headers if header.is_control or not (header.is_transactional and is_aborted(header))]
+    return [header for header in headers if not (header.is_transactional and is_aborted(header))]

@@ -101,7 +101,20 @@ def test_a_fetch_reads_on_past_any_number_of_aborted_batches(node: Node) -> None
         guard = replicas.start_verification(partition, 7, 0, sequence, supports_epoch_bump=False)
         replicas.append(partition, batch(producer_id=7, producer_epoch=0, base_sequence=sequence, transactional=True), 1, guard)
     replicas.append_marker(partition, TxnMarker(7, 0, coordinator_epoch=0, committed=False))
-    assert acquired(Member(node).fetch(max_records=1)) == [(count, count, 1)]
+    node.produce("t", b"v")
+    assert acquired(Member(node).fetch(max_records=1)) == [(count + 1, count + 1, 1)]
+
+
+@pytest.mark.parametrize("isolation_level", ["read_uncommitted", "read_committed"])
+def test_a_marker_is_not_acquired(node: Node, isolation_level: str) -> None:
+    """librdkafka would never acknowledge a response that has nothing else."""
+    configure(node, isolation_level=isolation_level)
+    replicas, partition, member = node.services.replicas, node.partition("t"), Member(node)
+    member.fetch()
+    replicas.append_marker(partition, TxnMarker(7, 0, coordinator_epoch=0, committed=True))
+    assert acquired(member.fetch()) == []
+    node.produce("t", b"v")
+    assert acquired(member.fetch()) == [(1, 1, 1)]
 
 
 def test_two_fetches_that_wait_for_the_disk_get_different_records(node: Node) -> None:
