@@ -150,6 +150,44 @@ def test_what_others_hold_is_not_here() -> None:
     assert code(node) is ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
+def move(node: Node, to: int) -> None:
+    """As Apache Kafka's controller ends a reassignment."""
+    node.agree(PartitionChangeRecord(partition_id=0, topic_id=topic_id(1), replicas=[to], isr=[to], leader=to))
+
+
+def test_a_replica_that_is_moved_away_is_deleted_and_returns_empty() -> None:
+    node = Node()
+    node.create(partitions=2)
+    node.replicas.append(node.replicas.find("t", 0), batch(), 1)
+    move(node, 2)
+    assert code(node) is ErrorCode.NOT_LEADER_OR_FOLLOWER
+    assert node.names() == [f"t-0.{topic_id(1).hex}-delete", "t-1"]
+    node.settle(60_000)
+    assert node.names() == ["t-1"]
+    move(node, 1)
+    assert node.replicas.find("t", 0).log.log_end_offset == 0
+
+
+def test_a_replica_that_was_moved_away_while_the_node_was_down_is_set_aside() -> None:
+    node = Node()
+    node.create()
+    node.replicas.append(node.replicas.find("t", 0), batch(), 1)
+    node.agreed.append(
+        encode_record(PartitionChangeRecord(partition_id=0, topic_id=topic_id(1), replicas=[2], isr=[2], leader=2))
+    )
+    node.crash()
+    assert node.names() == [f"t-0.{topic_id(1).hex}-stray"]
+    move(node, 1)
+    assert node.replicas.find("t", 0).log.log_end_offset == 0
+
+
+def test_a_replica_that_is_moved_away_before_its_turn_is_not_opened() -> None:
+    node = many("many")
+    node.agree(PartitionChangeRecord(partition_id=MANY - 1, topic_id=topic_id(2), replicas=[2], isr=[2], leader=2))
+    node.settle(100)
+    assert sorted(index for topic, index in node.replicas.partitions if topic == "many") == list(range(MANY - 1))
+
+
 def test_records_survive_a_restart() -> None:
     node = Node()
     node.create()

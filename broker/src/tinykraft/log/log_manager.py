@@ -294,7 +294,7 @@ class LogManager:
         while self._storage.exists(target := self._path(set_aside_name(topic, partition, f"{number:032x}", STRAY_DIRECTORY))):
             number += 1
         log.warning(
-            "stray replica %s-%d: the cluster has no topic with its id; renamed its directory to %s", topic, partition, target
+            "stray replica %s-%d: the cluster has no topic with its id on this node; renamed its directory to %s", *key, target
         )
         self._storage.rename(self._path(f"{topic}-{partition}"), target)
 

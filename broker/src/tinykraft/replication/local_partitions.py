@@ -65,7 +65,7 @@ class LocalPartitions:
     # Metadata.
 
     def apply(self, before: MetadataImage, after: MetadataImage) -> None:
-        """Follow a new image: logs for new partitions, none for deleted topics, roles and settings for all.
+        """Follow a new image: logs for new partitions, none for deleted or moved ones, roles and settings for all.
 
         The first one is all that was agreed on before this node started: what else is on its disk is set aside.
         """
@@ -75,7 +75,13 @@ class LocalPartitions:
         with self._logs.first_opening(cluster_has_transactions=TRANSACTION_STATE in after.topics):
             self._follow(before, after)
         self._begun = True
-        self._logs.set_strays_aside({(topic.name, index) for topic in after.topics.values() for index in topic.partitions})
+        assigned = {
+            (topic.name, index)
+            for topic in after.topics.values()
+            for index, state in topic.partitions.items()
+            if self._config.node_id in state.replicas
+        }
+        self._logs.set_strays_aside(assigned)
 
     def _follow(self, before: MetadataImage, after: MetadataImage) -> None:
         self.image = after
@@ -95,8 +101,10 @@ class LocalPartitions:
         config = TopicConfig.from_overrides(self._config, image.config(TOPIC_RESOURCE, topic.name), dynamic)
         self.topic_configs[topic.name] = config
         for index, state in topic.partitions.items():
-            is_new = self._config.node_id in state.replicas and (topic.name, index) not in self.partitions
-            if is_new and not self._may_open(topic.name):
+            if self._config.node_id not in state.replicas:
+                # Apache Kafka's controller can reassign a partition. A log that stayed would be stale if it were assigned again.
+                self._delete((topic.name, index), config.file_delete_delay_ms)
+            elif (topic.name, index) not in self.partitions and not self._may_open(topic.name):
                 self._open_later([(topic.name, index)])
             else:
                 self._update_partition(topic, index, config)
@@ -105,8 +113,6 @@ class LocalPartitions:
         state = topic.partitions[index]
         partition = self.partitions.get((topic.name, index))
         if partition is None:
-            if self._config.node_id not in state.replicas:
-                return
             partition = self._open(topic, index, config)
             if partition is None:
                 return
@@ -182,16 +188,19 @@ class LocalPartitions:
         config = self.topic_configs.pop(topic.name, None)
         delay = config.file_delete_delay_ms if config is not None else 0
         for index in topic.partitions:
-            key = (topic.name, index)
-            self._later.pop(key, None)
-            partition = self.partitions.pop(key, None)
-            if partition is not None:
-                self._fetchers.remove(partition)
-                partition.close()
-                # Not now: a woken request may need partitions of the new image that this node has not opened yet.
-                self._purgatory.leader_changed(partition)
-            if partition is not None or key in self._hosting.refused:
-                self._hosting.delete(key, delay)
+            self._delete((topic.name, index), delay)
+
+    def _delete(self, key: Key, delay_ms: int) -> None:
+        """Close and delete this node's replica of a partition, if it has one."""
+        self._later.pop(key, None)
+        partition = self.partitions.pop(key, None)
+        if partition is not None:
+            self._fetchers.remove(partition)
+            partition.close()
+            # Not now: a woken request may need partitions of the new image that this node has not opened yet.
+            self._purgatory.leader_changed(partition)
+        if partition is not None or key in self._hosting.refused:
+            self._hosting.delete(key, delay_ms)
 
     def _is_eligible(self, broker_id: int, broker_epoch: int) -> bool:
         """Whether the metadata lets a replica into an ISR (KIP-841, KIP-903); -1: it does not say its epoch."""
