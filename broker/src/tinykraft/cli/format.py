@@ -6,6 +6,7 @@ import sys
 
 from tinykraft_wire.protocol.errors import KafkaError
 
+from tinykraft.cli.bootstrap_server import check_bootstrap_server
 from tinykraft.cli.failures import UsageError
 from tinykraft.cli.feature_options import first_levels
 from tinykraft.cli.scram_options import EXAMPLE, parse_add_scram
@@ -61,6 +62,7 @@ def main(argv: list[str]) -> int:
         if users and levels is not None and levels[METADATA_VERSION_FEATURE] < SCRAM_SINCE:
             raise UsageError(f"--add-scram needs {METADATA_VERSION_FEATURE} {RELEASES[SCRAM_SINCE]} or later")
         config = load_config(options.config, options.override)
+        check_bootstrap_server(config)
         for line in config.doubtful_paths():
             print(f"tinykraft format: warning: {line}", file=sys.stderr)
         logs = LogManager(storage, RealClock(loop), config.log_directory, lambda failure: None)

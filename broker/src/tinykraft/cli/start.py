@@ -13,6 +13,7 @@ import os
 import re
 import sys
 
+from tinykraft.cli.bootstrap_server import check_bootstrap_server
 from tinykraft.cli.failures import UsageError
 from tinykraft.cli.files import read_text
 from tinykraft.config import BrokerConfig, ConfigError
@@ -90,6 +91,7 @@ def main(argv: list[str], world: MakeWorld = real_world) -> int:
     try:
         logging.basicConfig(level=_log_level(), stream=sys.stderr, format="[%(asctime)s] %(levelname)s %(message)s (%(name)s)")
         config = load_config(options.file, options.override)
+        check_bootstrap_server(config)
         _read_jaas_file(config)
         for line in [*foreign(os.environ), *config.without_effect(), *config.doubtful_paths()]:
             log.warning(line)
