@@ -69,6 +69,8 @@ class Wires:
         # Machines without power: nothing there answers, not even with a refusal.
         self.dark: set[str] = set()
         self._parted: set[tuple[str, str]] = set()
+        # Nodes whose connections to or from a port number carry nothing.
+        self._cut_off: set[Address] = set()
         # By paused node: the callbacks of its protocols to run when it resumes.
         self._held: dict[str, list[Callable[[], None]]] = {}
 
@@ -85,8 +87,17 @@ class Wires:
         """It passes again from one node to another."""
         self._parted.discard((source, target))
 
+    def cut_off(self, host: str, port: int) -> None:
+        """As a firewall would: this node reaches no other at this port, and none reaches it there. Other ports still work."""
+        self._cut_off.add((host, port))
+
+    def let_in(self, host: str, port: int) -> None:
+        """The end of `cut_off`."""
+        self._cut_off.discard((host, port))
+
     def heal(self) -> None:
         """Everything passes again."""
+        self._cut_off.clear()
         self._parted.clear()
 
     def pause(self, host: str) -> None:
@@ -108,15 +119,19 @@ class Wires:
     @property
     def is_whole(self) -> bool:
         """Whether everything passes, from every node to every other."""
-        return not self._parted and not self.dark
+        return not self._parted and not self._cut_off and not self.dark
 
     def answers(self, source: str, target: Address) -> bool:
         """Whether a request for a connection gets any answer."""
         both_ways = self.passes(source, target[0]) and self.passes(target[0], source)
-        return both_ways and target[0] not in self.dark
+        return both_ways and target[0] not in self.dark and not self.is_cut_off((source, target[1]), target)
 
     def passes(self, source: str, target: str) -> bool:
         return (source, target) not in self._parted
+
+    def is_cut_off(self, one: Address, other: Address) -> bool:
+        """Whether `cut_off` blocks a connection with these ends."""
+        return bool(self._cut_off) and any((end[0], port) in self._cut_off for end in (one, other) for port in (one[1], other[1]))
 
     def cut_connections(self, one: str, other: str) -> int:
         """Reset all connections between two nodes; how many."""

@@ -34,6 +34,8 @@ class Medium(Protocol):
 
     def passes(self, source: str, target: str) -> bool: ...
 
+    def is_cut_off(self, one: Address, other: Address) -> bool: ...
+
     def is_up(self, host: str) -> bool: ...
 
     def piece(self, available: int) -> int: ...
@@ -170,7 +172,8 @@ class SimulatedTransport(asyncio.Transport):
         peer = self.peer
         if peer is None:
             return
-        if peer._silent or not self._medium.passes(self.local[0], self.remote[0]):
+        is_blocked = not self._medium.passes(self.local[0], self.remote[0]) or self._medium.is_cut_off(self.local, self.remote)
+        if peer._silent or is_blocked:
             if peer._silent and self._medium.is_up(self.remote[0]):
                 self.reset()  # The machine is back, and knows of no such connection.
             elif not self._left:

@@ -42,6 +42,7 @@ from tinykraft.node.metadata_log import METADATA_TOPIC_ID, MetadataLogConfig
 from tinykraft.node.origin import check_origin
 from tinykraft.node.registration import ControllerRegistration, controller_registration_request, registration_request
 from tinykraft.node.security import NodeSecurity
+from tinykraft.node.static_quorum import check_static_quorum
 from tinykraft.node.upkeep import Upkeep
 from tinykraft.peers import Peers
 from tinykraft.raft.driver import RaftDriver
@@ -131,6 +132,7 @@ class Broker:
         alone = len(config.voters) <= 1
         meta = identify(self.logs, self.world.storage, self.cluster_id, config.node_id, self.world.randomness, alone=alone)
         self.cluster_id = meta.cluster_id
+        check_static_quorum(config, self.world.storage)
         check_origin(config, self.world.storage)
         self.logs.open()
         self.disk_watch.start()
@@ -160,6 +162,7 @@ class Broker:
             on_peer_lost=self._peer_lost,
             snapshot=lambda: image_batches(self.metadata.image),
             security=self.security.to_controllers,
+            on_fatal=self.on_fatal,
         )
         self.controller = ControllerManager(
             config,
@@ -275,10 +278,18 @@ class Broker:
         return make_persister(self.services)
 
     def _make_upkeep(self, replicas: ReplicaManager) -> None:
-        cleaner = LogCleaner(self.logs, self._slices, {CLUSTER_METADATA, *INTERNAL}, replicas.is_under_replicated)
+        def may_be_under_replicated(key: tuple[str, int]) -> bool:
+            return replicas.is_under_replicated(key) or not self.driver.is_up_to_date()
+
+        cleaner = LogCleaner(self.logs, self._slices, {CLUSTER_METADATA, *INTERNAL}, may_be_under_replicated)
         groups = self.services.groups.runtime
         internal = InternalLogs(
-            self.config, self.logs, self._slices, replicas, lambda key: key[0] == CONSUMER_OFFSETS and groups.loads(key[1])
+            self.config,
+            self.logs,
+            self._slices,
+            replicas,
+            lambda key: key[0] == CONSUMER_OFFSETS and groups.loads(key[1]),
+            is_up_to_date=self.driver.is_up_to_date,
         )
         self.upkeep = Upkeep(self.config, self.world.clock, self.logs, replicas, cleaner, internal=internal)
 

@@ -22,11 +22,22 @@ MARKER_FLUSH_MS = 3_000
 
 
 class InternalLogs:
-    """See the module. `is_loading(key)`: a coordinator reads this partition, and must find the markers of what it has read."""
+    """See the module. `is_loading(key)`: a coordinator reads this partition, and must find the markers of what it has read.
+
+    `is_up_to_date(for_ms)`: this node has had the quorum's latest metadata for that long, so it knows the real ISRs.
+    """
 
     def __init__(
-        self, config: BrokerConfig, logs: LogManager, slices: Slices, replicas: ReplicaManager, is_loading: Callable[[Key], bool]
+        self,
+        config: BrokerConfig,
+        logs: LogManager,
+        slices: Slices,
+        replicas: ReplicaManager,
+        is_loading: Callable[[Key], bool],
+        *,
+        is_up_to_date: Callable[[int], bool] = lambda for_ms: True,
     ) -> None:
+        self._is_up_to_date = is_up_to_date
         self._logs = logs
         self._replicas = replicas
         self._clock = slices.clock
@@ -58,14 +69,17 @@ class InternalLogs:
             self._has_logs = True
 
     def _may_lack_markers(self, key: Key) -> bool:
-        """Whether a replica is outside the ISR, or has not been in it for long enough: it has only just fetched old markers."""
+        """Whether a replica is outside the ISR, or has not been in it for long enough: it has only just fetched old markers.
+
+        A node with stale metadata must assume so: it goes on replicating, and does not learn that the ISR has shrunk.
+        """
         partition = self._replicas.partitions.get(key)
         if partition is None or partition.image is None or self._replicas.is_under_replicated(key):
             return True
         epoch, now_ms = partition.image.partition_epoch, self._clock.monotonic_ms()
         if key not in self._epochs or self._epochs[key][0] != epoch:
             self._epochs[key] = epoch, now_ms
-        return now_ms - self._epochs[key][1] < self._marker_retention_ms
+        return now_ms - self._epochs[key][1] < self._marker_retention_ms or not self._is_up_to_date(self._marker_retention_ms)
 
     def clean(self) -> None:
         if not self._has_logs:

@@ -8,7 +8,7 @@ Invariants: the epoch never goes back; one vote per epoch, durable before it is 
 fetches only with a durable log; the high watermark never goes back. Source: KIP-595, KIP-996, ``KafkaRaftClient``.
 Beyond Kafka: a replica considers a leader dead at once, not after the fetch time-out, when it refuses connections, resigned or
 restarted; it retries rejected pre-votes; of two simultaneous candidates, the one with the better log, then with the lower id,
-has priority. Not done: dynamic voters.
+has priority; a voter that began on an empty directory votes by a stricter rule (`empty_voter`). Not done: dynamic voters.
 
 The roles share one state, so they are sections of one class. `roles` has the transitions that are allowed.
 """
@@ -20,6 +20,7 @@ from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft.clock.randomness import Randomness
 from tinykraft.raft.election import Tally
 from tinykraft.raft.election_store import NOBODY, ElectionState
+from tinykraft.raft.empty_voter import EMPTY_LOG, OtherLogs
 from tinykraft.raft.leader_state import Parked, QuorumLeader
 from tinykraft.raft.messages import (
     NO_EPOCH,
@@ -30,6 +31,7 @@ from tinykraft.raft.messages import (
     BeginEpoch,
     Effect,
     EndEpoch,
+    EpochEnd,
     Fetch,
     FetchAnswer,
     LoadSnapshot,
@@ -87,7 +89,10 @@ class RaftCore:
         self.role = Role.UNATTACHED
         # The leader from before a restart is not used: the replica looks for it again, and never leads the same epoch twice.
         epoch = max(stored.epoch, log.last_epoch)
-        self.election = ElectionState(epoch, stored.voted_id if epoch == stored.epoch else NOBODY)
+        self.election = ElectionState(epoch, stored.voted_id if epoch == stored.epoch else NOBODY, NOBODY, stored.catching_up)
+        # The latest epoch whose leader this replica has known, also before a restart, and that leader.
+        self._known_leader = (stored.epoch, stored.leader_id)
+        self.other_logs = OtherLogs(self.peers)
         self.high_watermark = committed
         self.leader: QuorumLeader | None = None
         # Prospective, or a candidate: the votes, and when a prospective replica begins to ask.
@@ -184,6 +189,8 @@ class RaftCore:
         if self.leader is not None and epoch == self.epoch:
             self.leader.observe_persisted(end_offset)
             self._commit(now)
+        if self.role is Role.FOLLOWER and 0 < self._leader_committed <= end_offset:
+            self._end_catching_up()
         self._poll(now)
 
     def door_closed(self, node_id: int, now: int) -> None:
@@ -217,9 +224,23 @@ class RaftCore:
 
     def _set_election(self, election: ElectionState) -> None:
         assert election.epoch >= self.epoch
+        election = replace(election, catching_up=self.election.catching_up)
+        if election.leader_id != NOBODY:
+            self._known_leader = (election.epoch, election.leader_id)
         if election != self.election:
             self.election = election
             self._dirty = True
+
+    def _end_catching_up(self) -> None:
+        """This replica has every committed record, or takes part in the first election of a cluster, when there is none."""
+        if self.election.catching_up:
+            self.election = replace(self.election, catching_up=False)
+            self._dirty = True
+
+    def _is_second_leader(self, epoch: int, leader_id: int) -> bool:
+        """Whether this replica has known another leader of that epoch."""
+        known_epoch, known_id = self._known_leader
+        return epoch == known_epoch and NOBODY not in (known_id, leader_id) and leader_id != known_id
 
     def _election_timeout(self) -> int:
         timeout = self.timing.election_timeout_ms
@@ -258,12 +279,15 @@ class RaftCore:
     def _run(self, now: int) -> None:
         """Ask for votes in a new epoch; this replica's own counts when it is durable."""
         self._set_election(ElectionState(self.epoch + 1, self.node_id))
+        if self._log_end == EMPTY_LOG:
+            self._end_catching_up()
         self._become(Role.CANDIDATE, now + self._election_timeout())
         self.tally = Tally(self.voters)
 
     def _lead(self, now: int) -> None:
         granting = self.tally.granting
         self._set_election(replace(self.election, leader_id=self.node_id))
+        self._end_catching_up()
         self._elections_lost = 0
         self._become(Role.LEADER, None)
         self.leader = self.leader_state(self.node_id, self.voters, self.log.end_offset, now)
@@ -286,11 +310,15 @@ class RaftCore:
             self._reply(token, VoteAnswer(error, self.epoch, self.leader_id, False))
             return
         self._shut.pop(vote.candidate_id, None)
+        candidate = EpochEnd(vote.last_epoch, vote.last_offset)
+        self.other_logs.observe(vote.candidate_id, candidate)
         self._observe_leader(vote.epoch, NOBODY, now)
         granted = self.may_grant(vote, now)
         effect = Reply(token, VoteAnswer(ErrorCode.NONE, self.epoch, self.leader_id, granted))
         if granted and not vote.pre_vote:
             self._set_election(replace(self.election, voted_id=vote.candidate_id))
+            if candidate == EMPTY_LOG:
+                self._end_catching_up()
             if self.role is not Role.FOLLOWER:
                 self._become(Role.UNATTACHED, now + self._election_timeout())
             self._after_persist.append(effect)
@@ -314,7 +342,7 @@ class RaftCore:
 
     def may_grant(self, vote: Vote, now: int) -> bool:
         """Whether a vote in this replica's epoch is given, or a pre-vote."""
-        up_to_date = (vote.last_epoch, vote.last_offset) >= (self.log.last_epoch, self.log.end_offset)
+        up_to_date = self._is_up_to_date(EpochEnd(vote.last_epoch, vote.last_offset))
         if self.role is Role.LEADER:
             return False
         if vote.pre_vote:
@@ -324,6 +352,14 @@ class RaftCore:
         if self.election.voted_id != NOBODY:
             return self.election.voted_id == vote.candidate_id
         return up_to_date and self.leader_id == NOBODY and self.role is not Role.RESIGNED
+
+    @property
+    def _log_end(self) -> EpochEnd:
+        return EpochEnd(self.log.last_epoch, self.log.end_offset)
+
+    def _is_up_to_date(self, candidate: EpochEnd) -> bool:
+        """Whether a log that ends there has every committed record that this voter has ever acknowledged."""
+        return candidate >= self._log_end and (not self.election.catching_up or self.other_logs.allow(candidate))
 
     def ranks_behind(self, vote: Vote, now: int) -> bool:
         """Whether another that asks at the same time as this replica comes first."""
@@ -370,9 +406,7 @@ class RaftCore:
             return ErrorCode.INCONSISTENT_VOTER_SET
         if request.epoch < self.epoch:
             return ErrorCode.FENCED_LEADER_EPOCH
-        if request.leader_id == self.node_id or (
-            request.epoch == self.epoch and self.leader_id not in (NOBODY, request.leader_id)
-        ):
+        if request.leader_id == self.node_id or self._is_second_leader(request.epoch, request.leader_id):
             # There would be two leaders of one epoch.
             return ErrorCode.INVALID_REQUEST
         return ErrorCode.NONE
@@ -384,7 +418,9 @@ class RaftCore:
         self.vote_at = now + (self._randomness.randint(0, jitter_ms) if jitter_ms else 0)
         self.questions.clear()
         self.tally = Tally(self.voters)
-        self.tally.record(self.node_id, granted=True)
+        # An epoch above 0 shows that the cluster is not new, so an empty voter must not found it again with another empty one.
+        is_unsure = self.election.catching_up and self.epoch > 0 and bool(self.other_logs.unknown)
+        self.tally.record(self.node_id, granted=not is_unsure and self._is_up_to_date(self._log_end))
         if self.tally.won:
             self._run(now)
 
@@ -432,6 +468,8 @@ class RaftCore:
             return
         self._shut.pop(fetch.replica_id, None)
         leader.heard_of(fetch.replica_id, now)
+        if fetch.offset == 0:
+            leader.forget_log_of(fetch.replica_id)
         diverging, snapshot = self.log.compare(fetch.offset, fetch.last_epoch)
         if diverging is not None or snapshot is not None:
             self._reply(
@@ -621,6 +659,11 @@ class RaftCore:
         """What became of a `Send`; None when it got no answer. What is returned is to be done to the log at once."""
         change = None
         if answer is not None:
+            if self._is_second_leader(answer.epoch, answer.leader_id):
+                raise RaftError(
+                    f"node {peer} names node {answer.leader_id} as the leader of quorum epoch {answer.epoch}, "
+                    f"which node {self._known_leader[1]} has led"
+                )
             self._shut.pop(peer, None)
             self._observe_leader(answer.epoch, answer.leader_id, now)
         # What was asked in another role or epoch says nothing more.

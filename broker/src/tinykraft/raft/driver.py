@@ -8,12 +8,14 @@ Appends of one turn of the loop wake the followers once. Source: ``KafkaRaftClie
 import errno
 import logging
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from typing import Protocol
 
 from tinykraft_wire.client.exchange import Outcome, RequestFailed
 from tinykraft_wire.protocol import codec
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.raft_records import LeaderChangeMessage, Voter
+from tinykraft_wire.record.batch import BatchHeader, CorruptBatch
 from tinykraft_wire.record.builder import ControlType, build_batch, build_control_batch
 from tinykraft_wire.record.records import Record
 
@@ -28,7 +30,25 @@ from tinykraft.log.properties import DirectoryError
 from tinykraft.network.port import Network
 from tinykraft.raft.core import RaftCore, RaftError
 from tinykraft.raft.election_store import ElectionState, ElectionStore
-from tinykraft.raft.messages import Append, Effect, EndEpoch, LoadSnapshot, LogChange, OpenEpoch, Reply, Request, Send, Truncate
+from tinykraft.raft.freshness import Freshness
+from tinykraft.raft.history import ADVICE, CommittedHistory
+from tinykraft.raft.kraft_version import UnsupportedQuorum, check_batches, check_file
+from tinykraft.raft.messages import (
+    NOT_TOLD,
+    AnyAnswer,
+    Append,
+    Effect,
+    EndEpoch,
+    Fetch,
+    FetchAnswer,
+    LoadSnapshot,
+    LogChange,
+    OpenEpoch,
+    Reply,
+    Request,
+    Send,
+    Truncate,
+)
 from tinykraft.raft.misfits import Misfits
 from tinykraft.raft.peers import Peers
 from tinykraft.raft.publication import Done, MetadataListener, NotReadable, Publication
@@ -87,14 +107,21 @@ class RaftDriver(Requests):
         snapshot: Records | None = None,
         settings: QuorumSettings | None = None,
         security: LinkSecurity = UNSECURED,
+        on_fatal: Callable[[str], None] | None = None,
     ) -> None:
-        """`on_peer_lost` gets the id of a node whose connection ended; `snapshot` returns the records of the committed state."""
+        """`on_peer_lost` gets the id of a node whose connection ended; `snapshot` returns the records of the committed state.
+
+        `on_fatal` gets the reason why this node must not follow the quorum. Without it, that is reported as a failure of the log.
+        """
         settings = settings or QuorumSettings.of(config)
         quorum_log = QuorumLog(partition, SnapshotStore(world.storage, partition.directory))
+        stored = store.read()
+        if len(voters) > 1 and stored == ElectionState() and not quorum_log.end_offset:
+            stored = replace(stored, catching_up=True)
         core = RaftCore(
             config.node_id,
             tuple(voters),
-            store.read(),
+            stored,
             quorum_log,
             randomness=world.randomness,
             timing=settings.timing,
@@ -107,6 +134,10 @@ class RaftDriver(Requests):
         )
         self.log = partition
         self._store = store
+        self._storage = world.storage
+        self._on_fatal = on_fatal or (lambda reason: partition.fail(OSError(errno.EIO, reason)))
+        self._history = CommittedHistory(world.storage, quorum_log)
+        self._freshness = Freshness()
         # Reads of committed metadata that failed in a row, and when the next is due.
         self._failed_reads = self._next_read_ms = 0
         self._publication = Publication(config.node_id, self.quorum_log)
@@ -152,6 +183,10 @@ class RaftDriver(Requests):
     @property
     def voters(self) -> tuple[int, ...]:
         return self.core.voters
+
+    def is_up_to_date(self, for_ms: int = 0) -> bool:
+        """Whether the listeners have all committed metadata, and have had it without interruption for that long (`freshness`)."""
+        return not self.core.peers or self._freshness.has_lasted(for_ms, self.now)
 
     def start(self) -> None:
         """Load the newest snapshot and take part. DirectoryError when the snapshot is damaged."""
@@ -260,6 +295,8 @@ class RaftDriver(Requests):
         if not self._stopped:
             self._persist()
             self._set_timer()
+            if self.core.election.catching_up and self.core.role is not Role.FOLLOWER and self.core.other_logs.have_records:
+                self._misfits.withholds_vote(self.core.other_logs.unknown, self.now)
 
     def _drain(self) -> None:
         while not (ready := self.core.take_ready()).empty:
@@ -272,6 +309,8 @@ class RaftDriver(Requests):
     def _publish(self) -> None:
         if not self.is_leader:
             self._publication.refuse()
+        if self.core.peers:
+            self._history.advance(self.core.high_watermark)
         if self.now < self._next_read_ms:
             return
         try:
@@ -282,8 +321,15 @@ class RaftDriver(Requests):
             return
         start = self.core.leader.epoch_start_offset if self.core.leader is not None else 0
         self._publication.announce(self.core.leader_id, self.core.epoch, start)
+        if self.core.leader is not None and (followed_ms := self.core.leader.majority_fetched_ms()) is not None:
+            self._confirm(self.core.told_high_watermark, followed_ms)
         self._publication.answer()
         self._snapshotting.consider()
+
+    def _confirm(self, high_watermark: int, at_ms: int) -> None:
+        """At that time the leader of the quorum had this high watermark."""
+        if high_watermark != NOT_TOLD and self._publication.delivered >= high_watermark:
+            self._freshness.confirm(self.core.epoch, at_ms)
 
     def _cannot_deliver(self, error: Exception) -> None:
         """Metadata that is damaged is the end at once. What the disk fails to read it may return later."""
@@ -303,6 +349,13 @@ class RaftDriver(Requests):
         self._stopped = True
         self._snapshotting.stop()
         self.log.fail(error)
+
+    def _leave_quorum(self, reason: str) -> None:
+        """Following the leader would damage this node's data: send and write nothing until the node has stopped."""
+        self._stopped = True
+        self._snapshotting.stop()
+        log.critical("%s", reason)
+        self._on_fatal(reason)
 
     def _set_timer(self) -> None:
         deadlines = [at for at in (self.core.next_deadline(), self._snapshotting.next_deadline()) if at is not None]
@@ -421,30 +474,64 @@ class RaftDriver(Requests):
             self._wake()
 
     def _send(self, peer: int, request: Request) -> None:
-        asked = self.wire.request(peer, request)
-        self.peers.ask(peer, asked, self.settings.request_timeout_ms, lambda outcome: self._answered(peer, request, outcome))
+        """The first fetch from a leader waits until that leader's log has been compared with this one."""
+        sent_ms = self.now
+        is_to_leader = peer == self.core.leader_id
+        probing = self._history.probe_before(request) if is_to_leader and isinstance(request, Fetch) else None
+        if probing is None:
+            self._ask(peer, request, lambda answer: self._answered(peer, request, answer, sent_ms))
+        else:
+            probe, own = probing
+            self._ask(peer, probe, lambda answer: self._probed(peer, request, own, answer))
 
-    def _answered(self, peer: int, request: Request, outcome: Outcome) -> None:
-        if self._stopped:
-            return
-        answer = None
-        if not isinstance(outcome, RequestFailed):
+    def _ask(self, peer: int, request: Request, then: Callable[[AnyAnswer | None], None]) -> None:
+        def done(outcome: Outcome) -> None:
+            if self._stopped:
+                return
             try:
-                answer = self.wire.answer_of(outcome)
-                self._misfits.answered(peer, answer.error)
-                if answer.epoch == self.core.epoch:
-                    leads = self.core.role in (Role.LEADER, Role.RESIGNED)
-                    self._misfits.told_of_leader(peer, answer.leader_id, leads=leads, now_ms=self.now)
-            except KafkaError as error:
-                self._misfits.answered(peer, error.code)
+                then(self._answer_in(peer, outcome))
+            except RaftError as error:
+                self._leave_quorum(f"{error}. {ADVICE}")
+            except UnsupportedQuorum as error:
+                self._leave_quorum(str(error))
+
+        self.peers.ask(peer, self.wire.request(peer, request), self.settings.request_timeout_ms, done)
+
+    def _answer_in(self, peer: int, outcome: Outcome) -> AnyAnswer | None:
+        if isinstance(outcome, RequestFailed):
+            return None
         try:
-            change = self.core.observe_answer(peer, request, answer, self.now)
-        except RaftError as error:
-            self._fail(OSError(errno.EIO, str(error)))
+            answer = self.wire.answer_of(outcome)
+        except KafkaError as error:
+            self._misfits.answered(peer, error.code)
+            return None
+        self._misfits.answered(peer, answer.error)
+        if answer.epoch == self.core.epoch:
+            leads = self.core.role in (Role.LEADER, Role.RESIGNED)
+            self._misfits.told_of_leader(peer, answer.leader_id, leads=leads, now_ms=self.now)
+        return answer
+
+    def _probed(self, peer: int, fetch: Request, own: BatchHeader, answer: AnyAnswer | None) -> None:
+        """Send the fetch that has waited. The core takes a probe that failed for a failure of that fetch."""
+        if not isinstance(answer, FetchAnswer) or answer.error is not ErrorCode.NONE:
+            self._answered(peer, fetch, answer, self.now)
             return
+        try:
+            self._history.check_probe(peer, own, answer)
+        except CorruptBatch:
+            self._answered(peer, fetch, None, self.now)
+        else:
+            self._send(peer, fetch)
+
+    def _answered(self, peer: int, request: Request, answer: AnyAnswer | None, sent_ms: int) -> None:
+        change = self.core.observe_answer(peer, request, answer, self.now)
         if change is not None:
+            self._history.check_change(peer, change)
             self._change_log(change)
         self.pump()
+        if isinstance(answer, FetchAnswer) and (peer, answer.epoch) == (self.core.leader_id, self.core.epoch):
+            # The response may have been under way for long, so it proves only how things stood when the request was sent.
+            self._confirm(answer.high_watermark, sent_ms)
 
     def _change_log(self, change: LogChange) -> None:
         """Apply the leader's response to this follower's log. An earlier download becomes stale."""
@@ -458,6 +545,7 @@ class RaftDriver(Requests):
                 log.info("truncating the metadata log from offset %d to %d", self.log.log_end_offset, change.offset)
                 self.quorum_log.truncate_to(change.offset)
             elif isinstance(change, Append):
+                check_batches(change.records, f"the quorum that node {self.core.leader_id} leads")
                 self.log.append_as_follower(change.records, contiguous=True)
         except KafkaError as error:
             log.error("failed to apply the leader's response to the metadata log: %s", error)
@@ -482,8 +570,14 @@ class RaftDriver(Requests):
                 return
             if whole:
                 try:
+                    path = self.quorum_log.snapshots.path(load.snapshot)
+                    check_file(self._storage, path, f"the quorum that node {load.leader_id} leads", header_only=True)
                     self.quorum_log.begin_behind(load.snapshot)
                     self._publication.load(load.snapshot)
+                except UnsupportedQuorum as unsupported:
+                    self.quorum_log.snapshots.remove(load.snapshot)
+                    self._leave_quorum(str(unsupported))
+                    return
                 except UNREADABLE as unreadable:
                     self._fail(OSError(errno.EIO, f"the snapshot from node {load.leader_id} is unusable ({unreadable!r})"))
                     return

@@ -12,6 +12,8 @@ from tinykraft.storage.replacing import replace_soon
 
 FILE = "quorum-state"
 NOBODY = -1
+# A field that Apache Kafka does not have, and ignores. It is in the file only while it is true.
+CATCHING_UP = "catchingUp"
 
 
 class ElectionStateError(Exception):
@@ -20,11 +22,12 @@ class ElectionStateError(Exception):
 
 @dataclass(frozen=True)
 class ElectionState:
-    """Hard state of a voter."""
+    """Hard state of a voter. `catching_up`: it began on an empty directory, and may lack records that it once acknowledged."""
 
     epoch: int = 0
     voted_id: int = NOBODY
     leader_id: int = NOBODY
+    catching_up: bool = False
 
 
 class ElectionStore:
@@ -41,7 +44,7 @@ class ElectionStore:
             return ElectionState()
         try:
             found = json.loads(self._storage.read(self._path))
-            return ElectionState(int(found["leaderEpoch"]), int(found["votedId"]), int(found["leaderId"]))
+            return ElectionState(int(found["leaderEpoch"]), int(found["votedId"]), int(found["leaderId"]), CATCHING_UP in found)
         except (ValueError, KeyError, TypeError) as error:
             raise ElectionStateError(
                 f"{self._path} is damaged ({error!r}); restore it: without it this voter could vote twice in one epoch"
@@ -61,4 +64,6 @@ class ElectionStore:
             "currentVoters": [{"voterId": voter} for voter in self._voters],
             "data_version": 0,
         }
+        if state.catching_up:
+            content[CATCHING_UP] = True
         return json.dumps(content, separators=(",", ":")).encode()

@@ -64,6 +64,11 @@ class QuorumLeader:
         if progress is not None:
             progress.last_fetch_ms = now
 
+    def forget_log_of(self, replica_id: int) -> None:
+        """A voter has an empty log. What it acknowledged before its disk was replaced no longer counts towards a commit."""
+        if replica_id in self.voters:
+            self.voters[replica_id].end_offset = UNKNOWN
+
     def observe_fetch(self, replica_id: int, offset: int, leader_end_offset: int, now: int) -> None:
         """A replica has persisted the log up to `offset`, which agrees with this leader's."""
         progress = self.voters.get(replica_id)

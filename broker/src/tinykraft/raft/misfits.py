@@ -1,10 +1,10 @@
-"""Misconfigured nodes: logs each of them once, with the setting to change.
+"""Logs once why a quorum does not form: a misconfigured node, with the setting to change, or a vote that is withheld.
 
 Takes no part in decisions of the quorum: `raft.requests` and `raft.core` reject requests of such nodes.
 """
 
 import logging
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from tinykraft_wire.protocol.errors import ErrorCode
 
@@ -18,6 +18,8 @@ ADVICE = {
 }
 # How long others may follow this node though it does not lead: when it has died they give it up within a fetch time-out.
 TAKEN_FOR_LEADER_MS = 10_000
+# By then every running voter without a leader has asked for votes.
+WITHHELD_VOTE_MS = 3_000
 
 
 class Misfits:
@@ -30,6 +32,22 @@ class Misfits:
         # Since when a peer considers this node the leader, and whether that was logged.
         self._taken_since_ms: int | None = None
         self._said = False
+        # Since when this node withholds its vote, and the voters that it last said it waits for.
+        self._withheld_since_ms: int | None = None
+        self._awaited: Sequence[int] = ()
+
+    def withholds_vote(self, awaited: Sequence[int], now_ms: int) -> None:
+        """There is no leader, and this node cannot vote before it has heard from these voters (`empty_voter`)."""
+        if self._withheld_since_ms is None:
+            self._withheld_since_ms = now_ms
+        if awaited and awaited != self._awaited and now_ms - self._withheld_since_ms >= WITHHELD_VOTE_MS:
+            self._awaited = awaited
+            log.warning(
+                "node %d started on an empty directory in a cluster that has metadata, and does not vote yet: node %s may have "
+                "committed metadata that the running voters lack. Start it; if its disk is lost too, on an empty directory",
+                self._node_id,
+                " or ".join(map(str, awaited)),
+            )
 
     def answered(self, peer: int, code: ErrorCode) -> None:
         """A peer's answer has this error, or none."""

@@ -116,6 +116,15 @@ def read_values(storage: Storage, path: str) -> Iterator[list[bytes]]:
         file.close()
 
 
+def read_batches(storage: Storage, path: str) -> Iterator[memoryview]:
+    """The batches of a snapshot or a log segment, unchecked. CorruptBatch where the file has no whole batch."""
+    file = storage.open(path)
+    try:
+        yield from _batches(file)
+    finally:
+        file.close()
+
+
 def _batches(file: File) -> Iterator[memoryview]:
     position, window = 0, memoryview(b"")
     while position + len(window) < file.size or window:

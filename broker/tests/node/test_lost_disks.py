@@ -1,0 +1,167 @@
+"""Voters that lose their disks: one heals by itself and elects nobody who lacks metadata; beyond that, a node stops."""
+
+import posixpath
+
+import pytest
+from tinykraft.storage.simulated import SimulatedStorage
+from tinykraft_wire.protocol.errors import ErrorCode
+
+from .machines import IDS, Machine, Machines
+
+pytestmark = pytest.mark.full
+METADATA = "/data/__cluster_metadata-0"
+ELECTIONS_MS = 5000
+
+
+def replace_disk(machine: Machine, files: dict[str, bytes] | None = None) -> None:
+    """With an empty one, or one that has these files."""
+    if machine.up:
+        machine.kill()
+    machine.storage = SimulatedStorage(machine.clock)
+    for path, content in (files or {}).items():
+        machine.storage.make_directory(posixpath.dirname(path))
+        machine.storage.write_atomically(path, content)
+
+
+def who_knows(machines: Machines, topic: str) -> list[int]:
+    return [one.node_id for one in machines.up if topic in one.broker.metadata.image.topics]
+
+
+def records(machine: Machine) -> dict[str, bytes]:
+    return {path: content for path, content in machine.storage.files().items() if path.endswith(".log")}
+
+
+def kept_without_node_3(machines: Machines) -> None:
+    """Nodes 1 and 2 commit the topic `kept` and a record, and die."""
+    machines[3].stop()
+    machines.create("kept", (1, 2))
+    assert machines.produce("kept") is ErrorCode.NONE
+    machines.run(1000)
+    machines[1].kill()
+    machines[2].kill()
+
+
+@pytest.mark.parametrize("node_id", IDS)
+def test_a_disk_that_is_replaced_while_the_others_are_up_heals(machines: Machines, node_id: int) -> None:
+    replace_disk(machines[node_id])
+    machines.start(node_id)
+    machines.wait_until_in_sync()
+    assert machines[node_id].broker.logs.logs["t", 0].log_end_offset == 1
+    # Its vote counts again, also after a restart.
+    for one in machines.up:
+        one.kill()
+    machines.start(node_id, node_id % 3 + 1)
+
+
+def test_so_does_one_of_two_voters() -> None:
+    machines = Machines(controller_quorum_voters="1@b1:9093,2@b2:9093")
+    machines.start(1, 2)
+    machines.create("t", (1, 2))
+    replace_disk(machines[machines.controller])
+    machines.start(*(one for one in (1, 2) if not machines[one].up))
+    assert who_knows(machines, "t") == [1, 2]
+
+
+def test_a_new_cluster_does_not_wait_for_all_voters() -> None:
+    machines = Machines()
+    machines.start(1, 2)
+    machines.create("t", (1, 2))
+    machines.start(3)
+    assert who_knows(machines, "t") == [1, 2, 3]
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_an_empty_voter_elects_nobody_who_may_lack_metadata(
+    machines: Machines, caplog: pytest.LogCaptureFixture, *, restarts: bool
+) -> None:
+    kept_without_node_3(machines)
+    replace_disk(machines[2])
+    machines[2].start()
+    machines[3].start()
+    machines.run(ELECTIONS_MS)
+    if restarts:
+        machines[2].kill()
+        machines[2].start()
+        machines.run(ELECTIONS_MS)
+    assert not any(one.broker.driver.is_leader for one in machines.up)
+    assert "node 2 started on an empty directory in a cluster that has metadata, and does not vote yet: node 1 may" in caplog.text
+    machines[1].start()
+    machines.until(lambda: all(one.ready for one in machines.up))
+    assert who_knows(machines, "kept") == [1, 2, 3]
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_two_empty_voters_elect_the_one_that_runs(seed: int) -> None:
+    machines = Machines(seed)
+    machines.start()
+    machines.create()
+    for one in (2, 3):
+        replace_disk(machines[one])
+    machines.start(2, 3)
+    assert who_knows(machines, "t") == [1, 2, 3]
+
+
+def restart_controller(machines: Machines) -> None:
+    controller = machines.controller
+    machines[controller].kill()
+    machines.start(controller)
+
+
+@pytest.mark.parametrize(
+    ("elections", "topics"),
+    [
+        pytest.param(0, 0, id="in-the-same-epoch"),
+        pytest.param(3, 0, id="with-a-shorter-log"),
+        pytest.param(3, 40, id="with-the-same-offsets-and-epochs"),
+    ],
+)
+def test_a_node_stops_rather_than_follow_another_history(machines: Machines, elections: int, topics: int) -> None:
+    """Two voters have lost their disks while the third was down, and founded the cluster anew."""
+    survivor = machines[machines.controller]
+    others = [one for one in IDS if one != survivor.node_id]
+    survivor.kill()
+    before = records(survivor)
+    for one in others:
+        replace_disk(machines[one])
+    machines.start(*others)
+    for number in range(topics):
+        machines.create(f"new-{number}", tuple(others))
+    for _ in range(elections):
+        restart_controller(machines)
+    for attempt in (1, 2):
+        survivor.start()
+        machines.until(lambda attempt=attempt: len(survivor.fatal) == attempt or survivor.ready)
+        assert not survivor.ready
+        assert "The voters have different histories of the metadata" in survivor.fatal[-1]
+        survivor.kill()
+        assert records(survivor) == before
+    # What the message says to do.
+    for one in others:
+        replace_disk(machines[one])
+    machines.start()
+    assert who_knows(machines, "t") == [1, 2, 3]
+    machines.wait_until_in_sync()
+    assert [one.broker.logs.logs["t", 0].log_end_offset for one in machines.up] == [1, 1, 1]
+
+
+def test_a_node_stops_rather_than_cut_what_a_restored_voter_has_forgotten(machines: Machines) -> None:
+    backup = machines[2].storage.files()
+    kept_without_node_3(machines)
+    before = records(machines[1])
+    replace_disk(machines[2], backup)
+    machines.start(2, 3)
+    for _ in range(2):
+        restart_controller(machines)
+    machines[1].start()
+    machines.until(lambda: bool(machines[1].fatal) or machines[1].ready)
+    assert "leads the quorum without the metadata that was committed at offset" in "".join(machines[1].fatal)
+    assert records(machines[1]) == before
+
+
+@pytest.mark.parametrize("content", [b"", b"torn", b"\x7f" * 24])
+def test_a_damaged_note_of_the_committed_offset_is_ignored(machines: Machines, content: bytes) -> None:
+    machines[1].kill()
+    assert machines[1].storage.exists(f"{METADATA}/committed-offset")
+    machines[1].storage.write_atomically(f"{METADATA}/committed-offset", content)
+    machines.start(1)
+    assert machines[1].fatal == []

@@ -1,0 +1,87 @@
+"""A replica that hears nothing from the quorum does not know its ISRs, so its cleaner keeps tombstones and markers."""
+
+import pytest
+from tinykraft.coordinator.journal import Producer
+from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
+from tinykraft.node.broker import Broker
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.create_topics import (
+    CreatableReplicaAssignment,
+    CreatableTopic,
+    CreatableTopicConfig,
+    CreateTopicsRequest,
+)
+from tinykraft_wire.record.batch import iter_batches
+from tinykraft_wire.record.builder import build_batch
+from tinykraft_wire.record.records import iter_records
+
+from .conftest import Three
+from .test_internal_logs import SETTINGS, commit, end, markers, transaction
+
+pytestmark = pytest.mark.full
+CONTROLLER_PORT = 9093
+COMPACTED = {"cleanup.policy": "compact", "delete.retention.ms": "3000", "segment.ms": "500", "min.cleanable.dirty.ratio": "0"}
+
+
+def with_topic(name: str) -> tuple[Three, Broker, Broker]:
+    """A cluster with a compacted partition, its leader, and a follower that has just been cut off from the quorum."""
+    three = Three(log_cleaner_backoff_ms="200", **SETTINGS)
+    leader, stale = three.controller, three.controller % 3 + 1
+    topic = CreatableTopic(
+        name=name,
+        num_partitions=-1,
+        replication_factor=-1,
+        assignments=[CreatableReplicaAssignment(partition_index=0, broker_ids=[leader, stale, stale % 3 + 1])],
+        configs=[CreatableTopicConfig(name=key, value=value) for key, value in COMPACTED.items()],
+    )
+    assert three.ask(leader, CreateTopicsRequest(topics=[topic], timeout_ms=5000), 7).topics[0].error_code == ErrorCode.NONE
+    three.time.run_until(three.time.now_ms + 2000)
+    three.wires.cut_off(f"broker-{stale}", CONTROLLER_PORT)
+    return three, three.nodes[leader], three.nodes[stale]
+
+
+def tombstones(broker: Broker, topic: str) -> int:
+    directory = broker.logs.logs[topic, 0].directory
+    files = broker.world.storage.files().items()
+    segments = [content for path, content in files if path.startswith(directory) and path.endswith(".log")]
+    batches = (one for content in segments for one in iter_batches(content))
+    return sum(record.value is None for header, batch in batches for record in iter_records(batch, header))
+
+
+def test_markers_and_tombstones_of_a_coordinator_stay() -> None:
+    three, leader, stale = with_topic(CONSUMER_OFFSETS)
+
+    def work() -> None:
+        for number in range(90):
+            commit(leader, 0, number)
+            three.time.run_until(three.time.now_ms + 400)
+
+    commit(leader, 1, 6, Producer(7, 0))
+    end(leader, 7, committed=False)
+    transaction(leader, 0)
+    commit(leader, 2, None)
+    work()
+    assert stale.logs.logs[CONSUMER_OFFSETS, 0].first_dirty_offset > 70, "it has replicated and compacted"
+    assert (markers(stale), tombstones(stale, CONSUMER_OFFSETS)) == ([1, 3], 1)
+    three.wires.heal()
+    work()
+    # The last marker of a producer stays for its epoch.
+    assert (markers(stale), tombstones(stale, CONSUMER_OFFSETS)) == ([3], 0)
+
+
+def test_tombstones_of_other_topics_stay() -> None:
+    three, leader, stale = with_topic("t")
+    replicas = leader.services.replicas
+
+    def write(key: bytes, value: bytes | None, count: int) -> None:
+        for _ in range(count):
+            replicas.append(replicas.find("t", 0), build_batch([(key, value)], leader.world.clock.wall_ms()), 1)
+            three.time.run_until(three.time.now_ms + 600)
+
+    write(b"deleted", None, 1)
+    write(b"other", b"v", 30)
+    assert stale.logs.logs["t", 0].first_dirty_offset > 20, "it has replicated and compacted"
+    assert tombstones(stale, "t") == 1
+    three.wires.heal()
+    write(b"other", b"v", 30)
+    assert tombstones(stale, "t") == 0
