@@ -30,6 +30,17 @@ def test_any_number_of_processes_may_die(victim: int) -> None:
     assert lab.budget.exceeded == 0
 
 
+def test_one_disk_may_be_lost_at_a_time_whatever_was_fsynced() -> None:
+    lab = Lab(isr=(1,))
+    lab.budget.unlimited = True
+    assert [lab.budget.allows_wipe(lab.hosts[one]) for one in IDS] == [False, True, True]
+    lab.budget.wipe(lab.hosts[2])
+    assert not lab.budget.allows_wipe(lab.hosts[3])
+    lab.partition.isr = IDS
+    lab.budget.settle()
+    assert (lab.budget.allows_wipe(lab.hosts[3]), lab.budget.exceeded) == (True, 0)
+
+
 def test_the_power_may_fail_while_another_may_lead() -> None:
     assert Lab(isr=(1, 2)).budget.allows(Lab(isr=(1, 2)).hosts[1], "torn")
     lab = Lab(isr=(1,), elr=(3,))

@@ -15,8 +15,14 @@ SEEDS = {
     "cluster-disk": 80,
     "cluster-beyond": 20,
     "cluster-flushed": 40,
+    "cluster-wiped": 20,
+    "cluster-five": 20,
 }
-RUNS = [one for kind, count in SEEDS.items() for one in seeds(kind, kind, quick=1, full=1, soak=count, fresh=8)]
+# The quick tier has no time for these, and the full tier for one run of each.
+SLOW = ("cluster-wiped", "cluster-five")
+RUNS = [
+    one for kind, count in SEEDS.items() for one in seeds(kind, kind, quick=int(kind not in SLOW), full=1, soak=count, fresh=8)
+]
 # Records with acks=all. Most runs have thousands; one whose ISRs were too small for most of the time goes on until it has enough.
 ACKNOWLEDGED_MIN, ACKNOWLEDGED_MEDIAN_MIN = 500, 1500
 
@@ -46,7 +52,8 @@ def test_what_was_promised_holds(kind: str, seed: int) -> None:
 @pytest.mark.parametrize("each", [pytest.param(1, marks=pytest.mark.full), pytest.param(6, marks=pytest.mark.soak)])
 def test_most_runs_have_many_records_that_must_not_be_lost(each: int) -> None:
     """With seeds that no other test runs."""
-    outcomes = [checked_run(kind, seed) for kind, first in SEEDS.items() for seed in range(first, first + each)]
+    firsts = {kind: first for kind, first in SEEDS.items() if kind not in SLOW}
+    outcomes = [checked_run(kind, seed) for kind, first in firsts.items() for seed in range(first, first + each)]
     assert median(outcome.acknowledged for outcome in outcomes) >= ACKNOWLEDGED_MEDIAN_MIN
 
 

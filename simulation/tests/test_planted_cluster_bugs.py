@@ -30,6 +30,7 @@ from tinykraft.network import names
 from tinykraft.node import doors
 from tinykraft.node.coordinator_log import NodeCoordinatorLog
 from tinykraft.raft.election_store import ElectionState, ElectionStore
+from tinykraft.raft.empty_voter import OtherLogs
 from tinykraft.replication.fetcher import ReplicaFetcher
 from tinykraft.replication.follower_session import FollowerSession
 from tinykraft.replication.leader_state import PartitionLeader
@@ -209,6 +210,11 @@ def nobody_waits_for_the_fsync(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(ReplicaFetcher, "_leave_out_unflushed", lambda self, keys: None)
 
 
+def an_empty_voter_votes_for_anybody(patch: pytest.MonkeyPatch) -> None:
+    """It compares a candidate only with its own log."""
+    patch.setattr(OtherLogs, "allow", lambda self, candidate: True)
+
+
 def tombstones_go_at_once(patch: pytest.MonkeyPatch) -> None:
     """The round that removes what a tombstone replaces removes the tombstone as well."""
     patch.setattr(Compaction, "_stays", lambda self, record, expired: COMPACTION_STAYS(self, record, expired=True))
@@ -286,6 +292,11 @@ BUGS = [
     (old_findings_fence, "all-are-cut-off", "was fenced, though it was alive"),
     (the_last_known_leader_is_elected, "two-lose-power-and-the-third-stops", f"{LOST}|OUT_OF_ORDER_SEQUENCE_NUMBER, though no"),
     (nobody_waits_for_the_fsync, "all-lose-power-while-they-flush", f"{LOST}|OUT_OF_ORDER_SEQUENCE_NUMBER, though no batch"),
+    (
+        an_empty_voter_votes_for_anybody,
+        "voter-loses-its-disk-while-another-lags",
+        "has taken other metadata for committed|two leaders in epoch|two replicas have different batches",
+    ),
     (tombstones_go_at_once, "key-is-deleted-behind-a-reader", "compacted: .* was deleted at"),
     (the_oldest_value_of_each_key_stays, "keys-are-written-twice", "compacted: .* was acknowledged at"),
     (

@@ -12,6 +12,7 @@ from tinykraft.log.aborted_checkpoint import AbortedCheckpoint
 from tinykraft.log.durability import Durability
 from tinykraft.log.transactions import Transactions
 from tinykraft.log.verification import Verifications
+from tinykraft.raft.freshness import Freshness
 from tinykraft.transaction import decisions
 from tinykraft.transaction.markers import MarkerDelivery
 from tinykraft.transaction.metadata import State, TransactionMetadata
@@ -76,8 +77,18 @@ def transactions_never_time_out(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(TransactionMetadata, "has_timed_out", lambda self, now_ms: False)
 
 
+def stale_metadata_is_trusted(patch: pytest.MonkeyPatch) -> None:
+    """A replica removes markers because the ISR was complete when it last heard from the quorum."""
+    patch.setattr(Freshness, "has_lasted", lambda self, duration_ms, now_ms: True)
+
+
 # The bug, the script of faults that brings it out, and what is said to be broken.
 BUGS = [
+    (
+        stale_metadata_is_trusted,
+        "replica-with-stale-metadata-compacts-and-leads",
+        "__consumer_offsets-.* is committed on broker ., and was aborted before",
+    ),
     (
         the_last_stable_offset_passes_an_unreplicated_marker,
         "leader-dies-with-an-unreplicated-marker",

@@ -5,19 +5,22 @@
 - offset and epoch identify a batch: no two replicas have different batches with the same ones (partitions and metadata)
 - the quorum has one leader in an epoch, and each voter votes once in an epoch
 - there is one history of committed metadata: what one broker considers committed is in the log of every other broker that has
-  reached that offset
+  reached that offset; brokers that have applied the metadata up to the same offset have the same image
 
 And, as long as the disk budget (`budget`) is kept:
 
 - records acknowledged with acks=all, or read by a consumer, are in the log of every member of the ISR
 - below the high watermarks that two replicas have written to disk, their logs are equal
+- a batch of a transaction is committed on all replicas or aborted on all, whatever each has compacted
 """
 
 import json
 from collections import Counter
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
+from tinykraft.metadata.image import MetadataImage
 from tinykraft.metadata.topic_names import CLUSTER_METADATA
 from tinykraft.storage.port import Lane
 from tinykraft.storage.simulated import CrashMode
@@ -43,6 +46,11 @@ def is_clean(host: Host) -> bool:
     return CLEAN_MARKER in host.storage.inside(DATA)
 
 
+def _comparable(image: MetadataImage) -> MetadataImage:
+    """Without the offsets of registrations, which a snapshot does not keep."""
+    return replace(image, brokers={node_id: replace(one, registered_at=-1) for node_id, one in image.brokers.items()})
+
+
 class Audit:
     """See the module. `hosts` by node id."""
 
@@ -58,6 +66,8 @@ class Audit:
         self._unchecked: dict[Key, list[int]] = {}
         # Every batch seen so far, by partition, offset and epoch.
         self._batches: dict[Key, dict[tuple[int, int], tuple[int, int]]] = {}
+        # Whether a batch of a transaction was committed, by partition, offset and epoch.
+        self._outcomes: dict[tuple[Key, int, int], bool] = {}
         # The committed metadata: batches by base offset, and the end offset.
         self._history: dict[int, Batch] = {}
         self._history_end = 0
@@ -110,6 +120,11 @@ class Audit:
                 raise broken(f"{self._where(key)}: two replicas have different batches at {batch.base} in epoch {batch.epoch}")
             if is_metadata and batch.is_control:
                 self._led(codec.decode(LeaderChangeMessage, 0, batch.values[0]).leader_id, batch.epoch)
+        while log.ended:
+            base, epoch, committed = log.ended.pop()
+            if self._outcomes.setdefault((key, base, epoch), committed) != committed and not self.budget.exceeded:
+                here, there = ("committed", "aborted") if committed else ("aborted", "committed")
+                raise broken(f"{self._where(key)}: the batch at {base} is {here} on broker {node_id}, and was {there} before")
         if change.cut_to is not None:
             self._cut(node_id, change, is_metadata=is_metadata)
         if is_metadata and log.restarts > self._restarts.get(node_id, 0):
@@ -249,6 +264,19 @@ class Audit:
             self._fenced(fenced, batch.epoch)
         self.view.fenced.clear()
 
+    def compare_images(self) -> None:
+        """Compare the metadata of all brokers that are at the same offset. InvariantBroken.
+
+        The history of the logs does not cover what a broker has loaded from a snapshot.
+        """
+        first: dict[int, tuple[int, MetadataImage]] = {}
+        for node_id, host in self.hosts.items():
+            if host.opened and host.broker is not None:
+                image = _comparable(host.broker.metadata.image)
+                other_id, other = first.setdefault(image.offset, (node_id, image))
+                if image != other:
+                    raise broken(f"nodes {other_id} and {node_id} have different metadata at offset {image.offset}")
+
     def _fenced(self, node_id: int, epoch: int) -> None:
         self.view.brokers[node_id].fenced_in = epoch
         died = self._unfenced_deaths.pop(node_id, None)
@@ -334,6 +362,7 @@ class Audit:
         """A broker is ready: its logs are checked from now on."""
         self._unrecovered.discard(self._id_of(host))
         self.look()
+        self.compare_images()
 
     def stopped(self, host: Host) -> None:
         """Nothing to record."""
@@ -345,12 +374,26 @@ class Audit:
             self.budget.died(host, mode)
         node_id = self._id_of(host)
         if mode == "torn":
-            # The disk may have lost anything that was read before.
             self._forget_unfinished_vote(node_id)
-            self._unrecovered.add(node_id)
-            self.disks[node_id] = Disk(host.storage)
-            self._restarts.pop(node_id, None)
-            self._below = {place: below for place, below in self._below.items() if place[0] != node_id}
+            self._forget_disk(node_id)
         broker = self.view.brokers.get(node_id)
         if broker is not None and not broker.fenced:
             self._unfenced_deaths[node_id] = (self.quorum_epoch, self.controller == node_id)
+
+    def replace_disk(self, host: Host) -> None:
+        """Give a host whose broker is down an empty disk. Its votes are lost with the old one."""
+        node_id = self._id_of(host)
+        self.budget.wipe(host)
+        host.replace_disk()
+        self._forget_disk(node_id)
+        self._agreed.pop(node_id, None)
+        self._new_votes.pop(node_id, None)
+        self._votes = {place: vote for place, vote in self._votes.items() if place[0] != node_id}
+        self.occurred["disk replaced"] += 1
+
+    def _forget_disk(self, node_id: int) -> None:
+        """The disk may have lost anything that was read before."""
+        self._unrecovered.add(node_id)
+        self.disks[node_id] = Disk(self.hosts[node_id].storage)
+        self._restarts.pop(node_id, None)
+        self._below = {place: below for place, below in self._below.items() if place[0] != node_id}

@@ -1,4 +1,4 @@
-"""Three brokers in one simulation: their settings, the kinds of runs, and the conditions of full recovery.
+"""Three or five brokers in one simulation: their settings, the kinds of runs, and the conditions of full recovery.
 
 Each is broker and controller, on a host of its own. Time-outs are shorter than the defaults, so that a minute is enough.
 """
@@ -19,8 +19,15 @@ from simulation.world import PORT, Simulation
 
 IDS = (1, 2, 3)
 OFFSETS_PARTITIONS = 2
+FIVE_IDS = (1, 2, 3, 4, 5)
+
+
+def _voters(ids: tuple[int, ...]) -> str:
+    return ",".join(f"{one}@broker-{one}:{PORT + 1}" for one in ids)
+
+
 SETTINGS = {
-    "controller.quorum.voters": ",".join(f"{one}@broker-{one}:{PORT + 1}" for one in IDS),
+    "controller.quorum.voters": _voters(IDS),
     "controller.quorum.election.timeout.ms": "500",
     "controller.quorum.fetch.timeout.ms": "1000",
     "controller.quorum.request.timeout.ms": "1000",
@@ -44,6 +51,14 @@ SETTINGS = {
     "auto.create.topics.enable": "false",
     # Roughly the number that the clients of a run need.
     "max.connections": "40",
+}
+# Of the kinds whose names end with FIVE. Topics keep three replicas; coordinators go on with two of their four replicas away.
+FIVE = "-five"
+FIVE_SETTINGS = {
+    "controller.quorum.voters": _voters(FIVE_IDS),
+    "offsets.topic.replication.factor": "4",
+    "transaction.state.log.replication.factor": "4",
+    "max.connections": "50",
 }
 FAULTS_UNTIL_MS = 48_000
 RUN_MS = 61_000
@@ -72,6 +87,8 @@ KINDS = {
     "cluster-disk": (*_PROCESSES, *faults.POWER_CUTS, *faults.POWER_CUTS, *faults.DISKS, *faults.DISKS),
     "cluster-beyond": (*_PROCESSES, *faults.POWER_CUTS, *faults.POWER_CUTS, *faults.POWER_CUTS, *faults.DISKS),
     "cluster-flushed": (*_PROCESSES, *faults.POWER_CUTS * 3, *faults.POWER_CUTS_TOGETHER * 4, *faults.DISKS),
+    "cluster-wiped": (*_PROCESSES, *faults.POWER_CUTS, *faults.WIPES * 4, *faults.QUORUM_CUTS),
+    "cluster-five": (*_PROCESSES, *faults.POWER_CUTS, *faults.WIPES * 3, *faults.QUORUM_CUTS * 3),
 }
 # Runs in which every record is fsynced before it is acknowledged: no power cut may lose one.
 FLUSHED = {"cluster-flushed": {"log.flush.interval.messages": "1"}}
@@ -92,8 +109,9 @@ class Cluster:
     def __init__(self, simulation: Simulation, kind: str, settings: Mapping[str, str] | None = None) -> None:
         self.simulation = simulation
         self.kind = kind
-        settings = {**SETTINGS, **FLUSHED.get(kind, {}), **(settings or {})}
-        self.nodes = {one: simulation.add_host(f"broker-{one}", one, settings) for one in IDS}
+        ids, sized = (FIVE_IDS, FIVE_SETTINGS) if kind.endswith(FIVE) else (IDS, {})
+        settings = {**SETTINGS, **sized, **FLUSHED.get(kind, {}), **(settings or {})}
+        self.nodes = {one: simulation.add_host(f"broker-{one}", one, settings) for one in ids}
         self.hosts = list(self.nodes.values())
         self.brokers: str | tuple[str, ...] = tuple(host.name for host in self.hosts)
         self.audit = Audit(simulation, self.nodes)
@@ -163,6 +181,12 @@ class Cluster:
                 raise InvariantBroken(f"in peace, {missing}")
             self.simulation.run_until(self.simulation.clock.now_ms + LOOK_EVERY_MS)
         self.ledger.finish()
+        if not self.simulation.run_until(self.simulation.clock.now_ms + PEACE_MS, self._has_one_metadata_offset):
+            raise InvariantBroken("in peace, the brokers do not reach the same offset of the metadata")
+        self.audit.compare_images()
+
+    def _has_one_metadata_offset(self) -> bool:
+        return len({host.broker.metadata.image.offset if host.broker is not None else -1 for host in self.hosts}) == 1
 
     def occurrences(self) -> dict[str, int]:
         found = self.audit.occurred + self.audit.view.occurred + disk_faults.occurrences(self.hosts)

@@ -7,6 +7,7 @@ in flight, so that a client repeats requests that were already served (`cut`).
 
 from collections.abc import Callable, Sequence
 
+from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
 from tinykraft.storage.simulated import CrashMode
 
 from simulation import disk_faults
@@ -14,7 +15,7 @@ from simulation.audit import Audit, is_clean
 from simulation.faults import OPERATIONS_MAX, USUAL_FSYNC_MS, FaultPlan
 from simulation.impostors import Impostors
 from simulation.network_faults import NetworkFaults
-from simulation.world import Host, Simulation
+from simulation.world import PORT, Host, Simulation
 
 # Of one broker.
 DEATHS = ("kill", "cut-kill", "kill-within", "kill-within", "kill-long")
@@ -37,9 +38,15 @@ ORDERS = (
     "leader-dies-while-one-lags",
     "ISR-grows-unheard",
 )
+WIPES = ("wipe", "wipe-while-one-lags")
+QUORUM_CUTS = ("quorum-cut", "quorum-cut-while-one-is-away")
 RESTART_MS = (20, 2500)
 PAUSE_MS = (800, 4500)
 LONG_AWAY_MS = 7000
+# Replacing a disk takes longer than a leader of the quorum needs to notice that it has lost its majority.
+REPLACEMENT_MS = (2000, 4000)
+# Long enough for a replica to remove transaction markers from the logs of coordinators, if it thinks that it may.
+CUT_OFF_MS = 16_000
 
 
 class ClusterFaultPlan(FaultPlan):
@@ -77,9 +84,9 @@ class ClusterFaultPlan(FaultPlan):
             "pause-short": lambda one: self._pause(one, self._rng.randint(50, 1500)),
             "pause-long": lambda one: self._pause(one, self._rng.randint(3000, 6000)),
             "kill-two": lambda one: self._kill_some(2),
-            "kill-all": lambda one: self._kill_some(3),
+            "kill-all": lambda one: self._kill_some(len(self._hosts)),
             "tear-two": lambda one: self._kill_some(2, "torn"),
-            "tear-all": lambda one: self._kill_some(3, "torn"),
+            "tear-all": lambda one: self._kill_some(len(self._hosts), "torn"),
             "isolate-all": lambda one: self._isolate_all(),
             "pause-two": self._pause_two,
             "back-while-fenced": lambda one: self._die(one, self._rng.randint(0, 450)),
@@ -91,6 +98,10 @@ class ClusterFaultPlan(FaultPlan):
             "followers-lag": lambda one: self._followers_lag(),
             "leader-dies-while-one-lags": self._die_while_one_lags,
             "ISR-grows-unheard": lambda one: self._grow_unheard(),
+            "wipe": self._wipe,
+            "wipe-while-one-lags": self._wipe_while_one_lags,
+            "quorum-cut": lambda one: self._cut_off_from_quorum(one, self._rng.randint(500, CUT_OFF_MS)),
+            "quorum-cut-while-one-is-away": lambda one: self._cut_off_while_one_is_away(),
             **disk_faults.strikes(self._simulation, self._rng),
         }
 
@@ -131,6 +142,30 @@ class ClusterFaultPlan(FaultPlan):
         controller = self._controller()
         self._die(self._rng.choice(self._rest(controller)), 4000)
         self._simulation.later(self._rng.randint(0, 400), lambda: self._die(controller, self._rng.randint(*RESTART_MS)))
+
+    # Lost disks.
+
+    def _wipe(self, host: Host) -> None:
+        """Kill a broker, and replace its disk if the budget allows it."""
+        if self.over or host.broker is None:
+            return
+        self._die(host, self._rng.randint(*REPLACEMENT_MS))
+        if self._audit.budget.allows_wipe(host):
+            self._audit.replace_disk(host)
+
+    def _wipe_while_one_lags(self, host: Host) -> None:
+        """Let a minority miss some metadata. Then one of the others loses its disk, and the rest return after it."""
+        others = self._rng.sample(self._rest(host), len(self._hosts) - 1)
+        lagging, complete = others[: len(others) // 2], others[len(others) // 2 :]
+        for one in lagging:
+            self._die(one, 3000)
+
+        def strike() -> None:
+            self._wipe(host)
+            for one in complete:
+                self._die(one, LONG_AWAY_MS)
+
+        self._simulation.later(self._rng.randint(1000, 2900), strike)
 
     # Clean stops.
 
@@ -185,6 +220,24 @@ class ClusterFaultPlan(FaultPlan):
         one = self._rng.choice(self._rest(controller))
         ways = [(one.name, controller.name), (controller.name, one.name)]
         self._part_for(self._rng.choice((ways, ways[:1], ways[1:])), self._rng.randint(1000, 6000))
+
+    def _cut_off_from_quorum(self, host: Host, duration_ms: int) -> None:
+        """Its metadata goes stale, while it still reaches the leaders of its partitions and its clients."""
+        wires = self._simulation.wires
+        wires.cut_off(host.name, PORT + 1)
+        self._simulation.later(duration_ms, lambda: wires.let_in(host.name, PORT + 1))
+
+    def _cut_off_while_one_is_away(self) -> None:
+        """One follower of a group coordinator does not learn that another has died, and is next to lead when that returns."""
+        partitions = [one for one in self._audit.view.partitions.values() if one.topic == CONSUMER_OFFSETS and one.leader >= 0]
+        if not partitions:
+            return
+        partition, hosts = self._rng.choice(partitions), self._audit.hosts
+        leader = hosts[partition.leader]
+        stale, *_, away = (hosts[one] for one in partition.replicas if one != partition.leader)
+        self._cut_off_from_quorum(stale, CUT_OFF_MS)
+        self._die(away, CUT_OFF_MS + 3000)
+        self._simulation.later(CUT_OFF_MS + 2000, lambda: self._die(leader, self._rng.randint(*RESTART_MS)))
 
     def _followers_lag(self) -> None:
         """Cut followers off from a leader that clients still reach: ISRs shrink while it appends."""

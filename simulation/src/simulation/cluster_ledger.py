@@ -14,9 +14,11 @@ from collections.abc import Callable, Iterable, Mapping
 from uuid import UUID
 
 from tinykraft.coordinator.runtime import partition_of
+from tinykraft.metadata.topic_names import TRANSACTION_STATE
 from tinykraft.storage.simulated import CrashMode
 
 from simulation.audit import Audit
+from simulation.coordinator_state import stored_state
 from simulation.disk_view import OFFSETS_TOPIC, Key
 from simulation.ledger import NO_OFFSET, Commits, InvariantBroken, Ledger, Topic, broken
 from simulation.replicas import COMPACTED
@@ -224,8 +226,18 @@ class ClusterLedger(Ledger):
                 offsets = first.records.keys() & log.records if log.has_gaps else first.records.keys() | log.records
                 if any(first.records.get(offset) != log.records.get(offset) for offset in offsets if offset >= start):
                     raise broken(f"{where}: the replicas differ at the end")
+            if partition.topic in (OFFSETS_TOPIC, TRANSACTION_STATE) and not self.forgiving:
+                self._compare_states(partition.topic, key[1], partition.replicas)
             if key in self.partitions and key[0] not in self.doomed:
                 self._finish(key, first.records, first.start)
+
+    def _compare_states(self, topic: str, index: int, replicas: tuple[int, ...]) -> None:
+        """Whichever replica became the coordinator, it would load the same committed offsets, groups and transactions."""
+        first, *others = [stored_state(self.audit.hosts[node_id], topic, index) for node_id in replicas]
+        for node_id, state in zip(replicas[1:], others, strict=True):
+            if state != first:
+                key, _ = min(state.items() ^ first.items())
+                raise broken(f"{topic}-{index}: brokers {replicas[0]} and {node_id} would load different values for {key!r}")
 
     def _finish(self, key: Key, records: Mapping[int, bytes], start: int) -> None:
         partition, where = self.partition(*key), self.where(*key)

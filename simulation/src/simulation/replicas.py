@@ -15,7 +15,8 @@ from tinykraft.metadata.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from tinykraft.storage.simulated import SimulatedStorage
 from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft_wire.protocol.types import uuid_from_base64
-from tinykraft_wire.record.batch import BatchHeader, crc_is_right, iter_batches
+from tinykraft_wire.record.batch import BatchHeader, Buffer, crc_is_right, iter_batches
+from tinykraft_wire.record.markers import read_marker
 from tinykraft_wire.record.records import iter_records
 
 from simulation.disk_view import IDENTITY, PARTITION_DIRECTORY, Key, follows
@@ -78,6 +79,10 @@ class LogView:
     restarts: int = 0
     # How often compaction has taken batches out of it.
     compactions: int = 0
+    # Batches of transactions whose marker was read, until the audit takes them: base offset, leader epoch, whether committed.
+    ended: list[tuple[int, int, bool]] = field(default_factory=list)
+    # By producer id: the base offsets and leader epochs of the batches that wait for a marker.
+    _open: dict[int, list[tuple[int, int]]] = field(default_factory=dict)
     _segments: dict[int, _Segment] = field(default_factory=dict)
     # The entries of the directory at the last look.
     _files: dict[str, Any] = field(default_factory=dict)
@@ -141,6 +146,7 @@ class LogView:
         before = {base: batch for base, batch in self.batches.items() if base >= lowest}
         self.batches = {base: batch for base, batch in self.batches.items() if base < lowest}
         self.records = {offset: value for offset, value in self.records.items() if offset < lowest}
+        self._open = {producer: [one for one in batches if one[0] < lowest] for producer, batches in self._open.items()}
         self.end = min(lowest, self.end)
         return before
 
@@ -164,6 +170,8 @@ class LogView:
                     break
                 self.end = header.next_offset
                 segment.position += header.size
+                if header.is_transactional:
+                    self._follow_transaction(header, data)
                 if self.has_gaps and not _is_as_written(header):
                     continue
                 batch = _decoded(header, bytes(data))
@@ -171,6 +179,12 @@ class LogView:
                 if not batch.is_control:
                     self.records.update(enumerate(batch.values, batch.base))
                 came.append(batch)
+
+    def _follow_transaction(self, header: BatchHeader, data: Buffer) -> None:
+        if header.is_control and (marker := read_marker(data, header)) is not None:
+            self.ended += [(*place, marker.committed) for place in self._open.pop(header.producer_id, ())]
+        elif not header.is_control and header.records_count:
+            self._open.setdefault(header.producer_id, []).append((header.base_offset, header.partition_leader_epoch))
 
 
 class Change(NamedTuple):
@@ -212,7 +226,7 @@ class Disk:
             if log is None or log.directory is not directory:
                 log = self.logs[key] = LogView(name.rpartition("-")[0], directory)
             came, cut_to = log.look(directory.entries)
-            if came or cut_to is not None:
+            if came or cut_to is not None or log.ended:
                 on_change(Change(key, log, came, cut_to))
 
     def _forget_gone(self, top: Mapping[str, Any]) -> None:

@@ -151,6 +151,13 @@ class Host:
         self.storage.crash(rng or self._rng, mode)
         self._is_down()
 
+    def replace_disk(self) -> None:
+        """Give the machine an empty disk while its broker is down. In a cluster, `Audit.replace_disk` calls this."""
+        assert self.broker is None, "the broker must be down"
+        self._note("gets an empty disk")
+        occurred, self.storage = self.storage.occurred, SimulatedStorage(self.clock)
+        self.storage.occurred.update(occurred)
+
     def die_within(self, operations: int, mode: CrashMode = "process") -> None:
         """Crash during a disk operation, after this many others."""
         self.death = mode

@@ -13,6 +13,7 @@ from simulation.scripted import (
     compaction_scripts,
     group_scripts,
     impostor_scripts,
+    quorum_scripts,
     single_broker_scripts,
     transaction_scripts,
 )
@@ -30,6 +31,8 @@ SCRIPTS: dict[str, Callable[[int | str], Scenario]] = {
     **{name_of(one): partial(ScriptedCluster, one, "cluster-flushed") for one in cluster_scripts.FLUSHED},
     **{name_of(one): partial(ScriptedCluster, one, "cluster-compacted") for one in compaction_scripts.SCRIPTS},
     **{name_of(one): partial(ScriptedTransactions, one, "transactions") for one in transaction_scripts.SCRIPTS},
+    **{name_of(one): partial(ScriptedCluster, one, "cluster-wiped") for one in quorum_scripts.SCRIPTS},
+    **{name_of(one): partial(ScriptedTransactions, one, "transactions-five") for one in quorum_scripts.FIVE_WITH_TRANSACTIONS},
     **{name_of(one): partial(ScriptedConsumerGroup, one, "consumer-groups") for one in group_scripts.CONSUMER_GROUPS},
     **{name_of(one): partial(ScriptedShareGroup, one, "share-groups") for one in group_scripts.SHARE_GROUPS},
 }

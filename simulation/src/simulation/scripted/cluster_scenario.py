@@ -110,6 +110,16 @@ class ScriptedCluster(ScriptedScenario):
             self.wires.part(other.name, host.name)
         self._count("isolate")
 
+    def cut_off_from_quorum(self, host: Host) -> None:
+        """Its metadata goes stale, while it still reaches the leaders of its partitions and its clients."""
+        self.wires.cut_off(host.name, PORT + 1)
+        self._count("quorum-cut")
+
+    def replace_disk(self, host: Host) -> None:
+        """Give a host whose broker is down an empty disk."""
+        self.audit.replace_disk(host)
+        self._count("wipe")
+
     def stop_replication(self, leader: Host, *followers: Host) -> None:
         """These followers lose their connections to a leader, which accepts no new ones. The quorum has another port."""
         address, names = (leader.name, PORT), {follower.name for follower in followers}

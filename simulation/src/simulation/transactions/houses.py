@@ -23,10 +23,13 @@ CLUSTER_KINDS = {
     "transactions": cluster.KINDS["cluster"],
     "transactions-disk": cluster.KINDS["cluster-disk"],
     "transactions-flushed": cluster.KINDS["cluster-flushed"],
+    "transactions-five": cluster.KINDS["cluster-five"],
 }
 ALONE_KINDS = {"transactions-alone": alone.KINDS["everything"]}
 KINDS = CLUSTER_KINDS | ALONE_KINDS
 FAULTS_UNTIL_MS = 12_000
+# A node has to be cut off from the quorum for longer than that before it would remove markers.
+FIVE_FAULTS_UNTIL_MS = 30_000
 # A transaction takes some twenty round trips, and has to fit into its time-out.
 DELAY_MS_MAX = 8
 # A run whose faults have left it with fewer committed transactions goes on.
@@ -34,7 +37,7 @@ COMMITS_MIN = 12
 
 
 class TransactionsCluster(Cluster):
-    """Three brokers."""
+    """Three or five brokers."""
 
     kinds = CLUSTER_KINDS
     faults_until_ms = FAULTS_UNTIL_MS
@@ -42,6 +45,8 @@ class TransactionsCluster(Cluster):
 
     def __init__(self, simulation: Simulation, kind: str) -> None:
         super().__init__(simulation, kind, SETTINGS | (FLUSHED if kind == "transactions-flushed" else {}))
+        if kind.endswith(cluster.FIVE):
+            self.faults_until_ms = FIVE_FAULTS_UNTIL_MS
 
 
 class TransactionsAlone(Alone):
