@@ -20,7 +20,7 @@ OCCURRENCES = {
     "controller-dies-while-fencing": ("controller change while fencing",),
     "disk-of-a-leader-fails": ("read error", "fsync behind a long queue", "no descriptor"),
     "two-lose-power-and-the-third-stops": ("unclean election",),
-    "controller-loses-its-disk": ("disk replaced", "the dead one was the controller"),
+    "controller-loses-its-disk": ("disk replaced", "ISR expand"),
     "voter-loses-its-disk-while-another-lags": ("disk replaced",),
     "replica-with-stale-metadata-compacts-and-leads": ("abort in version 2", "__consumer_offsets compacted", "coordinator move"),
     "keys-are-written-twice": ("compacted topic read",),

@@ -9,6 +9,7 @@ import errno
 import logging
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Protocol
 
 from tinykraft_wire.client.exchange import Outcome, RequestFailed
@@ -90,6 +91,13 @@ class World(Protocol):
     def network(self) -> Network: ...
 
 
+def _election_at_start(store: ElectionStore, quorum_log: QuorumLog, *, alone: bool) -> ElectionState:
+    """The stored state. A voter that finds neither a state nor a log may have lost them with its disk (`empty_voter`)."""
+    stored = store.read()
+    is_empty = stored == ElectionState() and not quorum_log.end_offset
+    return replace(stored, catching_up=True) if is_empty and not alone else stored
+
+
 class RaftDriver(Requests):
     """See the module. `voters`: where the controller listener of each is."""
 
@@ -115,13 +123,10 @@ class RaftDriver(Requests):
         """
         settings = settings or QuorumSettings.of(config)
         quorum_log = QuorumLog(partition, SnapshotStore(world.storage, partition.directory))
-        stored = store.read()
-        if len(voters) > 1 and stored == ElectionState() and not quorum_log.end_offset:
-            stored = replace(stored, catching_up=True)
         core = RaftCore(
             config.node_id,
             tuple(voters),
-            stored,
+            _election_at_start(store, quorum_log, alone=len(voters) == 1),
             quorum_log,
             randomness=world.randomness,
             timing=settings.timing,
@@ -476,13 +481,11 @@ class RaftDriver(Requests):
     def _send(self, peer: int, request: Request) -> None:
         """The first fetch from a leader waits until that leader's log has been compared with this one."""
         sent_ms = self.now
-        is_to_leader = peer == self.core.leader_id
-        probing = self._history.probe_before(request) if is_to_leader and isinstance(request, Fetch) else None
-        if probing is None:
-            self._ask(peer, request, lambda answer: self._answered(peer, request, answer, sent_ms))
-        else:
+        if isinstance(request, Fetch) and peer == self.core.leader_id and (probing := self._history.probe_before(request)):
             probe, own = probing
-            self._ask(peer, probe, lambda answer: self._probed(peer, request, own, answer))
+            self._ask(peer, probe, partial(self._probed, peer, request, own))
+        else:
+            self._ask(peer, request, lambda answer: self._answered(peer, request, answer, sent_ms))
 
     def _ask(self, peer: int, request: Request, then: Callable[[AnyAnswer | None], None]) -> None:
         def done(outcome: Outcome) -> None:
@@ -511,13 +514,13 @@ class RaftDriver(Requests):
             self._misfits.told_of_leader(peer, answer.leader_id, leads=leads, now_ms=self.now)
         return answer
 
-    def _probed(self, peer: int, fetch: Request, own: BatchHeader, answer: AnyAnswer | None) -> None:
+    def _probed(self, peer: int, fetch: Fetch, own: BatchHeader, answer: AnyAnswer | None) -> None:
         """Send the fetch that has waited. The core takes a probe that failed for a failure of that fetch."""
         if not isinstance(answer, FetchAnswer) or answer.error is not ErrorCode.NONE:
             self._answered(peer, fetch, answer, self.now)
             return
         try:
-            self._history.check_probe(peer, own, answer)
+            self._history.check_probe(peer, fetch.epoch, own, answer)
         except CorruptBatch:
             self._answered(peer, fetch, None, self.now)
         else:

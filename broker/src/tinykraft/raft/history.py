@@ -10,13 +10,12 @@ an older value, or none, only makes the checks cover less.
 import contextlib
 import struct
 import zlib
-from dataclasses import replace
 
 from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft_wire.record.batch import BatchHeader, iter_batches
 
 from tinykraft.raft.core import RaftError
-from tinykraft.raft.messages import NO_LIMIT, Fetch, FetchAnswer, LoadSnapshot, LogChange, Truncate
+from tinykraft.raft.messages import Fetch, FetchAnswer, LoadSnapshot, LogChange, Truncate
 from tinykraft.raft.quorum_log import QuorumLog
 from tinykraft.storage.port import Storage
 
@@ -78,17 +77,17 @@ class CommittedHistory:
 
         An ordinary fetch compares only offsets and epochs, and two histories can have the same ones.
         """
-        if fetch.epoch == self._compared_epoch or self.end_offset <= self._log.start_offset:
+        if self.end_offset <= self._log.start_offset:
+            self._compared_epoch = fetch.epoch
+        if fetch.epoch == self._compared_epoch:
             return None
         try:
             own, _ = next(iter_batches(self._log.log.read(self.end_offset - 1, 1, self.end_offset)[0]))
         except KafkaError:
             return None  # The log has reported the read error, and the next fetch tries again.
-        epoch = own.partition_leader_epoch
-        probe = replace(fetch, offset=own.base_offset, last_epoch=epoch, high_watermark=NO_LIMIT, max_bytes=own.size)
-        return replace(probe, max_wait_ms=0), own
+        return Fetch(fetch.replica_id, fetch.epoch, own.base_offset, own.partition_leader_epoch, max_bytes=own.size), own
 
-    def check_probe(self, leader_id: int, own: BatchHeader, answer: FetchAnswer) -> None:
+    def check_probe(self, leader_id: int, epoch: int, own: BatchHeader, answer: FetchAnswer) -> None:
         """RaftError if the leader has another batch there. One that has only a snapshot of that offset cannot be compared."""
         theirs = next((header for header, _ in iter_batches(answer.records)), None)
         if answer.diverging is not None or (theirs is not None and theirs != own):
@@ -96,7 +95,7 @@ class CommittedHistory:
                 f"node {leader_id} leads the quorum without the metadata that was committed at offset {own.base_offset} "
                 f"in epoch {own.partition_leader_epoch}"
             )
-        self._compared_epoch = answer.epoch
+        self._compared_epoch = epoch
 
 
 def _checksum(offset: int) -> int:
