@@ -198,6 +198,16 @@ def test_no_wait_on_postgresql_is_without_a_bound(database: Database) -> None:
         assert cursor.fetchone() == ("0",)
 
 
+@pytest.mark.parametrize("database", ["postgresql"], indirect=True)
+def test_the_migrations_of_another_project_keep_its_statement_timeout(database: Database, settings: Any) -> None:
+    del settings.MIGRATIONS_LIFT_STATEMENT_TIMEOUT
+    connection.close()
+    with connection.cursor() as cursor:
+        call_command("migrate", verbosity=0)
+        cursor.execute("SHOW statement_timeout")
+        assert cursor.fetchone() == ("20s",)
+
+
 def test_the_query_of_a_database_reaches_libpq(monkeypatch: pytest.MonkeyPatch) -> None:
     query = "sslmode=verify-full&sslrootcert=/etc/a+b%20c.crt&options=-c%20search_path%3Dboard&connect_timeout=9&port=6432"
     monkeypatch.setenv("DATABASE_URL", f"postgresql://db/articles?{query}")

@@ -3,6 +3,7 @@
 from typing import Any
 
 from django.apps import AppConfig
+from django.conf import settings
 from django.db import connections
 from django.db.models.signals import pre_migrate
 
@@ -15,7 +16,7 @@ class ServicekitConfig(AppConfig):
 
 
 def _let_migrations_take_their_time(using: str, **_: Any) -> None:
-    """A statement over a large table may take longer than one of a request; the wait for its lock stays bounded."""
-    if connections[using].vendor == "postgresql":
+    """Only with the setting MIGRATIONS_LIFT_STATEMENT_TIMEOUT: other projects keep the timeout that they have chosen."""
+    if getattr(settings, "MIGRATIONS_LIFT_STATEMENT_TIMEOUT", False) and connections[using].vendor == "postgresql":
         with connections[using].cursor() as cursor:
             cursor.execute("SET statement_timeout = 0")

@@ -34,6 +34,8 @@ TEMPLATES: list[dict[str, Any]] = [{"BACKEND": "django.template.backends.django.
 # A service that keeps rows sets {"default": environment.database()}.
 DATABASES: dict[str, dict[str, Any]] = {}
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
+# A migration of a large table may take longer than a request's statement; its wait for a lock stays bounded.
+MIGRATIONS_LIFT_STATEMENT_TIMEOUT = True
 
 USE_TZ = True
 TIME_ZONE = "UTC"
