@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from confluent_kafka import KafkaError
+from confluent_kafka import KafkaError, KafkaException
 
 Report = Callable[[KafkaError | None, Any], None]
 
@@ -25,6 +25,8 @@ class FakeBroker:
     log: list[Sent] = field(default_factory=list)
     refuse: Callable[[Sent], KafkaError | None] = lambda sent: None
     silent: bool = False
+    # It answers no request for metadata.
+    is_down: bool = False
     producers: list["FakeProducer"] = field(default_factory=list)
 
     def make_producer(self) -> "FakeProducer":
@@ -54,6 +56,10 @@ class FakeProducer:
             if not self._broker.silent:
                 report(error, None)
         return len(waiting)
+
+    def list_topics(self, timeout: float) -> None:
+        if self._broker.is_down:
+            raise KafkaException(KafkaError(KafkaError._TRANSPORT))
 
     def purge(self) -> None:
         self.purged = True

@@ -27,6 +27,9 @@ CONTENT_TYPE = "application/cloudevents+json; charset=UTF-8"
 ERROR_TEXT_MAX = 300
 _TEXTS = ("specversion", "id", "source", "type", "time", "subject", "aggregate", "correlationid", "causationid")
 NUMBERS = ("dataversion", "aggregateversion")
+_NOT_JSON = (TypeError, ValueError, RecursionError)
+# Of the path in an error message. Data that contains itself has no end.
+_PATH_DEPTH_MAX = 8
 _REQUIRED_BY_CLOUDEVENTS = ("specversion", "id", "source", "type")
 
 
@@ -144,7 +147,26 @@ def encode(envelope: Envelope) -> bytes:
     _check_frame(fields, kind)
     if not isinstance(fields["data"], dict):
         raise BadEvent("data", "a JSON object is needed, found None")
-    return json.dumps(fields, ensure_ascii=False, separators=(",", ":"), cls=DjangoJSONEncoder).encode()
+    try:
+        return _to_json(fields)
+    except _NOT_JSON as error:
+        raise BadEvent(_place_of_error(fields), f"it cannot be written as JSON in UTF-8: {error}") from error
+
+
+def _to_json(value: Any) -> bytes:
+    """Python would write NaN and Infinity, which are not JSON, and which the parsers of other languages refuse."""
+    return json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"), cls=DjangoJSONEncoder).encode()
+
+
+def _place_of_error(value: Any, path: tuple[str, ...] = ()) -> str:
+    """The path of the first value that `_to_json` refuses, such as `data.items.2.price`."""
+    parts = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list | tuple) else ()
+    for name, part in parts if len(path) < _PATH_DEPTH_MAX else ():
+        try:
+            _to_json(part)
+        except _NOT_JSON:
+            return _place_of_error(part, (*path, str(name)))
+    return ".".join(path)
 
 
 def decode(value: bytes | None, types: Container[str] = KINDS) -> Envelope:

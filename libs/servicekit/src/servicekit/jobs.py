@@ -10,7 +10,7 @@ import logging
 import os
 import signal
 import threading
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from functools import cache
 from typing import Any
@@ -133,9 +133,15 @@ def send_all() -> list[str]:
     return list(settings.JOBS)
 
 
-def send(task: str, arguments: Sequence[object], task_id: str) -> None:
+def send(
+    task: str,
+    arguments: Sequence[object],
+    task_id: str,
+    keywords: Mapping[str, object] | None = None,
+    options: Mapping[str, object] | None = None,
+) -> None:
     """For the relay, which tries again itself; services call `outbox.tasks.enqueue`. One of NOT_SENT."""
-    _fitted_app().send_task(task, arguments, task_id=task_id, retry=False)
+    _fitted_app().send_task(task, arguments, keywords, task_id=task_id, retry=False, **options or {})
 
 
 def _fitted_app() -> Celery:

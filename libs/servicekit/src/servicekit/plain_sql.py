@@ -7,12 +7,12 @@ same for SQLite and PostgreSQL. Values come as the driver has them, so a time is
 from collections.abc import Collection
 from typing import Any
 
-from django.db import connection
+from django.db import DEFAULT_DB_ALIAS, connections
 
 
-def rows(sql: str, *values: Any) -> list[tuple[Any, ...]]:
+def rows(sql: str, *values: Any, using: str = DEFAULT_DB_ALIAS) -> list[tuple[Any, ...]]:
     """The result of a query with `%s` for each value. DatabaseError."""
-    with connection.cursor() as cursor:
+    with connections[using].cursor() as cursor:
         cursor.execute(sql, values)
         return list(cursor.fetchall())
 

@@ -1,5 +1,6 @@
 """An event is a row of the transaction: there when it commits, gone when it is rolled back."""
 
+import json
 import uuid
 from datetime import UTC, datetime, timedelta, timezone
 from decimal import Decimal
@@ -9,11 +10,13 @@ import pytest
 from django.db import transaction
 from django.db.transaction import TransactionManagementError
 from events import article
+from fake_broker import FakeBroker
 from servicekit.correlation import correlated
 from servicekit.envelope import BadEvent, decode
 from servicekit.outbox import publishing
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import NewEvent, now, publish
+from servicekit.outbox.relay import Relay
 
 pytestmark = pytest.mark.usefixtures("database")
 TIME = datetime(2026, 3, 1, 9, 0, 0, 123_000, tzinfo=UTC)
@@ -139,3 +142,40 @@ def test_a_type_that_nobody_has_described_names_its_topic() -> None:
     assert event.data == {"total": "9.90", "at": "2026-03-01T09:00:00.123Z"}
     with transaction.atomic(), pytest.raises(ValueError, match=r"the topic of order\.placed is missing"):
         publish(NewEvent("order.placed", order, data))
+
+
+@pytest.mark.parametrize("subject", ["x" * 64, "x" * 65, "차" * 5000, "a\0b", "(hash)7"], ids=len)
+def test_a_subject_of_any_length_is_the_key_of_its_record(subject: str) -> None:
+    broker = FakeBroker()
+    with transaction.atomic():
+        for number in range(3):
+            publish(NewEvent("order.placed", subject, {"number": number}, topic="orders"))
+    assert Relay(broker.make_producer).drain_once() == 3
+    assert [json.loads(value)["data"]["number"] for value in broker.values(subject)] == [0, 1, 2]
+
+
+def containing_itself() -> dict[str, Any]:
+    data: dict[str, Any] = {}
+    data["again"] = data
+    return data
+
+
+@pytest.mark.parametrize(
+    ("subject", "data", "place"),
+    [
+        (7, {"total": float("nan")}, "data.total: "),
+        (7, {"items": [{}, {"price": float("-inf")}]}, "data.items.1.price: "),
+        (7, {"tags": {"a"}}, "data.tags: "),
+        (7, {"name": "\ud800"}, "data.name: "),
+        (7, {(1, 2): "a key that is no text"}, "data: "),
+        (7, containing_itself(), "data.again.again"),
+        ("\ud800", {}, "subject: "),
+        (None, {}, "subject: "),
+    ],
+    ids=range(8),
+)
+def test_what_json_cannot_hold_is_refused_with_its_place(subject: Any, data: dict[str, Any], place: str) -> None:
+    with transaction.atomic():
+        with pytest.raises(BadEvent, match=f"^{place}"):
+            publish(NewEvent("order.placed", subject, data, topic="orders"))
+        assert OutboxEvent.objects.count() == 0

@@ -1,6 +1,7 @@
 """An event that Kafka refuses holds back the later ones of its key and topic, and nothing else; it is kept, shown and retried."""
 
 import io
+import re
 import threading
 from collections.abc import Iterator
 from typing import Any
@@ -9,11 +10,12 @@ import pytest
 from confluent_kafka import Consumer, KafkaError, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 from django.core.management import CommandError, call_command
-from django.db import transaction
+from django.db import connection, transaction
 from fake_broker import FakeBroker
 from rest_framework.test import APIRequestFactory
+from servicekit import jobs
 from servicekit.envelope import BadEvent
-from servicekit.outbox import refusals
+from servicekit.outbox import refusals, tasks
 from servicekit.outbox import relay as module
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import NewEvent, publish
@@ -179,3 +181,63 @@ def test_a_deleted_topic_is_named_and_not_created_and_its_events_wait(
     drain_until(relay, [])
     assert [one.value() for one in records(settings.KAFKA_BOOTSTRAP_SERVERS, "orders")] == [b"a2", b"a3"]
     assert relay.problem() is None
+
+
+@pytest.mark.parametrize(
+    ("topic", "key", "value"),
+    [
+        (tasks.QUEUE, "t", b"not JSON \xff"),
+        (tasks.QUEUE, "t", b"[]"),
+        (tasks.QUEUE, "t", b'{"task": "without arguments"}'),
+        ("orders", "(hash)0", b"not JSON"),
+    ],
+)
+def test_a_damaged_row_stops_no_other_and_is_shown_and_dropped(
+    topic: str, key: str, value: bytes, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    sent: list[str] = []
+    monkeypatch.setattr(jobs, "send", lambda name, *_: sent.append(name))
+    broker, damaged = FakeBroker(), OutboxEvent.objects.create(topic=topic, key=key, value=value).id
+    with transaction.atomic():
+        tasks.enqueue("good")
+    write("a1")
+    relay = Relay(broker.make_producer)
+    assert relay.drain_once(60) == 3
+    assert (sent, broker.values("a"), relay.problem()) == (["good"], ["a1"], None)
+    assert "1 refused by" in str(relay.warning())
+    assert re.fullmatch(rf"{damaged}: topic .* sending it raises \w+Error: .*\n", outbox())
+    assert outbox("--drop", str(damaged)) == value.decode(errors="backslashreplace") + "\n"
+    assert (unsent(), outbox()) == ([], "no event is refused\n")
+
+
+@on_sqlite
+@pytest.mark.parametrize("value", ["a text", 7])
+def test_a_value_of_another_type_is_not_sent(value: object) -> None:
+    broker, damaged = FakeBroker(), write("a1")
+    write("b1")
+    with connection.cursor() as cursor:
+        cursor.execute("UPDATE outbox_event SET value = %s, created_at = '2026-99-99 00:00:00' WHERE id = %s", [value, damaged])
+    drain(Relay(broker.make_producer))
+    assert [sent.value for sent in broker.log] == [b"b1"]
+    assert outbox().startswith(f"{damaged}: ") and outbox("--drop", str(damaged)) == f"{value}\n"
+
+
+@pytest.mark.parametrize("code", [KafkaError._MSG_TIMED_OUT, KafkaError.UNKNOWN])
+def test_a_topic_that_keeps_failing_is_refused_unless_the_whole_cluster_is_down(
+    code: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for name, value in {"BATCH_ROWS": 2, "FAILING_SECONDS": 0.0, "BACK_OFF_SECONDS": (0.0,)}.items():
+        monkeypatch.setattr(module, name, value)
+    broker, first = refusing(code, b"a1"), write("a1")
+    for value in ("a2", "a3"):
+        write(value)
+    write("b1", "parcels")
+    relay, broker.is_down = Relay(broker.make_producer), True
+    drain(relay)
+    assert outbox() == "no event is refused\n"
+    broker.is_down = False
+    drain(relay)
+    assert unsent() == ["a1", "a2", "a3"] and "min.insync.replicas" in outbox()
+    outbox("--drop", str(first))
+    drain(relay)
+    assert (unsent(), relay.problem()) == ([], None)

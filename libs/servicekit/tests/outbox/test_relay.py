@@ -11,7 +11,8 @@ from typing import Any
 
 import pytest
 from confluent_kafka import KafkaError, KafkaException
-from django.db import DatabaseError, OperationalError, connection, transaction
+from django.db import DatabaseError, OperationalError, connection, connections, transaction
+from django.db.backends.signals import connection_created
 from django.utils import timezone
 from fake_broker import FakeBroker, FakeProducer, Sent
 from servicekit import pruning
@@ -360,3 +361,30 @@ def test_many_writers_and_a_relay_that_fails_now_and_then(
 def test_the_relay_of_a_worker_is_made_by_its_name(monkeypatch: pytest.MonkeyPatch) -> None:
     made: Callable[[], Relay] = module.make_relay
     assert made().name == "relay"
+
+
+@pytest.mark.parametrize("autocommit", [True, False])
+def test_an_idle_relay_keeps_its_connection_and_replaces_a_lost_one(
+    relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch, autocommit: bool
+) -> None:
+    monkeypatch.setattr(module, "BACK_OFF_SECONDS", (0.0,))
+    write("a", "a1")
+    opened: list[object] = []
+
+    def count(**signal: Any) -> None:
+        opened.append(signal)
+
+    connection.close()
+    with monkeypatch.context() as patch:
+        for name, value in {"CONN_MAX_AGE": 0, "CONN_HEALTH_CHECKS": False, "AUTOCOMMIT": autocommit}.items():
+            patch.setitem(connection.settings_dict, name, value)
+        connection_created.connect(count)
+        assert [relay._turn(threading.Event()) for _ in range(4)] == [1, 0, 0, 0]
+        assert len(opened) == 1
+        connections["default"].connection.close()
+        relay._turn(threading.Event())
+        assert relay.problem() is not None
+        relay._turn(threading.Event())
+        assert (relay.problem(), len(opened)) == (None, 2)
+        connection.close()
+    assert unsent() == []

@@ -58,3 +58,19 @@ def test_a_task_that_no_broker_takes_waits_and_holds_back_no_event(
     OutboxEvent.objects.filter(retry_at__isnull=False).update(retry_at=now())
     assert relay.drain_once() == 2
     assert [name for name, *_ in sent] == ["first", "second"] and relay.problem() is None
+
+
+def test_a_task_that_always_fails_holds_back_no_later_task(monkeypatch: pytest.MonkeyPatch) -> None:
+    sent: list[Any] = []
+
+    def send(name: str, *_: Any, **more: Any) -> None:
+        if name == "forbidden":
+            raise OperationalError("no right to write to its queue")
+        sent.append((name, more))
+
+    monkeypatch.setattr(jobs, "send", send)
+    with transaction.atomic():
+        tasks.enqueue("forbidden")
+        tasks.enqueue("allowed", copies=2)
+    assert Relay(FakeBroker().make_producer).drain_once(60) == 2
+    assert sent == [("allowed", {"keywords": {"copies": 2}})]

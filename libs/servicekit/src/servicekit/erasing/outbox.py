@@ -6,7 +6,7 @@ from django.utils import timezone
 
 from servicekit.erasing.batches import batches
 from servicekit.erasing.waiting import NotErased, wait_until
-from servicekit.outbox import refusals
+from servicekit.outbox import databases, refusals
 from servicekit.outbox.models import IdempotencyKey, OutboxEvent
 from servicekit.sqlite_turns import turn
 
@@ -16,9 +16,14 @@ SEND_SECONDS = 60.0
 
 def wait_until_sent(began: datetime) -> None:
     """An event that reached the log after the cut would bring its text back. NotErased."""
-    unsent = OutboxEvent.objects.filter(sent_at__isnull=True, created_at__lte=timezone.now())
+    for alias in databases.migrated():
+        _wait_until_sent(alias)
+
+
+def _wait_until_sent(alias: str) -> None:
+    unsent = OutboxEvent.objects.using(alias).filter(sent_at__isnull=True, created_at__lte=timezone.now())
     while count := unsent.count():
-        if refused := refusals.summary():
+        if refused := refusals.summary(alias):
             raise NotErased(f"events wait in the outbox, {refused[0]}; see `manage.py outbox`")
         wait_until(
             lambda: unsent.count() < count,
@@ -29,10 +34,10 @@ def wait_until_sent(began: datetime) -> None:
 
 def forget(began: datetime) -> None:
     """The keys stay, so that a repeated request still creates nothing. A short text could be guessed from its hash."""
-    sent = OutboxEvent.objects.filter(sent_at__isnull=False, created_at__lt=began)
-    for events in batches(sent):
-        with turn():
-            events.delete()
-    for keys in batches(IdempotencyKey.objects.filter(created_at__lt=began).exclude(digest="")):
-        with turn():
-            keys.update(digest="")
+    for alias in databases.migrated():
+        for events in batches(OutboxEvent.objects.using(alias).filter(sent_at__isnull=False, created_at__lt=began)):
+            with turn(alias):
+                events.delete()
+        for keys in batches(IdempotencyKey.objects.using(alias).filter(created_at__lt=began).exclude(digest="")):
+            with turn(alias):
+                keys.update(digest="")

@@ -7,4 +7,8 @@ class OutboxConfig(AppConfig):
     name = "servicekit.outbox"
     label = "servicekit_outbox"
     default_auto_field = "django.db.models.BigAutoField"
-    worker_components = ("servicekit.outbox.relay.make_relay", "servicekit.republishing.watch.make_log_watch")
+    worker_components = (
+        "servicekit.outbox.relay.make_relay",
+        "servicekit.outbox.relays.make_other_relays",
+        "servicekit.republishing.watch.make_log_watch",
+    )

@@ -7,12 +7,14 @@ row that fails. Rows of different keys travel together.
 from collections import defaultdict, deque
 from collections.abc import Callable, Sequence
 from functools import partial
+from typing import Any
 
-from confluent_kafka import KafkaError, KafkaException, Message, Producer
+from confluent_kafka import KafkaError, KafkaException, Message
 
 from servicekit.envelope import CONTENT_TYPE
+from servicekit.outbox import keys
 from servicekit.outbox.models import OutboxEvent
-from servicekit.outbox.refusals import OF_EVENT, OF_TOPIC
+from servicekit.outbox.refusals import OF_EVENT, OF_TOPIC, of_exception
 
 POLL_SECONDS = 0.05
 # The rows of one topic and key that are not acknowledged yet, oldest first.
@@ -23,18 +25,19 @@ MoreHeaders = Callable[[OutboxEvent], list[tuple[str, str]]]
 class Delivery:
     """Call `advance` until `is_done`. `refused`: rows with the name of their error. `errors`: those that may pass.
 
-    `placed`: acknowledged rows with their partition and offset.
+    `placed`: acknowledged rows with their partition and offset. `failed`: the rows of `errors`.
     """
 
-    def __init__(self, producer: Producer, rows: Sequence[OutboxEvent], headers: MoreHeaders = lambda row: []) -> None:
+    def __init__(self, producer: Any, rows: Sequence[OutboxEvent], headers: MoreHeaders = lambda row: []) -> None:
         self.acknowledged: list[int] = []
         self.placed: list[tuple[OutboxEvent, int, int]] = []
         self.refused: dict[OutboxEvent, str] = {}
         self.errors: list[str] = []
+        self.failed: list[OutboxEvent] = []
         self._producer, self._headers = producer, headers
         by_key: dict[tuple[str, str], Rows] = defaultdict(deque)
         for row in rows:
-            by_key[row.topic, row.key].append(row)
+            by_key[row.topic, keys.for_order(row)].append(row)
         self._ready = deque(by_key.values())
         # A broker refuses a whole record batch. Which of its rows is the cause shows when each is sent alone.
         self._suspects: deque[Rows] = deque()
@@ -59,8 +62,8 @@ class Delivery:
         try:
             self._producer.produce(
                 row.topic,
-                key=row.key.encode(),
-                value=bytes(row.value),
+                key=keys.for_record(row),
+                value=bytes(memoryview(row.value)),
                 headers=[("content-type", CONTENT_TYPE), *self._headers(row)],
                 on_delivery=partial(self._reported, rows, is_alone),
             )
@@ -68,6 +71,8 @@ class Delivery:
             self._failed(rows, error.args[0], is_alone=True)
         except BufferError as error:
             self.errors.append(str(error))
+        except Exception as error:  # noqa: BLE001 - a damaged row can cause any, and must not stop the other rows
+            self.refused[row] = of_exception(row, error)
         else:
             self._in_flight += 1
 
@@ -91,4 +96,5 @@ class Delivery:
         elif name in OF_EVENT:
             self._suspects.append(rows)
         else:
+            self.failed.append(rows[0])
             self.errors.append(f"{rows[0].topic}: {error.str()}")

@@ -12,6 +12,7 @@ from typing import Any, TypeVar
 from drf_spectacular.utils import OpenApiParameter
 from rest_framework.request import Request
 
+from servicekit.outbox import databases
 from servicekit.outbox.models import IdempotencyKey
 from servicekit.problems import IDEMPOTENCY_HEADER, BadInput, FieldConflict
 
@@ -34,25 +35,34 @@ def key_of(request: Request) -> str | None:
     return key
 
 
-def claim(key: str | None, *, caller_id: int, new_id: int, given: tuple[Any, ...], find: Callable[[int], T | None]) -> T | None:
+def claim(
+    key: str | None,
+    *,
+    caller_id: int,
+    new_id: int,
+    given: tuple[Any, ...],
+    find: Callable[[int], T | None],
+    using: str | None = None,
+) -> T | None:
     """The object that the same request has created before, if `find` still finds it; else None: create `new_id`.
 
     Call it inside the unit of work; a concurrent request with the same key waits here until the other has ended.
-    FieldConflict when the key was used with other data than `given`.
+    FieldConflict when the key was used with other data than `given`. `using`: as for `publish`.
     """
     if key is None:
         return None
     digest = hashlib.sha256(repr(given).encode()).hexdigest()
     row = IdempotencyKey(caller_id=caller_id, key=key, digest=digest, created_id=new_id)
-    IdempotencyKey.objects.bulk_create([row], ignore_conflicts=True)
-    known = IdempotencyKey.objects.select_for_update().get(caller_id=caller_id, key=key)
+    keys = IdempotencyKey.objects.using(databases.of_transaction(using, "a key is claimed"))
+    keys.bulk_create([row], ignore_conflicts=True)
+    known = keys.select_for_update().get(caller_id=caller_id, key=key)
     if known.created_id == new_id:
         return None
     before = find(known.created_id)
     if before is None:
         # The object was deleted since; the key now refers to the new one.
         known.digest, known.created_id = digest, new_id
-        known.save()
+        known.save(using=keys.db)
     elif known.digest not in (digest, ""):  # a purge empties it
         raise FieldConflict(IDEMPOTENCY_HEADER, "this key was sent with another request; use a new one", "reused")
     return before

@@ -1,6 +1,23 @@
 """Events that wait to be sent, the lease of the relay, the keys of completed requests, and what is known of the log."""
 
+from typing import ClassVar, Self, TypeVar
+
 from django.db import models
+
+from servicekit.outbox import databases
+
+M = TypeVar("M", bound=models.Model)
+KEY_LENGTH_MAX = 64
+REFUSAL_LENGTH_MAX = 64
+# In place of the topic of a row that is a Celery task; no topic can have this name.
+TASK_QUEUE = "(task queue)"
+
+
+class PrimaryManager(models.Manager[M]):
+    """Reads and writes the main database of the outbox unless `using()` names another. A router would choose a replica."""
+
+    def get_queryset(self) -> models.QuerySet[M]:
+        return super().get_queryset().using(self._db or databases.main())
 
 
 class OutboxEvent(models.Model):
@@ -8,13 +25,16 @@ class OutboxEvent(models.Model):
 
     id = models.BigAutoField(primary_key=True)
     topic = models.CharField(max_length=249)
-    key = models.CharField(max_length=64)
+    # See `keys`.
+    key = models.CharField(max_length=KEY_LENGTH_MAX)
     value = models.BinaryField()
     created_at = models.DateTimeField(auto_now_add=True)
     sent_at = models.DateTimeField(null=True)
     # While Kafka refuses the event: the name of the error, and when it is tried again.
-    refusal = models.CharField(max_length=64, default="", db_default="")
+    refusal = models.CharField(max_length=REFUSAL_LENGTH_MAX, default="", db_default="")
     retry_at = models.DateTimeField(null=True)
+
+    objects: ClassVar[PrimaryManager[Self]] = PrimaryManager()
 
     class Meta:
         db_table = "outbox_event"
@@ -32,6 +52,8 @@ class RelayLease(models.Model):
     holder = models.UUIDField()
     expires_ms = models.BigIntegerField()
 
+    objects: ClassVar[PrimaryManager[Self]] = PrimaryManager()
+
     class Meta:
         db_table = "relay_lease"
 
@@ -45,6 +67,8 @@ class IdempotencyKey(models.Model):
     digest = models.CharField(max_length=64)
     created_id = models.BigIntegerField()
     created_at = models.DateTimeField(auto_now_add=True)
+
+    objects: ClassVar[PrimaryManager[Self]] = PrimaryManager()
 
     class Meta:
         db_table = "idempotency_key"
@@ -72,6 +96,8 @@ class LogStanding(models.Model):
     # Grows with each fault and each repair: a finding that was made before is void.
     revision = models.BigIntegerField(default=0)
 
+    objects: ClassVar[PrimaryManager[Self]] = PrimaryManager()
+
     class Meta:
         db_table = "log_standing"
 
@@ -89,6 +115,8 @@ class LogPosition(models.Model):
     examined = models.BigIntegerField(default=0)
     # Where the last complete republish began: the log may start anywhere up to here.
     covered = models.BigIntegerField(default=0)
+
+    objects: ClassVar[PrimaryManager[Self]] = PrimaryManager()
 
     class Meta:
         db_table = "log_position"

@@ -10,13 +10,13 @@ from functools import partial
 from typing import Any
 
 from django.conf import settings
-from django.db import connection, transaction
-from django.db.transaction import TransactionManagementError
+from django.db import transaction
 
 from servicekit import crash_points
 from servicekit.correlation import require_id
 from servicekit.envelope import BadEvent, Envelope, encode, topic_of
 from servicekit.kafka_config import for_producer
+from servicekit.outbox import databases, keys
 from servicekit.outbox.changes import changes
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.waking import wake_relay
@@ -56,36 +56,38 @@ def now() -> datetime:
 
 
 @contextmanager
-def unit_of_work() -> Iterator[None]:
-    """One transaction, with the places where a test may kill it."""
-    with turn(), transaction.atomic():
+def unit_of_work(using: str | None = None) -> Iterator[None]:
+    """One transaction on the database `using`, as `transaction.atomic`, with the places where a test may kill it."""
+    with turn(using), transaction.atomic(using):
         yield
         crash_points.reach("service.before-commit")
     crash_points.reach("service.after-commit")
 
 
-def publish(event: NewEvent | str, *after_topic: NewEvent, time: datetime | None = None) -> None:
+def publish(event: NewEvent | str, *after_topic: NewEvent, time: datetime | None = None, using: str | None = None) -> None:
     """Write the event, as of now unless `time` says more. It is sent once the transaction has committed, never after a rollback.
 
-    `publish(topic, event)` is the same as an event with that `topic`.
-    TransactionManagementError outside of a transaction; ValueError; BadEvent, also for an event that is too large to be sent.
+    `publish(topic, event)` is the same as an event with that `topic`. The event is written to the database that has a transaction
+    open; if several have, `using` must name one.
+    TransactionManagementError outside of a transaction; ImproperlyConfigured on a database that no relay reads; ValueError;
+    BadEvent, also for an event that is too large to be sent.
     """
     if len(after_topic) != (1 if isinstance(event, str) else 0):
         raise TypeError("publish takes one event: publish(event) or publish(topic, event)")
     if isinstance(event, str):
         event = replace(after_topic[0], topic=event)
-    if not connection.in_atomic_block:
-        raise TransactionManagementError(
-            "an event is published in the transaction that changes the rows: inside of transaction.atomic() or unit_of_work()"
-        )
-    outbox_row(event, time or now()).save()
+    alias = databases.of_transaction(using, "an event is published")
+    outbox_row(event, time or now()).save(using=alias)
     if getattr(settings, "OUTBOX_NOTES_CHANGES", False):
-        transaction.on_commit(partial(changes.note, str(event.subject)))
-    transaction.on_commit(wake_relay, robust=True)
+        transaction.on_commit(partial(changes.note, str(event.subject)), using=alias)
+    transaction.on_commit(wake_relay, using=alias, robust=True)
 
 
 def outbox_row(event: NewEvent, time: datetime, *, republished: datetime | None = None) -> OutboxEvent:
     """The event in its envelope, not saved yet. ValueError, BadEvent."""
+    subject: object = event.subject
+    if subject is None:
+        raise BadEvent("subject", "an id is needed, found None; save the row before you publish its event")
     aggregate, version = event.aggregate if isinstance(event.aggregate, tuple) else (event.aggregate, event.aggregateversion)
     envelope = Envelope(
         id=str(uuid.uuid4()),
@@ -93,14 +95,15 @@ def outbox_row(event: NewEvent, time: datetime, *, republished: datetime | None 
         type=event.type,
         dataversion=event.dataversion,
         time=time,
-        subject=str(event.subject),
+        subject=str(subject),
         aggregate=aggregate,
         aggregateversion=version,
         correlationid=require_id(),
         data=event.data,
         republished=republished,
     )
-    row = OutboxEvent(topic=topic_of(event.type, event.topic), key=envelope.subject, value=encode(envelope))
+    topic, value = topic_of(event.type, event.topic), encode(envelope)
+    row = OutboxEvent(topic=topic, key=keys.for_column(envelope.subject), value=value)
     _check_sendable(row)
     return row
 
@@ -109,7 +112,7 @@ def _check_sendable(row: OutboxEvent) -> None:
     """Refuse what the producer would refuse, while the caller can still roll back."""
     if not _TOPIC_NAME.fullmatch(row.topic):
         raise ValueError(f"the name of a topic has 1 to 249 ASCII letters, digits, '.', '_' and '-', found {row.topic!r}")
-    size = len(row.key.encode()) + len(row.value)
+    size = len(keys.for_record(row)) + len(row.value)
     allowed = int((kafka_options() | for_producer()).get("message.max.bytes", MESSAGE_MAX_BYTES)) - RECORD_OVERHEAD_BYTES
     if size > allowed:
         remedy = "publish less, or raise message.max.bytes in KAFKA_OPTIONS and the topic's max.message.bytes"

@@ -1,4 +1,4 @@
-"""Events that Kafka refuses: which errors those are, and the rows that are marked with one.
+"""Events and tasks that cannot be sent: which errors those are, and the rows that are marked with one.
 
 Invariants: a refused row stays in the outbox until Kafka takes it or an operator drops it. Later rows of its topic and key wait
 behind it; no other row does. It is tried again now and then, because a topic, a right or a higher limit may have been added.
@@ -13,7 +13,7 @@ from datetime import timedelta
 from django.db.models import Count, Exists, OuterRef, QuerySet
 from django.utils import timezone
 
-from servicekit.outbox.models import OutboxEvent
+from servicekit.outbox.models import REFUSAL_LENGTH_MAX, TASK_QUEUE, OutboxEvent
 
 log = logging.getLogger(__name__)
 TOPIC_RETRY_SECONDS = 5.0
@@ -22,6 +22,10 @@ SUMMARY_MAX = 20
 _MISSING = "the topic does not exist; create it"
 _TOO_LARGE = "the event is too large; raise the topic's max.message.bytes, or message.max.bytes in KAFKA_OPTIONS"
 TASK_NOT_SENT = "TASK_NOT_SENT"
+# The cluster answers, but the row's topic has failed for a while with errors that usually pass by themselves.
+NOT_ACKNOWLEDGED = "NOT_ACKNOWLEDGED"
+# Precedes the beginning of a Python exception.
+_RAISED = "! "
 # By librdkafka's names of errors. Any other error is an outage, which passes by itself.
 OF_TOPIC = {
     "UNKNOWN_TOPIC_OR_PART": _MISSING,
@@ -30,6 +34,7 @@ OF_TOPIC = {
     "_UNKNOWN_PARTITION": _MISSING,
     "TOPIC_AUTHORIZATION_FAILED": "this client may not write to the topic; grant it WRITE",
     TASK_NOT_SENT: "no broker has taken the task; see the worker's log",
+    NOT_ACKNOWLEDGED: "the brokers do not acknowledge it; check the topic's min.insync.replicas, and the worker's log",
 }
 OF_EVENT = {
     "MSG_SIZE_TOO_LARGE": _TOO_LARGE,
@@ -40,6 +45,10 @@ OF_EVENT = {
     "TOPIC_EXCEPTION": "the topic is internal, or its name is not valid",
     "_INVALID_ARG": "the topic's name is not valid",
 }
+
+
+class BrokerFailed(Exception):
+    """Celery's broker or result backend did not take a task."""
 
 
 @dataclass(frozen=True)
@@ -60,36 +69,52 @@ class Refused:
 
 def reason_of(error: str) -> str:
     """The cause of an error, and its remedy."""
+    if error.startswith(_RAISED):
+        return f"sending it raises {error.removeprefix(_RAISED)}; see the worker's log"
     return OF_TOPIC.get(error) or OF_EVENT.get(error, error)
 
 
-def refused() -> QuerySet[OutboxEvent]:
-    return OutboxEvent.objects.filter(retry_at__isnull=False)
+def of_exception(row: OutboxEvent, error: BaseException) -> str:
+    """The refusal of a row that cannot be sent because of this exception."""
+    text = "".join(letter if letter.isprintable() else " " for letter in f"{_RAISED}{type(error).__name__}: {error}")
+    refusal = text if len(text) <= REFUSAL_LENGTH_MAX else text[: REFUSAL_LENGTH_MAX - 1] + "…"
+    if row.refusal != refusal:
+        log.warning("row %d of the outbox cannot be sent", row.id, exc_info=error)
+    return refusal
 
 
-def summary() -> list[Refused]:
-    groups = refused().values_list("topic", "refusal").annotate(count=Count("id")).order_by("topic", "refusal")
+def refused(using: str | None = None) -> QuerySet[OutboxEvent]:
+    return OutboxEvent.objects.db_manager(using).filter(retry_at__isnull=False)
+
+
+def summary(using: str | None = None) -> list[Refused]:
+    groups = refused(using).values_list("topic", "refusal").annotate(count=Count("id")).order_by("topic", "refusal")
     return [Refused(*group) for group in groups[:SUMMARY_MAX]]
 
 
-def sendable(limit: int) -> list[OutboxEvent]:
-    """The oldest unsent rows that no refusal holds back, and the refused ones that are due; `limit` of each, by id."""
-    unsent = OutboxEvent.objects.filter(sent_at__isnull=True).order_by("id")
-    if not refused().exists():
+def sendable(limit: int, using: str | None = None, *, tasks: bool | None = None) -> list[OutboxEvent]:
+    """The oldest unsent rows that no refusal holds back, and the refused ones that are due; `limit` of each, by id.
+
+    `tasks`: True for tasks alone, False for events alone.
+    """
+    unsent = OutboxEvent.objects.db_manager(using).filter(sent_at__isnull=True).defer("created_at").order_by("id")
+    if tasks is not None:
+        unsent = unsent.filter(topic=TASK_QUEUE) if tasks else unsent.exclude(topic=TASK_QUEUE)
+    if not refused(using).exists():
         return list(unsent[:limit])
-    is_held = Exists(refused().filter(topic=OuterRef("topic"), key=OuterRef("key"), id__lte=OuterRef("id")))
-    due = refused().filter(retry_at__lte=timezone.now()).order_by("retry_at")
+    is_held = Exists(refused(using).filter(topic=OuterRef("topic"), key=OuterRef("key"), id__lte=OuterRef("id")))
+    due = unsent.filter(retry_at__lte=timezone.now()).order_by("retry_at")
     return sorted([*unsent.filter(~is_held)[:limit], *due[:limit]], key=lambda row: row.id)
 
 
-def mark(errors: Mapping[OutboxEvent, str]) -> None:
+def mark(errors: Mapping[OutboxEvent, str], using: str | None = None) -> None:
     """Note the error of each row, and when it is tried again. Only a row's first refusal is logged."""
     groups: dict[tuple[str, str], list[OutboxEvent]] = defaultdict(list)
     for row, error in errors.items():
         groups[row.topic, error].append(row)
     for (topic, error), rows in groups.items():
         retry_at = timezone.now() + timedelta(seconds=TOPIC_RETRY_SECONDS if error in OF_TOPIC else EVENT_RETRY_SECONDS)
-        unsent = OutboxEvent.objects.filter(id__in=[row.id for row in rows], sent_at__isnull=True)
+        unsent = OutboxEvent.objects.db_manager(using).filter(id__in=[row.id for row in rows], sent_at__isnull=True)
         unsent.update(refusal=error, retry_at=retry_at)
         if count := sum(row.retry_at is None for row in rows):
             log.error("%s. Later events of the same key wait; see `manage.py outbox`", Refused(topic, error, count))

@@ -1,46 +1,61 @@
 """Celery tasks in the outbox: a task is enqueued if and only if its transaction commits (ADR 0068).
 
 The relay hands these rows to Celery in place of its producer. As with events, one may be sent twice. A task's arguments lie in
-topics, dead letters and logs, and no purge erases them: pass ids.
+topics, dead letters and logs, and no purge erases them: pass ids. This module imports Celery only when a task needs it.
 """
 
-import json
 import logging
 import uuid
 from collections.abc import Sequence
 from datetime import datetime
+from importlib.util import find_spec
+from typing import Any
 
 from django.apps import apps
-from django.db import connection, transaction
-from django.db.transaction import TransactionManagementError
+from django.conf import settings
+from django.core.exceptions import ImproperlyConfigured
+from django.db import transaction
 from django.utils.module_loading import import_string
 
+from servicekit.outbox import databases, refusals
 from servicekit.outbox.delivery import Delivery
-from servicekit.outbox.models import OutboxEvent
-from servicekit.outbox.refusals import TASK_NOT_SENT
+from servicekit.outbox.models import TASK_QUEUE, OutboxEvent
 from servicekit.outbox.waking import wake_relay
 
 log = logging.getLogger(__name__)
-# In place of a row's topic; no topic can have this name.
-QUEUE = "(task queue)"
+QUEUE = TASK_QUEUE
+# Of a task for a service's queue.
 MESSAGE_BYTES_MAX = 10_000
+# Of a task for a project's own Celery app. In base64 it still fits into a Kafka record.
+APP_MESSAGE_BYTES_MAX = 500_000
 
 
-def enqueue(task: str, *arguments: str | int) -> uuid.UUID:
-    """Write the task of this name for the service's queue, and return its id. It never runs after a rollback.
+def enqueue(task: Any, *arguments: Any, using: str | None = None, **keywords: Any) -> uuid.UUID:
+    """Write a task into the outbox, and return its id. It is sent once the transaction has committed, never after a rollback.
 
-    TransactionManagementError outside of a transaction; ValueError.
+    `task`: a Celery task, its name, or a signature, which can carry options such as `countdown`. The other arguments are those of
+    `delay()`, except `using`: the database of the transaction, if several have one open.
+    TransactionManagementError outside of a transaction; ImproperlyConfigured without a Celery app; TypeError, ValueError.
     """
-    if not connection.in_atomic_block:
-        raise TransactionManagementError(
-            "a task is enqueued in the transaction that changes the rows: inside of transaction.atomic() or unit_of_work()"
+    alias = databases.of_transaction(using, "a task is enqueued")
+    if find_spec("celery") is None:
+        raise ImproperlyConfigured("enqueue() needs Celery, which is not installed")
+    from servicekit.outbox import task_messages  # noqa: PLC0415 - see the module
+
+    message = task_messages.make(task, arguments, keywords, is_service=_is_service())
+    allowed = MESSAGE_BYTES_MAX if message.is_for_service else APP_MESSAGE_BYTES_MAX
+    if len(message.value) > allowed:
+        raise ValueError(
+            f"the task {message.name} has {len(message.value):,} bytes, and {allowed:,} are allowed; pass the id of a row"
         )
-    task_id, value = uuid.uuid4(), json.dumps({"task": task, "arguments": arguments}).encode()
-    if len(value) > MESSAGE_BYTES_MAX:
-        raise ValueError(f"the task {task} has {len(value):,} bytes, and {MESSAGE_BYTES_MAX:,} are allowed; pass the id of a row")
-    OutboxEvent.objects.create(topic=QUEUE, key=str(task_id), value=value)
-    transaction.on_commit(wake_relay, robust=True)
-    return task_id
+    OutboxEvent.objects.using(alias).create(topic=QUEUE, key=str(message.id), value=message.value)
+    transaction.on_commit(wake_relay, using=alias, robust=True)
+    return message.id
+
+
+def _is_service() -> bool:
+    """Whether the settings are those of `servicekit.settings`, from which `servicekit.jobs` makes a Celery app."""
+    return bool(getattr(settings, "SERVICE", "")) and isinstance(getattr(settings, "JOBS", None), dict)
 
 
 def is_stuck(since: datetime) -> bool:
@@ -56,16 +71,18 @@ def renew_lost() -> None:
 
 
 def send(rows: Sequence[OutboxEvent], delivery: Delivery) -> None:
-    """Note each row in `delivery`. After a failure the rest count as refused, so that they hold back no event."""
-    # A project without tasks need not install Celery.
-    from servicekit import jobs  # noqa: PLC0415
-
-    for done, row in enumerate(rows):
-        message = json.loads(bytes(row.value))
+    """Hand each row to Celery, and note it in `delivery` as acknowledged or refused. No error of a row is raised."""
+    for row in rows:
         try:
-            jobs.send(message["task"], message["arguments"], row.key)
-        except jobs.NOT_SENT as error:
-            log.warning("%d tasks wait in the outbox: %s", len(rows) - done, error)
-            delivery.refused |= dict.fromkeys(rows[done:], TASK_NOT_SENT)
-            return
-        delivery.acknowledged.append(row.id)
+            from servicekit.outbox import task_messages  # noqa: PLC0415 - see the module
+
+            task_messages.send(bytes(row.value), row.key, is_service=_is_service())
+        except refusals.BrokerFailed as error:
+            if row.refusal != refusals.TASK_NOT_SENT:
+                log.warning("the task %s waits in the outbox: %s", row.key, error)
+            delivery.refused[row] = refusals.TASK_NOT_SENT
+        # The project's code runs here: its modules, routers, serializers and signal receivers.
+        except (Exception, SystemExit) as error:  # noqa: BLE001
+            delivery.refused[row] = refusals.of_exception(row, error)
+        else:
+            delivery.acknowledged.append(row.id)

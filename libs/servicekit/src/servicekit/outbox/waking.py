@@ -2,6 +2,7 @@
 
 import logging
 import math
+import re
 import threading
 import time
 
@@ -17,6 +18,8 @@ QUIET_SECONDS = 2.0
 
 
 def _client(url: str) -> Redis:
+    # A project may have this setting for Valkey's own client, whose schemes redis-py does not know.
+    url = re.sub("^valkey", "redis", url)
     return Redis.from_url(url, socket_timeout=TIMEOUT_SECONDS, socket_connect_timeout=TIMEOUT_SECONDS)
 
 
@@ -32,7 +35,7 @@ class _Waker:
 
     def wake(self) -> None:
         url = valkey_url()
-        if url is None or time.monotonic() < self._quiet_until:
+        if not url or time.monotonic() < self._quiet_until:
             return
         try:
             with self._lock:
@@ -66,7 +69,7 @@ class RelayBell:
     def wait(self, seconds: float) -> None:
         """Wait for a wake-up, for this long at most. Without Valkey it is just a pause."""
         url = valkey_url()
-        if url is None:
+        if not url:
             time.sleep(seconds)
             return
         started = time.monotonic()

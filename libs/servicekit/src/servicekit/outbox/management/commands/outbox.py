@@ -1,11 +1,14 @@
-"""`manage.py outbox`: the events that Kafka refuses. `--retry`: send them again now. `--drop ID`: give one up."""
+"""`manage.py outbox`: the events and tasks that cannot be sent. `--retry`: send them again now. `--drop ID`: give one up."""
 
 from typing import Any
 
+from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.db import Error
 from django.db.models.functions import Length
 from django.utils import timezone
 
+from servicekit.outbox import databases
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.refusals import reason_of, refused
 from servicekit.sqlite_turns import turn
@@ -14,41 +17,64 @@ LISTED_MAX = 100
 
 
 class Command(BaseCommand):
-    help = "List, retry or drop the events that Kafka refuses."
+    help = "List, retry or drop the events and tasks that cannot be sent."
     requires_system_checks: list[str] = []  # noqa: RUF012 - Django's own shape
 
     def add_arguments(self, parser: CommandParser) -> None:
         what = parser.add_mutually_exclusive_group()
         what.add_argument("--retry", action="store_true", help="let the worker send all refused events again now")
         what.add_argument("--drop", type=int, metavar="ID", help="print this event and delete it; those behind it are sent")
+        parser.add_argument("--database", metavar="ALIAS", help="only the outbox of this database; by default all")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        if options["drop"] is not None:
-            self._drop(options["drop"])
-        elif options["retry"]:
-            with turn():
-                count = refused().update(retry_at=timezone.now())
-            self.stdout.write(f"events that the worker sends again: {count}")
-        else:
-            self._list()
+        try:
+            aliases = _chosen(options["database"])
+            if options["drop"] is not None:
+                self._drop(options["drop"], aliases)
+            elif options["retry"]:
+                self.stdout.write(f"events that the worker sends again: {sum(map(_retry, aliases))}")
+            elif not sum(map(self._list, aliases)):
+                self.stdout.write("no event is refused")
+        except (Error, ImproperlyConfigured) as error:
+            raise CommandError(str(error)) from error
 
-    def _list(self) -> None:
-        count = refused().count()
-        if not count:
-            self.stdout.write("no event is refused")
-        for row in refused().defer("value").annotate(size=Length("value")).order_by("id")[:LISTED_MAX]:
-            behind = OutboxEvent.objects.filter(sent_at__isnull=True, topic=row.topic, key=row.key, id__gt=row.id).count()
-            what = f"topic {row.topic}, key {row.key}, {row.size:,} bytes, {behind} behind it"
+    def _list(self, alias: str) -> int:
+        """Returns the number of refused rows."""
+        count = refused(alias).count()
+        where = f"database {alias}, " if len(databases.aliases()) > 1 else ""
+        unsent = OutboxEvent.objects.using(alias).filter(sent_at__isnull=True)
+        for row in refused(alias).only("topic", "key", "refusal").annotate(size=Length("value")).order_by("id")[:LISTED_MAX]:
+            behind = unsent.filter(topic=row.topic, key=row.key, id__gt=row.id).count()
+            what = f"{where}topic {row.topic}, key {row.key}, {row.size:,} bytes, {behind} behind it"
             self.stdout.write(f"{row.id}: {what}: {reason_of(row.refusal)}")
         if count > LISTED_MAX:
             self.stdout.write(f"and {count - LISTED_MAX} more")
+        return count
 
-    def _drop(self, event_id: int) -> None:
-        row = refused().filter(id=event_id).first()
-        if row is None:
+    def _drop(self, event_id: int, aliases: list[str]) -> None:
+        found: dict[str, object] = {
+            alias: value for alias in aliases for value in refused(alias).filter(id=event_id).values_list("value", flat=True)
+        }
+        if not found:
             raise CommandError(f"{event_id} is not the id of a refused event; `manage.py outbox` lists them")
-        # Before the row goes: this is the only copy.
-        self.stdout.write(bytes(row.value).decode(errors="backslashreplace"))
+        if len(found) > 1:
+            raise CommandError(f"{' and '.join(found)} each have a refused event {event_id}; choose one with --database")
+        alias, value = found.popitem()
+        # Before the row goes: this is the only copy. SQLite lets a damaged row have any type in this column.
+        self.stdout.write(bytes(value).decode(errors="backslashreplace") if isinstance(value, bytes | memoryview) else str(value))
         self.stdout.flush()
-        with turn():
-            refused().filter(id=event_id).delete()
+        with turn(alias):
+            refused(alias).filter(id=event_id).only("id").delete()
+
+
+def _chosen(alias: str | None) -> list[str]:
+    if alias is None:
+        return databases.migrated()
+    if alias not in databases.aliases():
+        raise CommandError(f"{alias} is not a database with an outbox; those are {', '.join(databases.aliases())}")
+    return [alias]
+
+
+def _retry(alias: str) -> int:
+    with turn(alias):
+        return refused(alias).update(retry_at=timezone.now())

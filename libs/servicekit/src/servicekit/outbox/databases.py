@@ -1,0 +1,128 @@
+"""Which of a project's databases have an outbox, and which of them a caller's transaction is on (ADR 0075).
+
+The publisher and the relay use the same list, so nothing is written where no relay reads. The list follows from the settings
+alone. No query of the outbox asks the routers where to read, because a replica does not know yet what has been sent.
+"""
+
+import contextvars
+import threading
+from contextlib import suppress
+from functools import cache
+from typing import Any
+
+from django.apps import apps
+from django.conf import settings
+from django.core.exceptions import ImproperlyConfigured
+from django.core.signals import setting_changed
+from django.db import DEFAULT_DB_ALIAS, connections, router
+from django.db.backends.base.base import BaseDatabaseWrapper
+from django.db.models import Model
+from django.db.transaction import TransactionManagementError
+from django.dispatch import receiver
+
+SETTING = "OUTBOX_DATABASES"
+
+
+@cache
+def aliases() -> tuple[str, ...]:
+    """The databases with an outbox: OUTBOX_DATABASES, or those that the routers write to. ImproperlyConfigured."""
+    named = getattr(settings, SETTING, None)
+    if named is None:
+        named = _routed()
+    elif not isinstance(named, list | tuple) or not named or not all(alias in list(connections) for alias in named):
+        raise ImproperlyConfigured(f"{SETTING} must be a list of names in DATABASES ({', '.join(connections)}), found {named!r}")
+    found = tuple(dict.fromkeys(named))
+    if getattr(settings, "REPUBLISH", None) and found != (DEFAULT_DB_ALIAS,):
+        raise ImproperlyConfigured(f'REPUBLISH compares the log with the default database alone; set {SETTING} = ["default"]')
+    return found
+
+
+def main() -> str:
+    """The database that is meant where none is named. ImproperlyConfigured."""
+    return aliases()[0]
+
+
+def of_transaction(using: str | None, what: str) -> str:
+    """The database of the caller's transaction: `using`, or the only one that has a transaction open.
+
+    `what` begins the message of an error: "an event is published". TransactionManagementError, ImproperlyConfigured.
+    """
+    if using is not None and using not in list(connections):
+        raise ImproperlyConfigured(f"using must be a name in DATABASES ({', '.join(connections)}), found {using!r}")
+    alias = _in_transaction(what) if using is None else using
+    if not connections[alias].in_atomic_block:
+        named = "" if alias == DEFAULT_DB_ALIAS else f"using={alias!r}"
+        raise TransactionManagementError(
+            f"{what} in the transaction that changes the rows: inside of transaction.atomic({named}) or unit_of_work({named})"
+        )
+    if alias not in aliases():
+        raise ImproperlyConfigured(
+            f"{what} in a transaction on the database {alias!r}, whose outbox no relay reads. Open the transaction on "
+            f"{' or '.join(map(repr, aliases()))}, or set {SETTING} = {[*aliases(), alias]!r} "
+            f"and run `manage.py migrate --database {alias}`"
+        )
+    return alias
+
+
+def has_table(alias: str) -> bool:
+    """Whether the outbox's tables are in this database. Where they are not, nothing can have been published. DatabaseError."""
+    return _event_model()._meta.db_table in connections[alias].introspection.table_names()
+
+
+def migrated() -> list[str]:
+    """The only database with an outbox, or those of several that have the tables. DatabaseError."""
+    return [alias for alias in aliases() if len(aliases()) == 1 or has_table(alias)]
+
+
+def _in_transaction(what: str) -> str:
+    """The alias of the only open transaction that the caller can mean, or the main one if there is none."""
+    found = [one.alias for one in connections.all(initialized_only=True) if _is_callers(one)]
+    if len(found) > 1:
+        raise TransactionManagementError(
+            f"{what} in one transaction, and several are open ({', '.join(found)}): name the database of the rows with using="
+        )
+    return found[0] if found else main()
+
+
+def _is_callers(connection: BaseDatabaseWrapper) -> bool:
+    """Django opens transactions by itself: TestCase on all databases, and ATOMIC_REQUESTS also on a replica."""
+    depth = sum(not getattr(block, "_from_testcase", False) for block in connection.atomic_blocks)
+    is_only_wrapped = depth == 1 and connection.settings_dict["ATOMIC_REQUESTS"] and connection.alias not in aliases()
+    # Without another transaction this one counts after all, so that it is refused by name.
+    return depth > 0 and not (is_only_wrapped and any(connections[alias].in_atomic_block for alias in aliases()))
+
+
+def _routed() -> list[str]:
+    """A router may answer by the current request or tenant, which the relay does not have. So a new thread asks it."""
+    found: list[str] = []
+    if not router.routers:
+        return [DEFAULT_DB_ALIAS]
+    thread = threading.Thread(target=contextvars.Context().run, args=(_ask_routers, found), name="outbox databases")
+    thread.start()
+    thread.join()
+    if not found:
+        raise ImproperlyConfigured(f"the database routers allow an outbox nowhere; name its databases in {SETTING}")
+    return found
+
+
+def _ask_routers(found: list[str]) -> None:
+    event = _event_model()
+    for model in (event, *apps.get_models()):
+        # A router that needs a tenant may raise anything without one. Such databases must be named in the setting.
+        with suppress(Exception):
+            alias = router.db_for_write(model)
+            is_configured = connections[alias].vendor != "unknown"
+            if is_configured and (model is event or router.allow_migrate_model(alias, event)):
+                found.append(alias)
+    connections.close_all()
+
+
+def _event_model() -> type[Model]:
+    """By name, because the models' manager imports this module."""
+    return apps.get_model("servicekit_outbox", "OutboxEvent")
+
+
+@receiver(setting_changed)
+def _forget(**_: Any) -> None:
+    """For tests that override settings."""
+    aliases.cache_clear()

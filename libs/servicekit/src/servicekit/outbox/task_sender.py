@@ -1,0 +1,101 @@
+"""The thread in which a relay hands tasks to Celery.
+
+Celery's broker may be another one than Kafka, and a call to it may block without a timeout. In a thread of its own such a call
+delays neither events nor the renewal of the relay's lease. Only the relay's thread reads and marks rows.
+"""
+
+import threading
+import time
+from collections import deque
+from collections.abc import Sequence
+from queue import SimpleQueue
+
+from django.db import connections
+
+from servicekit.outbox import tasks
+from servicekit.outbox.delivery import Delivery
+from servicekit.outbox.models import OutboxEvent
+from servicekit.outbox.refusals import TASK_NOT_SENT
+
+# A task whose sending takes longer is shown as refused until the call returns.
+STALLED_SECONDS = 10.0
+# After a failure a batch gets this long, so that new tasks do not wait behind many that fail slowly.
+FAILING_BATCH_SECONDS = 2.0
+
+
+class _Batch:
+    def __init__(self, rows: Sequence[OutboxEvent]) -> None:
+        # New tasks first, then those whose retry has been due for the longest time.
+        self.waiting = sorted(rows, key=lambda row: (row.retry_at is not None, row.retry_at, row.id))
+        self.outcomes: deque[Delivery] = deque()
+        # The row that is being sent, and since when.
+        self.current: tuple[OutboxEvent, float] | None = None
+        self.is_cancelled = False
+        self.done = threading.Event()
+
+    def send(self) -> None:
+        began, has_failed = time.monotonic(), False
+        for row in self.waiting:
+            if self.is_cancelled or (has_failed and time.monotonic() - began > FAILING_BATCH_SECONDS):
+                break
+            outcome, self.current = Delivery(None, []), (row, time.monotonic())
+            tasks.send([row], outcome)
+            self.current = None
+            self.outcomes.append(outcome)
+            has_failed = has_failed or bool(outcome.refused)
+
+
+class TaskSender:
+    """Sends one batch at a time. The thread starts with the first task and stays, as Celery keeps connections for each thread."""
+
+    def __init__(self) -> None:
+        self._batch: _Batch | None = None
+        self._batches: SimpleQueue[_Batch | None] | None = None
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether it has rows whose outcome `collect` has not told yet."""
+        return self._batch is not None
+
+    def start(self, rows: Sequence[OutboxEvent]) -> None:
+        assert not self.is_busy
+        if self._batches is None:
+            self._batches = SimpleQueue()
+            threading.Thread(target=_work, args=(self._batches,), name="relay tasks", daemon=True).start()
+        self._batch = _Batch(rows)
+        self._batches.put(self._batch)
+
+    def collect(self, delivery: Delivery, wait_seconds: float) -> None:
+        """Wait for the batch, for this long at most, and note in `delivery` what has been sent or refused since the last call."""
+        if (batch := self._batch) is None:
+            return
+        if batch.done.wait(wait_seconds):
+            self._batch = None
+        while batch.outcomes:
+            outcome = batch.outcomes.popleft()
+            delivery.acknowledged += outcome.acknowledged
+            delivery.refused |= outcome.refused
+        if (current := batch.current) is not None and time.monotonic() - current[1] > STALLED_SECONDS:
+            delivery.refused[current[0]] = TASK_NOT_SENT
+            batch.current = None
+
+    def cancel(self) -> None:
+        """Begin no further row of the batch. They stay unsent in the outbox."""
+        if self._batch is not None:
+            self._batch.is_cancelled = True
+
+    def close(self) -> None:
+        self.cancel()
+        if self._batches is not None:
+            self._batches.put(None)
+            self._batches = None
+
+
+def _work(batches: SimpleQueue[_Batch | None]) -> None:
+    while (batch := batches.get()) is not None:
+        try:
+            batch.send()
+            # The project's signal receivers may have opened some.
+            connections.close_all()
+        finally:
+            batch.done.set()

@@ -1,0 +1,198 @@
+"""With several databases an event is atomic with the rows of the one that it is published on, and no replica is read."""
+
+import sqlite3
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+from django.core.exceptions import ImproperlyConfigured
+from django.core.management import CommandError
+from django.db import connection, connections, transaction
+from django.db.transaction import TransactionManagementError
+from django.test import TestCase as DjangoCase
+from django.utils import timezone
+from fake_broker import FakeBroker
+from service_suite import Database
+from servicekit import jobs, pruning
+from servicekit.decisions.models import Decision
+from servicekit.outbox import databases, ledger, looking, relays, tasks
+from servicekit.outbox import relay as module
+from servicekit.outbox.models import OutboxEvent
+from servicekit.outbox.publishing import NewEvent, publish, unit_of_work
+from servicekit.outbox.relay import Relay
+from waiting import wait_until
+
+from .test_refusals import drain, outbox
+from .test_relay import running
+
+Copy = Callable[[str], None]
+request_state = threading.local()
+
+
+class ReplicaRouter:
+    """That of Django's documentation, which allows migrations everywhere."""
+
+    def db_for_read(self, model: Any, **hints: Any) -> str:
+        return "replica"
+
+    def db_for_write(self, model: Any, **hints: Any) -> str:
+        return "default"
+
+
+class AppRouter:
+    def db_for_write(self, model: Any, **hints: Any) -> str | None:
+        return "other" if model is Decision else None
+
+
+class TenantRouter:
+    def db_for_write(self, model: Any, **hints: Any) -> str | None:
+        return getattr(request_state, "tenant", None)
+
+
+@pytest.fixture
+def copy(database: Database, tmp_path: Path) -> Iterator[Copy]:
+    """Adds a database under an alias: a copy of the default one as it is now, like a replica that lags from then on."""
+    added: list[str] = []
+
+    def add(alias: str) -> None:
+        name = str(tmp_path / alias) if database.vendor == "sqlite" else alias
+        with connection.cursor() as cursor:
+            if database.vendor == "sqlite":
+                with closing(sqlite3.connect(name)) as target:
+                    connection.connection.backup(target)
+            else:
+                cursor.execute(f"CREATE DATABASE {name} TEMPLATE {connection.settings_dict['NAME']}")
+        connections.settings[alias] = {**connection.settings_dict, "NAME": name}
+        added.append(alias)
+
+    yield add
+    for alias in added:
+        connections[alias].close()
+        del connections[alias], connections.settings[alias]
+        if database.vendor == "postgresql":
+            with connection.cursor() as cursor:
+                cursor.execute(f"DROP DATABASE {alias} WITH (FORCE)")
+
+
+def placed(subject: str) -> NewEvent:
+    return NewEvent("order.placed", subject, {}, topic="orders")
+
+
+def keys(alias: str) -> list[str]:
+    return list(OutboxEvent.objects.using(alias).order_by("id").values_list("key", flat=True))
+
+
+def test_no_query_goes_to_a_replica(copy: Copy, settings: Any) -> None:
+    with transaction.atomic():
+        publish(placed("a"))
+    copy("replica")
+    settings.DATABASE_ROUTERS, settings.REPUBLISH = [ReplicaRouter()], "keeps a ledger"
+    broker = FakeBroker()
+    relay = Relay(broker.make_producer)
+    relay._pruning._pruned_at -= pruning.PRUNE_SECONDS
+    with transaction.atomic():
+        publish(placed("b"))
+    drain(relay)
+    assert [sent.key for sent in broker.log] == ["a", "b"]
+    assert (looking.waiting().unsent, ledger.standing().highest_sent > 0, outbox()) == (0, True, "no event is refused\n")
+    assert relays.make_other_relays() is None and connections["replica"].connection is None
+
+
+@pytest.mark.parametrize("named_by", ["router", "setting"])
+def test_each_database_commits_and_sends_its_own(
+    named_by: str, copy: Copy, settings: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    copy("other")
+    if named_by == "router":
+        settings.DATABASE_ROUTERS = [AppRouter()]
+    else:
+        settings.OUTBOX_DATABASES = ["default", "other"]
+    with unit_of_work("other"):
+        publish(placed("found"))
+    with transaction.atomic():
+        with transaction.atomic("other"):
+            publish(placed("rolled back"), using="other")
+            tasks.enqueue("rolled back", using="other")
+            publish(placed("of default"), using="default")
+            transaction.set_rollback(True, "other")
+        with transaction.atomic("other"):
+            task_id = tasks.enqueue("kept", using="other")
+    assert (keys("default"), keys("other")) == (["of default"], ["found", str(task_id)])
+
+    broker, sent = FakeBroker(), []
+    monkeypatch.setattr(jobs, "send", lambda name, *_: sent.append(name))
+    monkeypatch.setattr(relays, "Relay", lambda using: Relay(broker.make_producer, using))
+    with running(relays.make_other_relays()):
+        wait_until(lambda: not OutboxEvent.objects.using("other").filter(sent_at=None).exists(), "the other database's rows")
+    assert ([one.key for one in broker.log], sent, looking.waiting().unsent) == (["found"], ["kept"], 1)
+
+
+def test_what_cannot_be_atomic_is_refused(copy: Copy, settings: Any) -> None:
+    copy("other")
+    for write in (lambda **using: publish(placed("a"), **using), lambda **using: tasks.enqueue("a", **using)):
+        with transaction.atomic("other"), pytest.raises(ImproperlyConfigured, match=r"OUTBOX_DATABASES = \['default', 'other'\]"):
+            write()
+        with transaction.atomic():
+            with pytest.raises(TransactionManagementError, match=r"atomic\(using='other'\)"):
+                write(using="other")
+            with pytest.raises(ImproperlyConfigured, match="a name in DATABASES"):
+                write(using="typo")
+            with transaction.atomic("other"), pytest.raises(TransactionManagementError, match="several are open"):
+                write()
+    assert keys("default") == keys("other") == []
+    for settings.OUTBOX_DATABASES in ("default", [], ["typo"]):
+        with pytest.raises(ImproperlyConfigured, match="OUTBOX_DATABASES must be a list"):
+            module.make_relay()
+
+
+def test_a_database_that_only_a_request_routes_to_is_refused(copy: Copy, settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The relay has no request, and would never look there."""
+    copy("other")
+    settings.DATABASE_ROUTERS = [TenantRouter()]
+    monkeypatch.setattr(request_state, "tenant", "other", raising=False)
+    with transaction.atomic("other"), pytest.raises(ImproperlyConfigured, match="whose outbox no relay reads"):
+        publish(placed("a"))
+
+
+def test_transactions_that_django_opens_by_itself_are_no_ambiguity(copy: Copy) -> None:
+    copy("replica")
+    connections["replica"].settings_dict["ATOMIC_REQUESTS"] = True
+    with transaction.atomic(), transaction.atomic("replica"):
+        publish(placed("in a request"))
+
+    class Case(DjangoCase):
+        databases = frozenset({"default", "replica"})
+
+    connections["replica"].settings_dict["ATOMIC_REQUESTS"] = False
+    opened = Case._enter_atomics()
+    try:
+        publish(placed("in a test"))
+        assert keys("default") == ["in a request", "in a test"]
+    finally:
+        Case._rollback_atomics(opened)
+
+
+def test_a_routed_database_without_the_tables_is_no_problem(copy: Copy, settings: Any) -> None:
+    copy("other")
+    settings.DATABASE_ROUTERS = [AppRouter()]
+    with connections["other"].cursor() as cursor:
+        cursor.execute("DROP TABLE outbox_event")
+    relay = Relay(FakeBroker().make_producer, "other")
+    assert (relay._turn(threading.Event()), relay.problem(), databases.migrated()) == (0, None, ["default"])
+
+
+def test_the_command_covers_all_databases(copy: Copy, settings: Any) -> None:
+    later = timezone.now() + timedelta(hours=1)
+    row = OutboxEvent.objects.create(topic="orders", key="a", value=b"event", refusal="INVALID_RECORD", retry_at=later)
+    copy("other")
+    settings.OUTBOX_DATABASES = ["default", "other"]
+    assert [line.split(",")[0] for line in outbox().splitlines()] == [f"{row.id}: database default", f"{row.id}: database other"]
+    assert outbox("--retry").endswith(": 2\n")
+    with pytest.raises(CommandError, match="choose one with --database"):
+        outbox("--drop", str(row.id))
+    assert outbox("--drop", str(row.id), "--database", "other") == "event\n"
+    assert (keys("default"), keys("other")) == (["a"], [])
