@@ -4,6 +4,7 @@ Celery's broker may be another one than Kafka, and a call to it may block withou
 delays neither events nor the renewal of the relay's lease. Only the relay's thread reads and marks rows.
 """
 
+import logging
 import threading
 import time
 from collections import deque
@@ -17,6 +18,7 @@ from servicekit.outbox.delivery import Delivery
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.refusals import TASK_NOT_SENT
 
+log = logging.getLogger(__name__)
 # A task whose sending takes longer is shown as refused until the call returns.
 STALLED_SECONDS = 10.0
 # After a failure a batch gets this long, so that new tasks do not wait behind many that fail slowly.
@@ -76,6 +78,7 @@ class TaskSender:
             delivery.acknowledged += outcome.acknowledged
             delivery.refused |= outcome.refused
         if (current := batch.current) is not None and time.monotonic() - current[1] > STALLED_SECONDS:
+            log.warning("Celery's broker or result backend has not answered for %g s; tasks wait in the outbox", STALLED_SECONDS)
             delivery.refused[current[0]] = TASK_NOT_SENT
             batch.current = None
 
