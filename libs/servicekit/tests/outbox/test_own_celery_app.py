@@ -13,7 +13,7 @@ from typing import Any
 from weakref import WeakSet
 
 import pytest
-from celery import _state, signals
+from celery import Celery, _state, signals
 from django.core.exceptions import ImproperlyConfigured
 from django.db import transaction
 from fake_broker import FakeBroker
@@ -107,6 +107,15 @@ def test_tasks_keep_their_arguments_routes_serializers_and_options(shop: Any) ->
     assert urgent.decode()[:2] == [[3], {"using": "post", "total": 4}]
     assert before <= datetime.fromisoformat(urgent.headers["eta"]) - timedelta(seconds=60) <= after
     assert [one.headers["task"] for one in received(shop, "celery")] == ["of.another.project"]
+
+
+def test_a_task_of_a_second_app_is_sent_by_that_app(shop: Any) -> None:
+    shop.second = Celery("second", broker="memory://", fixups=[], set_as_current=False, task_default_queue="urgent")
+    with shop.second, transaction.atomic():
+        enqueue(shop.second.task(name="by object", shared=False)(shop.weigh.run), [])
+        enqueue(shop.second.signature("by name"))
+    send_all()
+    assert [one.headers["task"] for one in received(shop, "urgent")] == ["by object", "by name"]
 
 
 def test_a_row_of_an_earlier_release_goes_to_the_project_s_app(shop: Any) -> None:

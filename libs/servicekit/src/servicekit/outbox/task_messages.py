@@ -48,6 +48,8 @@ def make(task: Any, arguments: Sequence[Any], keywords: dict[str, Any], *, is_se
         # First, because a shared task belongs to whichever app is loaded when it is first used.
         app = celery_apps.of_project()
         if isinstance(task, dict) and hasattr(task, "subtask_type"):
+            own = getattr(task, "_app", None)
+            app = own if own is not None and celery_apps.is_real(own) else app
             task, arguments, keywords, options = _unpack(task, arguments, keywords)
         name, app, registered = _resolve(task, app, is_service=is_service)
     if not name:
