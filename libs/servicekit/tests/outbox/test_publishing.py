@@ -70,9 +70,9 @@ def test_a_roll_back_gives_no_event() -> None:
 def test_the_roll_back_of_an_inner_block_gives_none_of_its_events() -> None:
     with transaction.atomic():
         publish(liked(1), time=TIME)
-        sid = transaction.savepoint()
-        publish(liked(2), time=TIME)
-        transaction.savepoint_rollback(sid)
+        with transaction.atomic():
+            publish(liked(2), time=TIME)
+            transaction.set_rollback(True)
     assert [decode(bytes(row.value)).data["like_count"] for row in OutboxEvent.objects.all()] == [1]
 
 
