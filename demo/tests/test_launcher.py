@@ -45,6 +45,10 @@ case "$1 ${{2:-}}" in
         [ -z "${{PIP_WAITS:-}}" ] || while [ ! -e "$PIP_WAITS" ]; do sleep 0.1; done
         [ -z "${{PIP_FAILS:-}}" ] || {{ echo "ERROR: no such version"; exit 1; }}
         echo "Installing collected packages: one" ;;
+    *editable_wheels.py*)
+        wheels=$2
+        shift 2
+        for member; do : >"$wheels/${{member##*/}}.whl"; done ;;
     "-m demo") printf 'demo %s data %s\\n' "$*" "$BOARD_DATA" ;;
     "-c import pip") exit 0 ;;
     -c*fcntl*) [ -n "${{FAKE_ALL:-}}" ] || exec '{sys.executable}' $safe -c "${{LOCKS:-}}$2" "$3" ;;
@@ -196,7 +200,7 @@ def test_everything_comes_from_the_constraints_and_needs_no_build_environment(ch
     assert first.endswith(f"{constraint} setuptools")
     assert "--no-build-isolation" in second
     assert constraint in second
-    assert second.count(" -e ") == len(MEMBERS)
+    assert all(f"{checkout.venv}/wheels/{Path(member).name}.whl" in second for member in MEMBERS)
     assert "requirements" not in second
 
 
@@ -344,6 +348,7 @@ def test_a_distribution_that_is_no_member_now_is_uninstalled(checkout: Checkout)
         ("tinykraft", checkout.root / "broker", "true"),
         ("somebodys", checkout.root.parent, "true"),
         ("requests", checkout.root.parent / "requests.whl", "false"),
+        ("board-built", checkout.venv / "wheels" / "board_built-0.1.0-0.editable-py3-none-any.whl", "false"),
     ):
         directory = checkout.venv / "lib/python3.11/site-packages" / f"{name.replace('-', '_')}-0.1.0.dist-info"
         directory.mkdir(parents=True)
@@ -353,7 +358,7 @@ def test_a_distribution_that_is_no_member_now_is_uninstalled(checkout: Checkout)
     checkout.calls_path.unlink()
     assert checkout.run("status")[0] == 0
     uninstalled = [line.split()[5:] for line in checkout.calls_path.read_text().splitlines() if " uninstall " in line]
-    assert [sorted(names) for names in uninstalled] == [["board-broker", "board-moved"]]
+    assert [sorted(names) for names in uninstalled] == [["board-broker", "board-built", "board-moved"]]
 
 
 def test_the_brokers_command_line_is_handed_on(checkout: Checkout) -> None:
