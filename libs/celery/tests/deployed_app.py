@@ -2,6 +2,7 @@
 
 import ctypes
 import os
+import sys
 
 from sample_app import add, app, note, work
 
@@ -25,5 +26,12 @@ def application(environ, start_response):
     return [f"{os.getpid()} {result}".encode()]
 
 
-if os.environ.get("SAMPLE_SEND_WHILE_LOADING"):
+def set_fork_hook(when: str) -> None:
+    if os.environ["SAMPLE_FORK_HOOK"] == when:
+        sys.modules["uwsgi"].post_fork_hook = lambda: note("forked", os.getpid())
+
+
+if "uwsgi" in sys.modules:
+    set_fork_hook("before the send")
     work.delay("loading")
+    set_fork_hook("after the send")

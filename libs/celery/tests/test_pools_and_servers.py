@@ -96,12 +96,18 @@ def connections_to(bootstrap, process):
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="it reads /proc")
-def test_the_processes_of_uwsgi_share_no_connection_though_the_master_has_sent_a_task(project, start, bootstrap):
+@pytest.mark.parametrize("hook", ["before the send", "after the send"])
+def test_the_processes_of_uwsgi_share_no_connection_though_the_master_has_sent_a_task(project, start, bootstrap, hook):
+    """A fork hook that the application sets after its first send replaces the transport's."""
     project.start_worker("--pool=solo")
     address = f"127.0.0.1:{free_ports(1)[0]}"
     options = ("--master", "--processes=4", "--need-app", f"--http-socket={address}", "--module=deployed_app")
-    master = start("-c", "import pyuwsgi; pyuwsgi.run()", *options, SAMPLE_SEND_WHILE_LOADING="1")
-    project.wait_for("ended", 1)
+    master = start("-c", "import pyuwsgi; pyuwsgi.run()", *options, SAMPLE_FORK_HOOK=hook)
+    workers = [note.name for note in project.wait_for("forked", 4)]
+    masters = connections_to(bootstrap, master.pid)
+    assert masters
+    if hook == "before the send":
+        assert [connections_to(bootstrap, worker) for worker in workers] == [set()] * 4
 
     def ask(number):
         with build_opener(ProxyHandler({})).open(f"http://{address}/?{number}", timeout=120) as answer:
@@ -109,11 +115,10 @@ def test_the_processes_of_uwsgi_share_no_connection_though_the_master_has_sent_a
         assert result == number + 1
         return process
 
+    assert connections_to(bootstrap, ask(0)).isdisjoint(masters)
     with ThreadPoolExecutor(8) as threads:
-        processes = set(threads.map(ask, range(40)))
-    assert len(processes) > 1
+        processes = set(threads.map(ask, range(1, 40)))
     connections = [connections_to(bootstrap, process) for process in (master.pid, *processes)]
-    assert all(connections)
     assert set(Counter(inode for some in connections for inode in some).values()) == {1}
     project.wait_for_counts()
     assert Counter(project.names("ended")) == Counter(["loading", *range(40)])

@@ -1,16 +1,17 @@
 """One connection to one broker, opened when it is needed, and the deadline that bounds all waiting of a thread.
 
 Invariant: a forked child keeps no socket of its parent. A broker gives a dead worker's tasks to others when its connection
-closes, and a copy in a child would keep it open. A child that was forked without Python's fork hooks, as uWSGI's workers are,
-closes its copies when it first uses the transport, and never reads, writes or shuts down one of them.
+closes, and a copy in a child would keep it open. A child that was forked without any fork hook closes its copies when it
+first uses the transport, and never reads, writes or shuts down one of them.
 """
 
 import os
+import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import ClassVar, TypeVar
+from typing import Any, ClassVar, TypeVar
 from weakref import WeakSet
 
 from tinykraft_wire.client.blocking import BlockingConnection
@@ -111,5 +112,19 @@ class Link:
                 link.close()
 
 
+def _hook_into(uwsgi: Any) -> None:
+    """uWSGI forks without Python's hooks. It has one of its own, which the application may have set, or may replace later."""
+    earlier = getattr(uwsgi, "post_fork_hook", None)
+
+    def after_fork() -> None:
+        Link.close_inherited()
+        if earlier is not None:
+            earlier()
+
+    uwsgi.post_fork_hook = after_fork
+
+
+if "uwsgi" in sys.modules:
+    _hook_into(sys.modules["uwsgi"])
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_parent=Link._count_fork, after_in_child=Link.close_inherited)
