@@ -42,7 +42,7 @@ class Loop:
         self._woken = threads.new_event()
         self._next_at = NEVER
         self.stopping = False
-        self._thread = threads.new_thread(name, self._run)
+        self._thread = threads.new_thread(name, self._run, self.stop)
 
     def start(self) -> None:
         self._thread.start()

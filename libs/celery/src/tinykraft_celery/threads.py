@@ -7,6 +7,8 @@ threads. gevent's own locks cannot be used between those, because their wake-ups
 Under eventlet the threads stay green: its locks, which `logging` uses too, hang when two real threads contend for them.
 """
 
+import atexit
+import os
 import sys
 import threading
 import time
@@ -16,6 +18,7 @@ from functools import partial
 from typing import Any
 
 POLL_S = 0.001
+EXIT_TIMEOUT_S = 5.0
 
 
 def _has_gevent() -> bool:
@@ -32,9 +35,9 @@ def socket_owner() -> int:
     return int(_unpatched("get_ident")()) if _has_gevent() else 0
 
 
-def new_thread(name: str, run: Callable[[], None]) -> "threading.Thread | _NativeThread":
-    """A daemon thread that has not been started."""
-    return _NativeThread(run) if _has_gevent() else threading.Thread(target=run, name=name, daemon=True)
+def new_thread(name: str, run: Callable[[], None], stop: Callable[[], None]) -> "threading.Thread | _NativeThread":
+    """A daemon thread that has not been started. `stop` asks `run` to return."""
+    return _NativeThread(run, stop) if _has_gevent() else threading.Thread(target=run, name=name, daemon=True)
 
 
 def new_event() -> "threading.Event | _NativeEvent":
@@ -55,29 +58,62 @@ def setter_of(event: threading.Event) -> Callable[[], None]:
 
 
 class _NativeThread:
-    def __init__(self, run: Callable[[], None]) -> None:
-        self._run = run
-        self._is_alive = False
+    """It is ended before the interpreter exits, because a thread with greenlets that wakes up during the exit crashes it."""
+
+    def __init__(self, run: Callable[[], None], stop: Callable[[], None]) -> None:
+        self._run, self._stop = run, stop
+        self._process = os.getpid()
+        self._gevent = sys.modules["gevent"]
+        # Guards `_abort`, which must not be called once the thread's event loop is destroyed.
+        self._lock = _unpatched("allocate_lock")()
+        self._abort: Callable[[], None] | None = None
 
     def start(self) -> None:
-        self._is_alive = True
+        self._gevent.get_hub()  # the first hub imports modules, which several new threads should not do at once
+        _running.add(self)
         _unpatched("start_new_thread")(self._main, ())
 
     def _main(self) -> None:
+        hub = self._gevent.get_hub()
+        self._abort = partial(hub.loop.run_callback_threadsafe, self._gevent.getcurrent().throw)
         try:
-            self._run()
+            with suppress(self._gevent.GreenletExit):
+                self._run()
         finally:
-            # gevent gives each thread that uses a socket an event loop, whose file descriptors would leak.
-            sys.modules["gevent"].get_hub().destroy(destroy_loop=True)
-            self._is_alive = False
+            with self._lock:
+                self._abort = None
+            hub.destroy(destroy_loop=True)  # or its file descriptors would leak
+            _running.discard(self)
 
     def is_alive(self) -> bool:
-        return self._is_alive
+        return self in _running and self._process == os.getpid()
 
     def join(self, timeout: float) -> None:
         deadline = time.monotonic() + timeout
-        while self._is_alive and time.monotonic() < deadline:
+        while self.is_alive() and time.monotonic() < deadline:
             time.sleep(POLL_S)
+
+    def cancel(self) -> None:
+        """Stop it, also in the middle of a request or a backoff."""
+        self._stop()
+        with self._lock:
+            if self._abort is not None:
+                self._abort()
+
+
+_running: set[_NativeThread] = set()
+
+
+@atexit.register
+def _end_native_threads() -> None:
+    deadline = time.monotonic() + EXIT_TIMEOUT_S
+    threads = [thread for thread in _running.copy() if thread.is_alive()]
+    for thread in threads:
+        thread.cancel()
+    for thread in threads:
+        thread.join(deadline - time.monotonic())
+    if _has_gevent():
+        time.sleep(10 * POLL_S)  # for the last of them to leave the interpreter
 
 
 class _NativeEvent:

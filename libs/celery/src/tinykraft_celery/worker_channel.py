@@ -15,23 +15,29 @@ from kombu.exceptions import OperationalError
 
 from tinykraft_celery import revocations
 from tinykraft_celery.channel import Channel
-from tinykraft_celery.errors import Unavailable
+from tinykraft_celery.errors import TransportError, Unavailable
+from tinykraft_celery.link import within
+from tinykraft_celery.loop import NEVER
 from tinykraft_celery.send_buffer import SendBuffer, is_unreachable
+
+HURRIED_CLOSE_S = 0.5
 
 
 class WorkerChannel(Channel):
     """The channel of every connection. Outside a Celery worker it only stores revocations."""
 
     _buffer: SendBuffer | None = None
+    _takes_tasks = False
 
     def basic_consume(self, queue: str, *args: Any, **kwargs: Any) -> None:
         # Only a worker imports this module.
         if "celery.worker.consumer" in sys.modules:
             takes_tasks, is_control = self._mailbox(queue) is None, revocations.CONTROL_EXCHANGE.fullmatch(queue)
             # Both, because the pools gevent and eventlet may take tasks before they listen to remote control.
-            if (takes_tasks and not self._receivers) or (is_control and ".reply." not in queue):
+            if (takes_tasks and not self._takes_tasks) or (is_control and ".reply." not in queue):
                 self._recall_revocations()
             if takes_tasks:
+                self._takes_tasks = True
                 self._client.workers.add(self.connection)
         super().basic_consume(queue, *args, **kwargs)
 
@@ -64,4 +70,16 @@ class WorkerChannel(Channel):
         if self._buffer is not None and self._process == os.getpid():
             self._buffer.close()
         self._buffer = None
-        super().close()
+        with within(HURRIED_CLOSE_S if self._takes_tasks and self._is_cut_off() else NEVER):
+            super().close()
+
+    def _is_cut_off(self) -> bool:
+        """Whether there is an outage in which no broker answers, so that waiting for acknowledgements is of no use."""
+        if self.closed or not is_unreachable(self._client.cluster):
+            return False
+        try:
+            with within(HURRIED_CLOSE_S):
+                self._client.cluster.metadata()
+        except TransportError:
+            return True
+        return False
