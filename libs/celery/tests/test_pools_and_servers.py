@@ -11,6 +11,7 @@ from pathlib import Path
 from urllib.request import ProxyHandler, build_opener
 
 import pytest
+from repeats import soak_after
 from tinykraft.testing.ports import free_ports
 from waiting import wait_until
 from wheels import install_into
@@ -85,6 +86,27 @@ def test_under_gevent_the_lock_of_a_task_that_blocks_in_c_is_renewed(project, st
     assert project.names("began") == project.names("ended") == ["blocks"]
 
 
+EXITS_WITH_BUSY_THREADS = """
+from gevent import monkey; monkey.patch_all()
+import atexit, sys, time
+atexit.register(lambda: print(len(sys._current_frames())))
+from tinykraft_celery.cluster import Cluster
+from tinykraft_celery.loop import Loop
+from tinykraft_celery.options import Options
+cluster, steps = Cluster(Options.parse(sys.argv[1])), []
+for seconds in (0.003, 0.003, 0.003, 500):
+    Loop("busy", cluster, lambda seconds=seconds: steps.append(seconds) or time.sleep(seconds) or 0.002).start()
+while 500 not in steps:
+    time.sleep(0.01)
+"""
+
+
+def test_under_gevent_no_background_thread_is_left_when_the_interpreter_exits(project, start):
+    """One that wakes up during the exit can crash the process."""
+    assert start("-c", EXITS_WITH_BUSY_THREADS, project.url).wait(120) == 0
+    assert (project.directory / "output").read_text() == "1\n"
+
+
 def connections_to(bootstrap, process):
     """The inodes of the TCP sockets that a process has open to the broker."""
     port, opened = f":{int(bootstrap.rpartition(':')[2]):04X}", set()
@@ -96,7 +118,7 @@ def connections_to(bootstrap, process):
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="it reads /proc")
-@pytest.mark.parametrize("hook", ["before the send", "after the send"])
+@pytest.mark.parametrize("hook", soak_after(1, ["before the send", "after the send"]))
 def test_the_processes_of_uwsgi_share_no_connection_though_the_master_has_sent_a_task(project, start, bootstrap, hook):
     """A fork hook that the application sets after its first send replaces the transport's."""
     project.start_worker("--pool=solo")
