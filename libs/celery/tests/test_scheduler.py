@@ -86,6 +86,24 @@ def test_a_parked_task_is_due_when_the_note_of_its_worker_has_expired():
 
 
 @pytest.mark.full
+def test_only_the_parked_tasks_without_a_living_worker_are_sent(project):
+    project.send("work", "parked", countdown=3600)
+    project.wait_for_counts(delayed=1)
+    (task,) = project.queue._delayed.look_up([0])
+    alive, dead = records.new_key(records.HELD), records.new_key(records.HELD)
+    written = [
+        Outgoing(task.key),
+        Outgoing(alive, b"", records.headers(due=int(time.time() + 3600) * 1000)),
+        *(Outgoing(records.parked_key(note), task.value, records.headers(until=1)) for note in (alive, dead)),
+        # Earlier releases renewed each parked task by itself.
+        Outgoing(records.new_key(records.PARKED), task.value, records.headers(due=1)),
+    ]
+    Producer(project.cluster).send(project.queue.topics.delayed, written)
+    assert project.consume().finish(2) == ["parked", "parked"]
+    project.wait_for_counts(held=1)
+
+
+@pytest.mark.full
 def test_the_claim_of_a_dead_worker_ends(project, monkeypatch):
     monkeypatch.setattr("tinykraft_celery.scheduler.LEASE_S", 2)
     project.send("work", "late", countdown=3600)
