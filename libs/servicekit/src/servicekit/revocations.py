@@ -24,6 +24,12 @@ INTERVAL_SECONDS = 3.0
 # A change is published on the channel of the key's name. A service that hears nothing for so long reads the list all the same.
 SILENCE_SECONDS = 6.0
 TIMEOUT_SECONDS = 1.0
+# At maxmemory Valkey refuses a plain SET, and revoked tokens would stay valid. A script with the flag allow-oom may still write.
+# The list takes about 25 bytes for each account that had a revocation within the last week.
+_ANNOUNCE = """#!lua flags=allow-oom
+redis.call('SET', KEYS[1], ARGV[1])
+redis.call('PUBLISH', KEYS[1], '')
+"""
 
 
 @cache
@@ -32,13 +38,12 @@ def _client(url: str | None) -> Redis:
 
 
 def announce(generations: Mapping[int, int]) -> None:
-    """Make this the list: user id -> lowest valid generation. RedisError."""
+    """Make this the list: user id -> lowest valid generation. It also works while Valkey is full. RedisError."""
     value = json.dumps(generations, sort_keys=True).encode()
     valkey = _client(valkey_url())
     # Valkey appends every write to its file, also one that changes nothing.
     if valkey.get(KEY) != value:
-        valkey.set(KEY, value)
-        valkey.publish(KEY, b"")
+        valkey.eval(_ANNOUNCE, 1, KEY, value)
 
 
 class Revocations:

@@ -13,6 +13,7 @@ from django.core.exceptions import PermissionDenied
 from django.test import Client, RequestFactory
 from outbox_events import outbox_events
 from peers.valkey import ValkeyServer
+from redis.exceptions import OutOfMemoryError
 from rest_framework.exceptions import AuthenticationFailed
 from rest_framework.request import Request
 from servicekit import revocations
@@ -131,6 +132,30 @@ def test_revocations_survive_a_valkey_that_is_emptied_or_down(valkey: ValkeyServ
     announcer.check()
     revocations.known = revocations.Revocations()  # a restarted service
     assert not works(first) and not works(second) and announcer.warning() is None
+
+
+def test_tokens_end_while_valkey_is_full(valkey: ValkeyServer) -> None:
+    mina, jun, announcer = person("mina"), person("jun"), revoking.Announcer()
+    suspended, revoked = keys.token_for(mina, HOUR), keys.token_for(jun, HOUR)
+    with valkey.client() as client, client.pubsub() as changes:
+        client.config_set("maxmemory", "1")
+        try:
+            with pytest.raises(OutOfMemoryError):
+                client.set("anything", "else")
+            changes.subscribe(revocations.KEY)
+            assert changes.get_message(timeout=30)["type"] == "subscribe"
+            standing.suspend(mina, by=None, reason="spam")
+            assert not works(suspended) and works(revoked)
+            assert changes.get_message(timeout=30)["type"] == "message"
+            standing.revoke_tokens(jun)
+            assert not works(revoked)
+            # The worker also writes a lost list again.
+            client.flushall()
+            announcer.check()
+            revocations.known = revocations.Revocations()  # a restarted service
+            assert not works(suspended) and not works(revoked) and announcer.warning() is None
+        finally:
+            client.config_set("maxmemory", "0")
 
 
 def test_the_last_member_of_staff_stays_unless_the_operator_decides() -> None:
