@@ -23,6 +23,8 @@ from board_web.accounts import limits, standing
 from board_web.accounts.models import Revocation, User
 from board_web.personal import errands, leaving, mail, resetting, tending
 from board_web.personal.models import ResetMail
+from board_web.site.current import Current
+from board_web.site.models import Site
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -138,12 +140,15 @@ class Mailbox:
         self.received: list[Any] = []
         # Address -> the answer to it, if that is a refusal.
         self.refusals: dict[str, str] = {}
+        # The name that the last sender gave in HELO or EHLO.
+        self.greeting = ""
 
     async def handle_RCPT(self, server: Any, session: Any, envelope: Any, address: str, options: Any) -> str:
         envelope.rcpt_tos.append(address)
         return self.refusals.get(address, "250 OK")
 
     async def handle_DATA(self, server: Any, session: Any, envelope: Any) -> str:
+        self.greeting = session.host_name
         self.received.append(email.message_from_bytes(envelope.content, policy=email.policy.default))
         return "250 OK"
 
@@ -206,10 +211,27 @@ def test_who_gave_an_address_gets_a_link_in_their_language(guest: Visitor, mailb
     ask("minji@EXAMPLE.org", "en")
     ask("민지")
     english, korean = mailbox.take()
-    assert (english["Subject"], korean["Subject"]) == ("A new password for 민지", "민지 님의 비밀번호 재설정")
+    assert (english["Subject"], korean["Subject"]) == ("[board] A new password for 민지", "[board] 민지 님의 비밀번호 재설정")
     assert (korean["From"], korean["To"]) == ("독서 모임 <board@example.org>", "Minji@example.org")
     assert "한 번만" in korean.get_content()
     assert use(path_in(korean.get_content())).location == "/reset/done" and can_log_in("민지", NEW)
+
+
+@pytest.mark.parametrize(
+    ("url", "host"),
+    [(f"{SITE}:8443", "board.example.org"), ("http://10.0.0.2", "[10.0.0.2]"), ("http://[fd00::2]:81", "[IPv6:fd00::2]")],
+)
+def test_a_mail_names_the_board(
+    join: Join, mailbox: Mailbox, settings: Any, monkeypatch: pytest.MonkeyPatch, url: str, host: str
+) -> None:
+    monkeypatch.setattr(mail, "current", Current())
+    settings.PUBLIC_URL = url
+    Site.objects.create(name="토요 등산 모임 서울 북부 산 사람들")
+    User.objects.filter(id=join("minji").id).update(email="minji@example.org")
+    ask("minji")
+    (message,) = mailbox.take()
+    assert message["Subject"] == "[토요 등산 모임 서울 북부 산 사람들] minji 님의 비밀번호 재설정"
+    assert mailbox.greeting == host and message["Message-ID"].endswith(f"@{host}>")
 
 
 def test_changing_the_address_needs_the_password_and_ends_links(join: Join, mailbox: Mailbox) -> None:

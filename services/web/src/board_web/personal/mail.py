@@ -11,9 +11,14 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import timedelta
 from email.errors import MessageError
+from email.header import Header
+from email.utils import make_msgid
+from ipaddress import ip_address
+from typing import Any
+from urllib.parse import urlsplit
 
 from django.conf import settings
-from django.core.mail import EmailMessage
+from django.core.mail import DNS_NAME, EmailMessage
 from django.core.mail.backends.smtp import EmailBackend
 from django.db.models import F
 from django.utils import translation
@@ -27,6 +32,7 @@ from board_web.accounts.models import User
 from board_web.accounts.names import SHAPE, fold
 from board_web.personal import errands, resetting
 from board_web.personal.models import ResetMail
+from board_web.site.current import current
 from board_web.smtp import URL_VARIABLE
 
 log = logging.getLogger(__name__)
@@ -125,12 +131,44 @@ def _is_within_limit(user: User) -> bool:
     return True
 
 
+def _host_name() -> str:
+    """The board's name in HELO and Message-ID: that of its public address, or else of this machine."""
+    host = urlsplit(settings.PUBLIC_URL).hostname
+    if not host:
+        return str(DNS_NAME)
+    try:
+        address = ip_address(host)
+    except ValueError:
+        return str(host)
+    # An address literal (RFC 5321, 4.1.3).
+    return f"[IPv6:{address}]" if ":" in host else f"[{address}]"
+
+
+class _Backend(EmailBackend):
+    """Django's backend greets with the machine's name, often `localhost`, which spam filters count against a mail."""
+
+    @property
+    def connection_class(self) -> Any:
+        connect = super().connection_class
+        return lambda *address, **options: connect(*address, **options | {"local_hostname": _host_name()})
+
+
+class _Message(EmailMessage):
+    """Python's default policy loses spaces when it folds a long subject that is not ASCII. `Header` folds it correctly."""
+
+    def message(self, **options: Any) -> Any:
+        made = super().message(**options)
+        del made["Subject"]
+        made.set_raw("Subject", Header(str(self.subject), header_name="Subject").encode())
+        return made
+
+
 def _send(user: User) -> None:
     """Returns also when the server will never take this mail. errands.TryAgain."""
     failed = f"the reset link for user {user.id} was not sent through {URL_VARIABLE}"
     if settings.SMTP is None:
         raise errands.TryAgain(f"{failed}: the worker lacks that variable")
-    backend = EmailBackend(**settings.SMTP)
+    backend = _Backend(**settings.SMTP)
     try:
         backend.open()
         backend.send_messages([_message(user)])
@@ -149,7 +187,9 @@ def _send(user: User) -> None:
 
 
 def _message(user: User) -> EmailMessage:
-    subject = _("A new password for %(name)s") % {"name": user.name}
+    # The worker does not follow changes of the site's name, so it is loaded for each mail.
+    site = " ".join(current.load().name.split())
+    subject = f"[{site}] " + _("A new password for %(name)s") % {"name": user.name}
     paragraphs = (
         _("Somebody has asked for a new password for %(name)s at %(site)s")
         % {"name": user.name, "site": deployment.absolute(None, "/")},
@@ -157,7 +197,8 @@ def _message(user: User) -> EmailMessage:
         resetting.link_for(user),
         _("If that was not you, ignore this message. Your password stays as it is."),
     )
-    return EmailMessage(subject, "\n\n".join(paragraphs) + "\n", to=[user.email], headers={"Auto-Submitted": "auto-generated"})
+    headers = {"Auto-Submitted": "auto-generated", "Message-ID": make_msgid(domain=_host_name())}
+    return _Message(subject, "\n\n".join(paragraphs) + "\n", to=[user.email], headers=headers)
 
 
 def _is_final(error: OSError) -> bool:
