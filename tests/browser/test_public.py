@@ -148,6 +148,21 @@ def test_every_route_of_every_service_is_published_or_known_to_be_internal(publi
         assert public.proxy.ask("GET", path).status == 404, path
 
 
+def test_while_the_board_is_down_the_proxy_says_so(tmp_path: Path) -> None:
+    proxy = Caddy(tmp_path)
+    if not proxy.is_installed:
+        pytest.skip("there is no Caddy; on Debian and Ubuntu: apt-get install caddy")
+    # Its ports are reserved, and it is never started.
+    with proxy.before(EmbeddedBoard(tmp_path / "data").layout.port_base):
+        page = proxy.ask("GET", "/b/free")
+        assert (page.status, page.headers.get_content_type()) == (502, "text/html")
+        assert "잠시 접속할 수 없습니다" in page.text and "not available right now" in page.text
+        for path in ("/v1/articles", "/read-view/v1/articles"):
+            answer = proxy.ask("GET", path)
+            assert (answer.status, answer.json()["code"]) == (502, "unavailable")
+        wait_until(lambda: "connection refused" in (tmp_path / "caddy.log").read_text("utf-8"), "the cause in Caddy's log")
+
+
 def test_limits_go_by_the_visitors_own_address(public: Public) -> None:
     name = public.account()["name"]
 

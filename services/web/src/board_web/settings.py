@@ -40,7 +40,7 @@ INSTALLED_APPS = [
 MIDDLEWARE = [
     "servicekit.correlation.CorrelationMiddleware",
     "board_web.proxy_health.ProxyHealthMiddleware",
-    "board_web.pages.middleware.UnknownProxyMiddleware",
+    "board_web.pages.proxy_problems.ProxyProblemsMiddleware",
     "django.middleware.security.SecurityMiddleware",
     "board_web.pages.middleware.TextGZipMiddleware",
     "django.middleware.http.ConditionalGetMiddleware",

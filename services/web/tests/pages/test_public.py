@@ -104,6 +104,21 @@ def test_a_proxy_that_is_not_trusted_is_named(settings: Any) -> None:
 
 
 @pytest.mark.usefixtures("public")
+@pytest.mark.parametrize("headers", [{"Host": "board.example.org"}, {"X-Forwarded-For": "192.0.2.1"}, {}])
+def test_a_proxy_that_does_not_say_https_causes_no_endless_redirect(
+    settings: Any, caplog: pytest.LogCaptureFixture, headers: dict[str, str]
+) -> None:
+    settings.SECURE_SSL_REDIRECT, settings.SECURE_SSL_HOST, settings.ALLOWED_HOSTS = True, "board.example.org", ["*"]
+    client = Visitor().client
+    answers = [client.get("/", headers=headers) for _ in range(7)]
+    # One that leaves no trace in the request is known by the cookie that counts redirects.
+    assert [one.status_code for one in answers] == ([400] * 7 if headers else [301] * 5 + [400] * 2)
+    assert "X-Forwarded-Proto: https" in answers[-1].content.decode()
+    assert sum("X-Forwarded-Proto" in line for line in caplog.messages) == (1 if headers else 2)
+    assert Visitor().client.get("/", headers=headers | {"X-Forwarded-Proto": "http"})["Location"] == f"{URL}/"
+
+
+@pytest.mark.usefixtures("public")
 def test_members_find_nothing_about_kafka(join: Join, guest: Visitor) -> None:
     member, staff = join("mina"), join("olga", is_staff=True)
     assert "./board" not in guest.get("/").text

@@ -1,13 +1,13 @@
 """What every answer of the pages has in common, and what happens when another service refuses or is down."""
 
 from collections.abc import Callable
-from http import HTTPStatus
+from typing import TYPE_CHECKING
 
-from django.conf import settings
 from django.db import InterfaceError, OperationalError
 from django.http import HttpRequest, HttpResponse, HttpResponseBase
 from django.middleware.gzip import GZipMiddleware
 from django.utils.translation import override
+from servicekit.aliases import moved
 from servicekit.headers import FORMS
 from servicekit.problems import Unavailable
 
@@ -15,25 +15,6 @@ from board_web.pages.upstream import Refused
 from board_web.pages.views import errors
 
 POLICY = "default-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'; object-src 'none'"
-
-
-class UnknownProxyMiddleware:
-    """Says what is wrong when HTTPS ends at a proxy whose word is not taken. Django would redirect to HTTPS without end."""
-
-    def __init__(self, get_response: Callable[[HttpRequest], HttpResponse]) -> None:
-        self._get_response = get_response
-
-    def __call__(self, request: HttpRequest) -> HttpResponse:
-        response = self._get_response(request)
-        is_sent_to_https = response.status_code == HTTPStatus.MOVED_PERMANENTLY and not request.is_secure()
-        if settings.PUBLIC_URL and is_sent_to_https and request.headers.get("X-Forwarded-Proto") == "https":
-            address = request.META["REMOTE_ADDR"]
-            text = (
-                f"알 수 없는 프록시({address})입니다. 직접 운영하는 프록시라면 BOARD_PROXY={address} 설정이 필요합니다.\n"
-                f"This request came through an unknown proxy at {address}. If it is yours, set BOARD_PROXY={address}.\n"
-            )
-            return HttpResponse(text, status=HTTPStatus.BAD_REQUEST, content_type="text/plain; charset=utf-8")
-        return response
 
 
 class TextGZipMiddleware(GZipMiddleware):
@@ -68,3 +49,7 @@ class PagesMiddleware:
         if isinstance(exception, Unavailable | OperationalError | InterfaceError):
             return errors.unavailable(request)
         return None
+
+
+if not TYPE_CHECKING:
+    __getattr__ = moved(__name__, UnknownProxyMiddleware="board_web.pages.proxy_problems.ProxyProblemsMiddleware")
