@@ -1,5 +1,6 @@
 """Photos in a browser, on a phone's screen: chosen, pasted, dropped, and sent with a plain form."""
 
+import re
 from pathlib import Path
 
 import pytest
@@ -9,6 +10,7 @@ from browser.visitor import Visitor
 from photos import opened, photo, shows_scene
 from playwright.sync_api import FilePayload, Route, expect
 from running_board import ANSWER_TIMEOUT_SECONDS, EmbeddedBoard
+from waiting import wait_until
 
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board
 # Not "free": other tests weigh the page of its newest post, which must be text.
@@ -63,6 +65,102 @@ def test_a_photo_is_chosen_pasted_and_dropped(visitor: NewVisitor, board: Embedd
     assert ["400" in line for line in one.complaints] == [True]
     one.complaints.clear()
     assert "/PIL/" not in Path(f"/proc/{board.pid('web')}/maps").read_text("utf-8")
+
+
+class SlowLine:
+    """A member who writes a post, and whose uploads wait until the test lets each one go on."""
+
+    def __init__(self, one: Visitor) -> None:
+        one.sign_up()
+        self.page = one.open(f"/b/{BOARD}/new")
+        self.text, self.status = self.page.get_by_label("내용"), self.page.locator(".attach [aria-live=polite]")
+        self._held: list[Route] = []
+        self.page.route("**/pictures", lambda route: self._held.append(route))  # noqa: PLW0108 - Playwright inspects it
+        self.page.get_by_label("제목").fill("산행")
+
+    def choose(self, *widths: int) -> None:
+        with self.page.expect_file_chooser() as chooser:
+            self.page.get_by_role("button", name="사진", exact=True).click()
+        chooser.value.set_files(
+            [FilePayload(name=f"{one}.jpg", mimeType="image/jpeg", buffer=photo((one, 50))) for one in widths]
+        )
+
+    def next_upload(self) -> Route:
+        # Playwright runs the route's handler only during one of its own calls.
+        wait_until(lambda: self.page.title() and self._held, "an upload")
+        return self._held.pop(0)
+
+    def expect(self, text: str) -> None:
+        """`<60>` stands for the Markdown of the picture of that width."""
+        pattern = re.sub(r"<(\d+)>", r"!\\[사진\\]\\(/pictures/\\w+-\1x50\\.jpg\\)", re.escape(text).replace("\\\n", r"\n"))
+        expect(self.text).to_have_value(re.compile(f"^{pattern}$"))
+
+
+def test_pictures_go_where_the_caret_was_while_the_member_types_on(visitor: NewVisitor) -> None:
+    one = visitor()
+    line = SlowLine(one)
+    page, keys = line.page, line.page.keyboard
+    line.text.fill("Top.End.")
+    for _ in "End.":
+        keys.press("ArrowLeft")
+    line.choose(60, 70, 80)
+    line.expect("Top.\n[사진 1 올리는 중…]\n[사진 2 올리는 중…]\n[사진 3 올리는 중…]\nEnd.")
+    keys.type("Afterwards ever")
+    line.next_upload().continue_()
+    expect(line.status).to_have_text("사진 3장 중 2번째를 올리는 중…")
+    keys.type("ybody ")
+
+    # The second is answered in the middle of a Korean syllable, and the next syllable follows without a pause.
+    ime = page.context.new_cdp_session(page)
+
+    def compose(syllable: str) -> None:
+        ime.send("Input.imeSetComposition", {"text": syllable, "selectionStart": 1, "selectionEnd": 1})
+
+    compose("하")
+    line.next_upload().continue_()
+    expect(line.status).to_have_text("사진 3장 중 3번째를 올리는 중…")
+    line.expect("Top.\n<60>\n[사진 2 올리는 중…]\n[사진 3 올리는 중…]\nAfterwards everybody 하End.")
+    ime.send("Input.insertText", {"text": "하"})
+    for syllable in ("ㅅ", "사", "산"):
+        compose(syllable)
+    ime.send("Input.insertText", {"text": "산"})
+    line.expect("Top.\n<60>\n<70>\n[사진 3 올리는 중…]\nAfterwards everybody 하산End.")
+
+    # Sending waits for the last one.
+    keys.type(". ")
+    keys.press("Control+Enter")
+    line.next_upload().continue_()
+    expect(page.locator("article .prose")).to_have_text("Top. Afterwards everybody 하산. End.")
+    assert [picture.get_attribute("width") for picture in page.locator("article .prose img").all()] == ["60", "70", "80"]
+
+
+def test_an_upload_that_leaves_no_picture_says_so_and_leaves_no_placeholder(visitor: NewVisitor) -> None:
+    one = visitor()
+    line = SlowLine(one)
+    page, keys, problems = line.page, line.page.keyboard, line.page.locator(".attach .wrong")
+    line.text.fill("Look")
+    line.choose(60, 70)
+    keys.type("More")
+    one.press("등록")
+    line.next_upload().fulfill(body="the answer of a proxy")
+    line.next_upload().continue_()
+    line.expect("Look\n<70>\nMore")
+    expect(problems).to_contain_text(["60.jpg: 사진을 보내지 못했습니다."])
+
+    # The form was not sent. The member deletes the next placeholder, with its line breaks.
+    line.text.evaluate(GIVE, ["drop", list(photo((80, 50)))])
+    for _ in "\n[사진 3 올리는 중…]\n":
+        keys.press("Backspace")
+    line.next_upload().continue_()
+    expect(problems).to_contain_text(["자리 표시가 지워져"])
+    line.expect("Look\n<70>\nMore")
+
+    # A draft has no placeholder.
+    line.text.evaluate(GIVE, ["paste", list(photo((90, 50)))])
+    line.expect("Look\n<70>\nMore\n[사진 4 올리는 중…]\n")
+    wait_until(lambda: r"More\n\n" in page.evaluate("Object.values(localStorage).join()"), "the draft")
+    line.next_upload().fulfill(body="the answer of a proxy")
+    line.expect("Look\n<70>\nMore")
 
 
 def test_without_javascript_a_file_that_is_too_large_costs_no_text(

@@ -68,7 +68,7 @@ function keepDraft(offer) {
   const older = `${key} older`;
   const put = (name, text) => (text ? localStorage.setItem(name, text) : localStorage.removeItem(name));
   const fields = [...form.elements].filter((field) => field.matches("textarea, select, input:not([type=hidden], .attach *)"));
-  const texts = () => JSON.stringify(fields.map((field) => field.value));
+  const texts = () => JSON.stringify(fields.map((field) => field.draftValue?.() ?? field.value));
   const isTyped = (field) => "defaultValue" in field && field.value !== field.defaultValue;
   let offered = localStorage.getItem(older) ?? localStorage.getItem(key);
   const save = () => {

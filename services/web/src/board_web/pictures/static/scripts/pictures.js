@@ -1,59 +1,116 @@
-// A picture that is chosen, pasted or dropped is sent at once, and its Markdown goes where the caret is. Without this file it is
-// sent with the form, and goes to the end of the text.
+// A picture that is chosen, pasted or dropped gets a placeholder at the caret, and is sent at once. Its Markdown replaces the
+// placeholder, wherever typing has moved that meanwhile. Without this file it is sent with the form, and goes to the end of the text.
 "use strict";
+
+// Replaces a part of a field's text, and leaves the focus, the selection and the scroll position as the writer has them.
+function replaceAround(field, text, start, end) {
+  if (document.activeElement !== field) {
+    field.setRangeText(text, start, end, "preserve");
+    field.dispatchEvent(new Event("input", { bubbles: true }));
+    return;
+  }
+  const { selectionStart, selectionEnd, selectionDirection, scrollTop } = field;
+  const { scrollX, scrollY } = window;
+  const moved = (at) => (at <= start ? at : Math.max(at, end) + text.length - (end - start));
+  typeInto(field, text, start, end);
+  field.setSelectionRange(moved(selectionStart), moved(selectionEnd), selectionDirection);
+  field.scrollTop = scrollTop;
+  scrollTo(scrollX, scrollY);
+}
+
+// The range that goes when an upload leaves no picture: its placeholder, and the line breaks that came with it.
+function placeholderRange(text, { placeholder, before }) {
+  const start = text.indexOf(placeholder);
+  const end = start + placeholder.length + (text[start + placeholder.length] === "\n");
+  // The break before it stays if the writer has gone on typing, or two lines would be joined.
+  const isUntouched = text[start - 1] === "\n" && text.slice(0, start - 1) + text.slice(end) === before;
+  return [start - isUntouched, end];
+}
 
 document.querySelectorAll(".attach").forEach((box) => {
   const form = box.closest("form");
   const { content, pictures, picture_alt: alt } = form.elements;
   const [status, problems] = box.querySelectorAll("[aria-live]");
+  // All uploads of this page, each { name, placeholder, before, answer }. `before` is the text as it was when the file was chosen.
+  const uploads = [];
+  // Those that the status line counts. It is emptied when the last of them has its place.
+  let batch = [];
   let queue = Promise.resolve();
-  let waiting = 0;
-  // The submit event that waits for the pictures; the address of the last one; the end of a syllable that is being typed.
-  let held, last, composed;
-  // Without this file a picture is enough, so the page does not say it.
-  const require = () => (content.required = !waiting);
-  require();
+  let number = 0;
+  let isComposing = false;
+  // The submit event that waits for the pictures; the address of the picture that the description is for.
+  let held, described;
+  // Without this file a picture is enough, so the page does not say that a text is required.
+  content.required = true;
 
-  async function send(file) {
+  function add(files) {
+    if (!files.length) return;
+    if (!batch.length) problems.replaceChildren();
+    // Leaving the field ends a syllable that is being composed; changing the text under it would lose or double it.
+    content.blur();
+    const { value: before, selectionEnd: at } = content;
+    const added = files.map((file) => {
+      const upload = { name: file.name, placeholder: newPlaceholder(), before };
+      queue = queue.then(() => send(file, upload));
+      return upload;
+    });
+    uploads.push(...added);
+    batch.push(...added);
+    const lines = added.map(({ placeholder }) => `${placeholder}\n`).join("");
+    typeInto(content, (/[^\n]$/.test(before.slice(0, at)) ? "\n" : "") + lines, at, at);
+    showProgress();
+  }
+
+  function newPlaceholder() {
+    const placeholder = `[${box.dataset.placeholder.replace("{number}", ++number)}]`;
+    return content.value.includes(placeholder) ? newPlaceholder() : placeholder;
+  }
+
+  async function send(file, upload) {
     const body = new FormData();
     body.append("csrfmiddlewaretoken", form.elements.csrfmiddlewaretoken.value);
     body.append("pictures", file);
-    const answer = await fetch("/pictures", { method: "POST", body }).then((one) => one.json()).catch(() => ({}));
-    if (answer.markdown) {
-      await composed;
-      const at = content.selectionEnd;
-      const text = `${/[^\n]$/.test(content.value.slice(0, at)) ? "\n" : ""}${answer.markdown}\n`;
-      // Who has gone on to another field keeps the focus.
-      if (document.activeElement === content) typeInto(content, text, at, at);
-      else change(text, at, at, "end");
-      last = answer.url;
-      alt.value = "";
-      box.classList.add("added");
-    } else {
-      const textContent = `${file.name}: ${answer.problem ?? box.dataset.failed}`;
-      problems.append(Object.assign(document.createElement("p"), { className: "wrong", textContent }));
-    }
-    if (--waiting) return;
-    require();
-    status.textContent = answer.markdown ? box.dataset.added : "";
-    if (held && !problems.hasChildNodes()) form.requestSubmit(held.submitter);
-    held = null;
+    upload.answer = await fetch("/pictures", { method: "POST", body }).then((one) => one.json()).catch(() => ({}));
+    if (!upload.answer.markdown) complain(upload, upload.answer.problem ?? box.dataset.failed);
+    showProgress();
+    settle();
   }
 
-  function change(...range) {
-    content.setRangeText(...range);
-    content.dispatchEvent(new Event("input", { bubbles: true }));
+  function showProgress() {
+    const current = batch.findIndex(({ answer }) => !answer) + 1;
+    if (current) status.textContent = box.dataset.sending.replace("{number}", current).replace("{count}", batch.length);
   }
 
-  function add(files) {
-    if (!waiting) problems.replaceChildren();
-    for (const file of files) {
-      waiting++;
-      status.textContent = box.dataset.sending;
-      queue = queue.then(() => send(file));
-    }
-    require();
+  function complain({ name }, problem) {
+    problems.append(Object.assign(document.createElement("p"), { className: "wrong", textContent: `${name}: ${problem}` }));
   }
+
+  // Puts every finished upload in its place. While an IME composes a syllable, the text is left alone until that has ended.
+  function settle() {
+    if (isComposing) return;
+    uploads.filter(({ answer, placeholder }) => answer && content.value.includes(placeholder)).forEach(place);
+    if (!batch.length || batch.some(({ answer }) => !answer)) return;
+    batch.filter(({ answer, isPlaced }) => answer.markdown && !isPlaced).forEach((one) => complain(one, box.dataset.removed));
+    status.textContent = batch.some(({ isPlaced }) => isPlaced) ? box.dataset.added : "";
+    const submit = held;
+    [batch, held] = [[], null];
+    if (submit && !problems.hasChildNodes()) form.requestSubmit(submit.submitter);
+  }
+
+  function place(upload) {
+    const { markdown, url } = upload.answer;
+    if (!markdown) return replaceAround(content, "", ...placeholderRange(content.value, upload));
+    const start = content.value.indexOf(upload.placeholder);
+    replaceAround(content, markdown, start, start + upload.placeholder.length);
+    upload.isPlaced = true;
+    box.classList.add("added");
+    // A description that is being typed stays with its picture.
+    if (document.activeElement !== alt || !alt.value) [described, alt.value] = [url, ""];
+  }
+
+  // A saved draft outlives the uploads, so it has no placeholders (forms.js).
+  content.draftValue = () =>
+    uploads.reduce((text, { placeholder, answer }) => text.replace(placeholder, () => answer?.markdown ?? ""), content.value);
 
   form.querySelector("[value=picture]").addEventListener("click", () => pictures.click());
   pictures.addEventListener("change", () => {
@@ -65,28 +122,36 @@ document.querySelectorAll(".attach").forEach((box) => {
     const { files, types } = event.clipboardData;
     if (!files.length || (types.includes("text/plain") && types.includes("text/html"))) return;
     event.preventDefault();
-    add(files);
+    add([...files]);
   });
   form.addEventListener("dragover", (event) => event.dataTransfer.types.includes("Files") && event.preventDefault());
   form.addEventListener("drop", (event) => {
     if (!event.dataTransfer.files.length) return;
     event.preventDefault();
-    add(event.dataTransfer.files);
+    add([...event.dataTransfer.files]);
   });
-  content.addEventListener("compositionstart", () => {
-    composed = new Promise((end) => content.addEventListener("compositionend", () => setTimeout(end), { once: true }));
-  });
-  // The description is that of the last picture.
+  content.addEventListener("compositionstart", () => (isComposing = true));
+  for (const kind of ["compositionend", "blur"]) {
+    content.addEventListener(kind, () => {
+      isComposing = false;
+      // By then Korean input may have begun the next syllable.
+      setTimeout(settle);
+    });
+  }
+  // Undo, or cut and paste, can bring back the placeholder of a finished upload. Undo itself must be able to go on.
+  content.addEventListener("input", ({ inputType }) => inputType?.startsWith("history") || setTimeout(settle));
   alt.addEventListener("input", () => {
-    const end = content.value.indexOf(`](${last})`);
+    const end = content.value.indexOf(`](${described})`);
     const start = content.value.lastIndexOf("![", end);
-    if (end > 0 && start >= 0) change(alt.value.replace(/[[\]`\\<>|]/g, " "), start + 2, end);
+    if (end > 0 && start >= 0) replaceAround(content, alt.value.replace(/[[\]`\\<>|]/g, " "), start + 2, end);
   });
   alt.addEventListener("keydown", (event) => event.key === "Enter" && !event.isComposing && event.preventDefault());
   form.addEventListener("submit", (event) => {
-    if (!waiting) return;
+    if (!batch.length) return settle();
     event.preventDefault();
     event.stopImmediatePropagation();
     held = event;
+    // On a phone a word may still be composed, and the last placeholder would wait for it.
+    if (isComposing) content.blur();
   }, { capture: true });
 });
