@@ -189,6 +189,7 @@ class Visitor:
     def staff_paths(paths: dict[str, str]) -> dict[str, str]:
         return {
             "queue": "/mod",
+            "closed-reports": "/mod/closed",
             "decide": paths["post"].replace("/a/", "/mod/article/"),
             "accounts": "/mod/u",
             "account": f"/mod{paths['person']}",

@@ -8,12 +8,13 @@ import json
 import re
 import shutil
 import signal
+import sqlite3
 import subprocess
 import threading
 import time
 import zlib
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -38,7 +39,7 @@ NAME = "leaving-member"
 DELETED, EDITED, COMMENT, BELOW, LETTER, HERS = SECRETS = tuple(f"전화 010-5555-000{number}" for number in range(6))
 OWN = ConfigSource.DYNAMIC_TOPIC_CONFIG.value
 ENGLISH = {"Accept-Language": "en"}
-KEPT = "a text that stays"
+KEPT, REPORTED = "a text that stays", "전화 010-5555-0100"
 # What Django signs: compressed and in base64, so that a plain search would miss it.
 SESSION = re.compile(rb"\.(eJ[\w-]+):")
 
@@ -72,9 +73,12 @@ class Member:
         assert board.ask("web", "POST", "accounts", {"name": name, "password": PASSWORD}).ok
         self.send("/login", name=name, password=PASSWORD)
 
-    def send(self, path: str, **fields: str) -> str:
+    def read(self, path: str) -> str:
+        return self._session.get(self._url + path, timeout=30).text
+
+    def send(self, path: str, form_at: str = "", **fields: str) -> str:
         """Open the form and send it; returns where that leads."""
-        token = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', self._session.get(self._url + path, timeout=30).text)[0]
+        token = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', self.read(form_at or path))[0]
         answer = self._session.post(self._url + path, {"csrfmiddlewaretoken": token, **fields}, allow_redirects=False, timeout=30)
         assert answer.status_code == 303, answer.text
         return answer.headers["Location"].partition("?")[0]
@@ -178,6 +182,30 @@ def test_what_was_deleted_is_in_no_file_and_all_else_stays(tmp_path: Path) -> No
 
         rebuild(board, "read-view")
         assert_shown(board, kept)
+
+
+@pytest.mark.soak
+def test_the_job_erases_a_reported_text_when_nothing_else_is_due(tmp_path: Path) -> None:
+    with embedded_board(tmp_path, brokers=1) as board:
+        author, reporter = Member(board, "author"), Member(board, "reporter")
+        post = author.send("/b/free/new", board="free", title="reported", content=REPORTED)
+        board.made("comment", "POST", "comments", {"article_id": post.removeprefix("/a/"), "content": "a comment that stays"})
+        reporter.send(post.replace("/a/", "/report/article/"), reason="privacy")
+        author.send(f"{post}/delete")
+        settle(board)
+        board.must("purge")
+
+        staff = Member(board, "staff-member")
+        board.must("staff", "staff-member")
+        assert REPORTED in staff.read("/mod") and places(REPORTED, board.layout.data) == {"web"}
+        assert "a comment that stays" in board.page(post)
+        staff.send(f"{post.replace('/a/', '/mod/article/')}/dismiss", form_at="/mod")
+        assert board.must("purge", "--job").startswith("nothing was deleted") and REPORTED in staff.read("/mod/closed")
+        with closing(sqlite3.connect(board.layout.database_file(SERVICES["web"]), timeout=30)) as database, database:
+            database.execute("UPDATE report SET closed_at = datetime(closed_at, '-30 days')")
+        assert board.must("purge", "--job").startswith("purged in ")
+        assert not places(REPORTED, board.layout.data)
+        assert board.must("purge", "--job").startswith("nothing was deleted")
 
 
 def starts(board: EmbeddedBoard) -> list[int]:

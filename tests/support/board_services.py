@@ -415,6 +415,8 @@ class BoardServices:
         article = self._find(parts[0])
         if not self._access(article, asked.caller)["readable"]:
             raise Refusal(403, "permission_denied")
+        if parts[1:] == ["text"]:
+            return self._empty(article, str(asked.caller.id))
         if parts[1:]:
             return self._like(article, str(asked.caller.id), asked.method)
         if (
@@ -432,6 +434,11 @@ class BoardServices:
             self.now.deleted.add(article["id"])
             del self.now.articles[article["id"]]
         return article
+
+    def _empty(self, article: Json, user_id: str) -> None:
+        if user_id != article["writer_id"]:
+            raise Refusal(403, "permission_denied")
+        article |= {"title": "[deleted]", "content": "", "pinned": False, "version": article["version"] + 1}
 
     def _once(self, asked: Question, make: Callable[[], Json]) -> Json:
         if asked.key is None:

@@ -20,7 +20,7 @@ from demo.errors import DemoError
 from demo.layout import Layout
 from demo.purging import cluster, reading, task
 from demo.purging.record import RETRY_SECONDS, History, Record, interval_seconds
-from demo.purging.steps import Purge
+from demo.purging.steps import Purge, is_needed_by_a_service
 from demo.services import TOPICS
 from demo.state import require_running
 from demo.terminal import Terminal
@@ -80,8 +80,8 @@ def _once(data: Path, terminal: Terminal, *, is_job: bool) -> None:
 
 
 def _attempt(layout: Layout, record: Record, terminal: Terminal, *, is_job: bool) -> None:
-    history, servers = record.history(), layout.bootstrap_servers
-    if is_job and not history.is_needed and not reading.has_deletions(servers, cluster.ranges(servers, TOPICS)):
+    history = record.history()
+    if is_job and not history.is_needed and not _has_something_to_erase(layout):
         record.note(History(erased_until=history.tried_at))
         terminal.say("nothing was deleted or edited since the last purge")
         return
@@ -93,6 +93,11 @@ def _attempt(layout: Layout, record: Record, terminal: Terminal, *, is_job: bool
     terminal.say(f"purged in {time.time() - history.tried_at:.0f} s: what was deleted or edited away before is erased")
     for line in purge.remains:
         terminal.say(f"not reached: {line}")
+
+
+def _has_something_to_erase(layout: Layout) -> bool:
+    servers = layout.bootstrap_servers
+    return reading.has_deletions(servers, cluster.ranges(servers, TOPICS)) or is_needed_by_a_service(layout)
 
 
 def _explain(error: Exception) -> str:

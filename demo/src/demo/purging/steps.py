@@ -109,5 +109,10 @@ class Purge:
         self.remains += [f"{service.name}: {line}" for line in done["remains"]]
 
 
+def is_needed_by_a_service(layout: Layout) -> bool:
+    """Whether a service has something to erase that the log does not show, such as the copy of a reported text. DemoError."""
+    return any(follow(layout, service, ("purge", "needed", "--began", _now()))["is_needed"] for service in publishers())
+
+
 def _now() -> str:
     return datetime.now(UTC).isoformat()

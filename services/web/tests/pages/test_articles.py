@@ -87,6 +87,37 @@ def test_write_read_edit_delete(join: Join, services: BoardServices) -> None:
     assert gone.status == 410 and "삭제된 글입니다" in gone.text
 
 
+@pytest.mark.parametrize("hidden_reason", ["", "rude"])
+def test_the_comments_of_others_outlast_a_post(join: Join, guest: Any, services: BoardServices, hidden_reason: str) -> None:
+    minji = join("minji", language="en")
+    article = services.article(writer_id=minji.id, title="secret title", content="secret text")
+    path = f"/a/{article['id']}"
+    comment = services.comment(article["id"], content="an answer", hidden_reason=hidden_reason)
+    assert "all comments stay" in minji.get(f"{path}/delete").text
+    assert "comments are deleted with it" in join("olga", is_staff=True, language="en").get(f"{path}/delete").text
+    services.hold()
+    assert minji.post(f"{path}/delete").location == path
+    for page in map(minji.get, ("/b/free", "/u/minji", path)):
+        assert "Post deleted by its author" in page.text and "secret" not in page.html
+    assert f"{path}/edit" not in minji.get(path).html
+    services.release()
+    thread = guest.get(path)
+    assert "작성자가 삭제한 글" in thread.text and (hidden_reason or "an answer") in thread.text and "secret" not in thread.html
+
+    # When nobody else's comment is left, the empty post can go too.
+    comment |= {"deleted": True}
+    services.comment(article["id"], writer_id=minji.id)
+    assert minji.post(f"{path}/delete").location == "/b/free?deleted=1" and guest.get(path).status == 410
+
+
+def test_a_post_is_only_emptied_while_its_comments_are_unknown(join: Join, services: BoardServices) -> None:
+    minji = join("minji")
+    article = services.article(writer_id=minji.id)
+    services.down.add("comment")
+    assert minji.post(f"/a/{article['id']}/delete").status == 303
+    assert services.now.articles[article["id"]]["content"] == ""
+
+
 def test_lines_end_as_they_were_typed(join: Join, services: BoardServices) -> None:
     """A browser sends two characters for each end of a line. Spaces at the beginning may be code."""
     join("minji").post("/b/free/new", board="free", title="코드", content="    if x:\r\n        y()")

@@ -6,4 +6,6 @@ from django.apps import AppConfig
 class ModerationConfig(AppConfig):
     name = "board_web.moderation"
     label = "moderation"
-    worker_components = ("board_web.moderation.removals.make_remover",)
+    worker_components = ("board_web.moderation.removals.make_remover", "board_web.moderation.erasing.make_sweeper")
+    needs_purge = ("board_web.moderation.erasing.needs_purge",)
+    after_purge = ("board_web.moderation.erasing.purge_expired",)

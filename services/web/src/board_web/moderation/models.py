@@ -1,12 +1,17 @@
-"""Rows of reports, blocks and removals. They name posts, comments and people by id, and hold no copy of a text or a name."""
+"""Rows of reports, blocks and removals. They name posts, comments and people by id; only `ReportedText` has a copy of a text."""
+
+from datetime import timedelta
 
 from django.db import models
 from django.utils.translation import gettext_lazy as _
 from servicekit.decisions.models import REASON_MAX
 
 from board_web.accounts.models import User
+from board_web.pictures.addresses import ID_LENGTH
 
 NOTE_MAX = 500
+# How long the copy of a reported text outlasts its last report. Pages and the docs name this time.
+COPY_KEPT = timedelta(days=30)
 
 
 class Kind(models.TextChoices):
@@ -23,8 +28,33 @@ class Reason(models.TextChoices):
     OTHER = "other", _("Something else")
 
 
+class ReportedText(models.Model):
+    """The copy of a post or a comment as it was reported. Open reports about the same wording share one."""
+
+    # Empty for a comment.
+    title = models.TextField(blank=True)
+    content = models.TextField(blank=True)
+    # The text is gone from this row. The row stays until a purge has removed the text from the database's files too.
+    is_erased = models.BooleanField(default=False)
+
+    class Meta:
+        db_table = "reported_text"
+
+
+class ReportedPicture(models.Model):
+    """A picture in a reported text. Its files are kept for staff while this row exists, also when it or its owner is deleted."""
+
+    text = models.ForeignKey(ReportedText, on_delete=models.CASCADE, related_name="pictures")
+    # Not foreign keys, because this row outlives both.
+    picture_id = models.CharField(max_length=ID_LENGTH, db_index=True)
+    owner_id = models.BigIntegerField(db_index=True)
+
+    class Meta:
+        db_table = "reported_picture"
+
+
 class Report(models.Model):
-    """A member asks staff to look at a post or a comment. A closed one stays, so that each member reports a subject once."""
+    """A member asks staff to look at a post or a comment. Only staff close it. A closed one stays, and counts for the limit."""
 
     reporter = models.ForeignKey(User, on_delete=models.CASCADE, related_name="reports")
     kind = models.CharField(max_length=10, choices=Kind)
@@ -36,10 +66,13 @@ class Report(models.Model):
     note = models.CharField(max_length=NOTE_MAX, blank=True)
     is_open = models.BooleanField(default=True, db_index=True)
     created_at = models.DateTimeField()
+    # Null once the copy is erased. Earlier releases stored neither this nor `closed_at`.
+    text = models.ForeignKey(ReportedText, on_delete=models.SET_NULL, null=True, related_name="reports")
+    closed_at = models.DateTimeField(null=True)
 
     class Meta:
         db_table = "report"
-        constraints = (models.UniqueConstraint(fields=("subject_id", "kind", "reporter"), name="report_once"),)
+        indexes = (models.Index(fields=("subject_id", "kind"), name="report_subject"),)
 
 
 class Block(models.Model):

@@ -1,11 +1,12 @@
-"""Reports: making one, the queue of those that are open, and closing them."""
+"""Reports: making one with a copy of the reported text, the queue of those that are open, and closing them (ADR 0079)."""
 
 import math
 from dataclasses import dataclass, field
 from datetime import timedelta
+from typing import Any
 
 from django.db import transaction
-from django.db.models import Count, F, Min, Q, QuerySet, Window
+from django.db.models import Count, F, Max, Min, Q, QuerySet, Window
 from django.db.models.functions import RowNumber
 from django.utils import timezone
 from events import user as types
@@ -14,43 +15,70 @@ from servicekit.outbox.publishing import NewEvent, publish, unit_of_work
 
 from board_web.accounts.limits import TooMany
 from board_web.accounts.models import User
-from board_web.moderation.models import Kind, Report
+from board_web.moderation.models import COPY_KEPT, Kind, Report, ReportedPicture, ReportedText
+from board_web.pictures import addresses
+from board_web.pictures.models import Picture
 
 WINDOW = timedelta(days=1)
 PER_WINDOW = 30
-# Of the reports about one subject, the first ones are shown and the others counted.
+# Of the reports about one subject, the first ones are shown and the others counted. So many of its wordings are shown, too.
 SHOWN_MAX = 10
 
 
 @dataclass
 class Case:
-    """The open reports about one post or comment."""
+    """The open reports about one post or comment. `texts` are its reported wordings, the oldest first."""
 
     kind: str
     subject_id: int
     count: int
+    # The newest report that this case accounts for. A decision leaves later ones open, because staff have not seen them.
+    last_id: int = 0
     reports: list[Report] = field(default_factory=list)
+    texts: list[ReportedText] = field(default_factory=list)
 
 
-def has_reported(user: User, kind: Kind, subject_id: int) -> bool:
-    return Report.objects.filter(reporter=user, kind=kind, subject_id=subject_id).exists()
+def has_reported(user: User, kind: Kind, subject_id: int, subject: dict[str, Any] | None = None) -> bool:
+    """Whether this member has an open report about it; with `subject`, about that wording."""
+    found = _open().filter(reporter=user, kind=kind, subject_id=subject_id)
+    return (found if subject is None else _with_wording(found, subject)).exists()
+
+
+def _with_wording(among: QuerySet[Report], subject: dict[str, Any]) -> QuerySet[Report]:
+    return among.filter(text__title=subject.get("title", ""), text__content=subject["content"])
 
 
 @transaction.atomic
-def report(user: User, kind: Kind, subject_id: int, *, writer_id: int, reason: str, note: str) -> None:
-    """A second one about the same subject changes nothing. TooMany."""
+def report(user: User, kind: Kind, subject_id: int, subject: dict[str, Any], *, reason: str, note: str) -> None:
+    """`subject` is the post or comment as the member saw it. Repeating a report that is still open changes nothing. TooMany."""
     # The lock lets requests of one member count one after the other.
     User.objects.select_for_update(no_key=True).filter(id=user.id).first()
-    if has_reported(user, kind, subject_id):
+    if has_reported(user, kind, subject_id, subject):
         return
     now = timezone.now()
     recent = Report.objects.filter(reporter=user, created_at__gt=now - WINDOW).aggregate(n=Count("id"), first=Min("created_at"))
     if recent["n"] >= PER_WINDOW:
         raise TooMany(math.ceil((recent["first"] + WINDOW - now).total_seconds()))
-    writer = User.objects.filter(id=writer_id).first()
+    same = _with_wording(_open().filter(kind=kind, subject_id=subject_id), subject).first()
     Report.objects.create(
-        reporter=user, kind=kind, subject_id=subject_id, writer=writer, reason=reason, note=note, created_at=now
+        reporter=user,
+        kind=kind,
+        subject_id=subject_id,
+        writer=User.objects.filter(id=subject["writer_id"]).first(),
+        text_id=same.text_id if same is not None else _copy(subject).id,
+        reason=reason,
+        note=note,
+        created_at=now,
     )
+
+
+def _copy(subject: dict[str, Any]) -> ReportedText:
+    """Only the writer's own pictures are kept: a link to another's picture must not reveal it or keep it from deletion."""
+    text = ReportedText.objects.create(title=subject.get("title", ""), content=subject["content"])
+    ids = {address.id for address in addresses.find(text.content)}
+    pictures = Picture.objects.filter(owner_id=subject["writer_id"], id__in=ids)
+    ReportedPicture.objects.bulk_create(ReportedPicture(text=text, picture_id=one.id, owner_id=one.owner_id) for one in pictures)
+    return text
 
 
 def count_cases() -> int:
@@ -67,29 +95,57 @@ def case_of(kind: Kind, subject_id: int) -> Case | None:
 
 
 def _cases(among: QuerySet[Report], part: slice) -> list[Case]:
-    subjects = among.values_list("kind", "subject_id").annotate(count=Count("id"), first=Min("id")).order_by("first")[part]
-    found = {(kind, subject_id): Case(kind, subject_id, count) for kind, subject_id, count, _ in subjects}
+    subjects = among.values_list("kind", "subject_id").annotate(count=Count("id"), first=Min("id"), last=Max("id"))
+    found = {(kind, key): Case(kind, key, count, last) for kind, key, count, _, last in subjects.order_by("first")[part]}
+    among = among.filter(subject_id__in=[subject_id for _, subject_id in found])
     place = Window(RowNumber(), partition_by=(F("kind"), F("subject_id")), order_by="id")
-    shown = among.filter(subject_id__in=[subject_id for _, subject_id in found]).annotate(place=place)
-    for one in shown.filter(place__lte=SHOWN_MAX).select_related("reporter", "writer").order_by("id"):
+    for one in among.annotate(place=place).filter(place__lte=SHOWN_MAX).select_related("reporter", "writer").order_by("id"):
         if case := found.get((one.kind, one.subject_id)):
             case.reports.append(one)
+    _add_texts(found, among)
     return list(found.values())
 
 
-def dismiss(kind: Kind, subject_id: int, *, by: User) -> None:
-    """Close those about a post or a comment, and leave it as it is. It is a decision unless none was open."""
+def _add_texts(found: dict[tuple[str, int], Case], among: QuerySet[Report]) -> None:
+    """Where a case has more wordings than are shown, the reports about the others stay open for the next decision."""
+    wordings = among.exclude(text=None).values_list("kind", "subject_id", "text_id").annotate(first=Min("id"))
+    shown: dict[tuple[str, int], list[int]] = {key: [] for key in found}
+    for kind, subject_id, text_id, first in wordings.order_by("first"):
+        if (key := (kind, subject_id)) not in found:
+            continue
+        if len(shown[key]) < SHOWN_MAX:
+            shown[key].append(text_id)
+        else:
+            found[key].last_id = min(found[key].last_id, first - 1)
+    texts = ReportedText.objects.in_bulk([text_id for ids in shown.values() for text_id in ids])
+    for key, ids in shown.items():
+        found[key].texts = [texts[text_id] for text_id in ids]
+
+
+def recently_closed() -> QuerySet[Report]:
+    """Closed reports whose copy is still kept, the last closed first."""
+    return Report.objects.filter(closed_at__gt=timezone.now() - COPY_KEPT, text__is_erased=False).order_by("-closed_at", "-id")
+
+
+def expired_texts() -> QuerySet[ReportedText]:
+    """Copies that no open or recently closed report needs, whether they are erased already or not."""
+    needing = Report.objects.filter(Q(is_open=True) | Q(closed_at__gt=timezone.now() - COPY_KEPT), text__isnull=False)
+    return ReportedText.objects.exclude(id__in=needing.values("text_id"))
+
+
+def dismiss(kind: Kind, subject_id: int, *, by: User, up_to: int | None = None) -> None:
+    """As `close`, and leave the post or comment as it is. It is a decision unless none was open."""
     decision = log.draft("dismiss", kind, subject_id, staff_id=by.id, article_id=subject_id if kind == Kind.ARTICLE else None)
     event = NewEvent(types.DECIDED, decision.id, decision.as_data(), source=types.SOURCE, aggregate=(types.DECISION, 1))
     with unit_of_work():
-        if _close(Q(kind=kind, subject_id=subject_id)):
+        if close(kind, subject_id, up_to=up_to):
             decision.save(force_insert=True)
             publish(event, time=decision.created_at)
 
 
-def close(kind: Kind, subject_id: int) -> None:
-    """Those about a post or a comment."""
-    _close(Q(kind=kind, subject_id=subject_id))
+def close(kind: Kind, subject_id: int, *, up_to: int | None = None) -> int:
+    """Those about a post or a comment, up to the `last_id` of the case that staff saw. Returns how many were open."""
+    return _close(Q(kind=kind, subject_id=subject_id) & (Q() if up_to is None else Q(id__lte=up_to)))
 
 
 def close_about(writer: User) -> None:
@@ -97,8 +153,13 @@ def close_about(writer: User) -> None:
     _close(Q(writer=writer))
 
 
+def close_without_copy(writer: User) -> None:
+    """Those about a person that have no copy. When the account is deleted, they leave staff nothing to look at."""
+    _close(Q(writer=writer, text=None))
+
+
 def _close(which: Q) -> int:
-    return _open().filter(which).update(is_open=False, note="")
+    return _open().filter(which).update(is_open=False, note="", closed_at=timezone.now())
 
 
 def _open() -> QuerySet[Report]:

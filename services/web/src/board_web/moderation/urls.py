@@ -3,7 +3,7 @@
 from django.urls import path
 
 from board_web.moderation.models import Kind
-from board_web.moderation.views import accounts, boards, members, modlog, site, staff
+from board_web.moderation.views import accounts, boards, copies, members, modlog, site, staff
 
 urlpatterns = [
     path("rules", site.show_rules),
@@ -12,6 +12,8 @@ urlpatterns = [
     path("u/<str:name>/block", members.block),
     path("settings/blocks", members.show_blocks),
     path("mod", staff.queue),
+    path("mod/closed", copies.show_closed),
+    path("mod/copy/<id:text_id>", copies.show),
     path("mod/article/<id:subject_id>", staff.decide, {"kind": Kind.ARTICLE}),
     path("mod/comment/<id:subject_id>", staff.decide, {"kind": Kind.COMMENT}),
     path("mod/article/<id:subject_id>/dismiss", staff.dismiss, {"kind": Kind.ARTICLE}),

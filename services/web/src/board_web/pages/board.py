@@ -196,6 +196,11 @@ def article_delete(user: User, article_id: int, reason: str = "") -> None:
     ask("DELETE", f"{settings.ARTICLE_URL}/v1/articles/{article_id}", user=user, query={"reason": reason or None})
 
 
+def article_empty(user: User, article_id: int) -> None:
+    """Delete its title and text, and keep its comments. For its author."""
+    ask("DELETE", f"{settings.ARTICLE_URL}/v1/articles/{article_id}/text", user=user)
+
+
 def like(user: User, article_id: int, *, liked: bool) -> Json:
     """`{article_id, like_count, like_version, liked}`."""
     url = f"{settings.ARTICLE_URL}/v1/articles/{article_id}/likes/me"

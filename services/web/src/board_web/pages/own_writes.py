@@ -13,6 +13,8 @@ from typing import Any
 
 from django.contrib.sessions.backends.base import SessionBase
 
+from board_web.pages.people import EMPTY_TITLE
+
 Json = dict[str, Any]
 KEY = "writes"
 KEPT_SECONDS = 60
@@ -106,6 +108,8 @@ class OwnWrites:
         row, likes = write.get("row"), write.get("likes")
         if row and row["version"] > item["version"]:
             item = item | {name: row.get(name) for name in ("title", "board_id", "version", "is_hidden")}
+            if row["title"] == EMPTY_TITLE and "excerpt" in item:
+                item["excerpt"] = ""
         if row and row.get("moderation_version", 0) > item.get("moderation_version", 0):
             item = item | {name: row[name] for name in MODERATION}
         if row and item.get("event", row) is None:

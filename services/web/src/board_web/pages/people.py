@@ -9,12 +9,15 @@ from django.utils.translation import gettext as _
 
 from board_web.accounts import selectors
 
+# The title that the article service gives to a post whose text was deleted while its comments stay.
+EMPTY_TITLE = "[deleted]"
+
 
 def add_names(items: Iterable[dict[str, Any]]) -> None:
     """Put `writer` into each item that has a `writer_id`, and whether that person `has_page`.
 
     Writers from before there were accounts are known by number, and have none. Nothing is shown of what somebody wrote who has
-    left, also while its service still has it.
+    left, also while its service still has it. A post without its text gets `is_emptied`, and a title in the reader's language.
     """
     listed = [item for item in items if item.get("writer_id")]
     names = selectors.names_of(int(item["writer_id"]) for item in listed)
@@ -24,12 +27,14 @@ def add_names(items: Iterable[dict[str, Any]]) -> None:
         item["has_page"] = bool(name)
         if name == selectors.LEFT:
             _empty(item)
+        elif item.get("title") == EMPTY_TITLE and not (item.get("content") or item.get("excerpt")):
+            item |= {"title": _("Post deleted by its author"), "is_emptied": True, "modified_at": item.get("created_at")}
 
 
 def _empty(item: dict[str, Any]) -> None:
     item |= {"writer": _("former member"), "content": "", "excerpt": ""}
     if "title" in item:
-        item |= {"title": _("Post of a member who has left"), "modified_at": item.get("created_at")}
+        item |= {"title": _("Post of a member who has left"), "is_emptied": True, "modified_at": item.get("created_at")}
     else:
         item["deleted"] = True
 

@@ -32,8 +32,8 @@ def account_delete(user: User, *, by: User | None, reason: str = "") -> None:
         limits.forget(user.name)
         Departure.objects.create(user_id=user_id, left_at=now(), due_at=now())
         publish(events.deleted(user_id, user.version + 1))
-        # Their notes may quote what is about to be erased.
-        reports.close_about(user)
+        # The other reports about the person stay open, with their copies, until staff have seen them.
+        reports.close_without_copy(user)
         # Rows that name the person go with it.
         User.objects.filter(id=user_id).delete()
     selectors.forget_names()

@@ -8,6 +8,11 @@ from board_web.pictures.addresses import ID_LENGTH, PREFIX, Address
 DIRECTORY = "pictures"
 
 
+def file_name(owner_id: int, path: str) -> str:
+    """In the storage. Each owner has a directory, so erasing an account needs no rows."""
+    return f"{DIRECTORY}/{owner_id}/{path.removeprefix(PREFIX)}"
+
+
 class Picture(models.Model):
     """Its files are stored before the row, and deleted after it."""
 
@@ -33,5 +38,5 @@ class Picture(models.Model):
         return Address(self.id, (self.width, self.height), self.ending)
 
     def file_name(self, path: str) -> str:
-        """In the storage, of the version with this path. Each owner has a directory, so erasing an account needs no rows."""
-        return f"{DIRECTORY}/{self.owner_id}/{path.removeprefix(PREFIX)}"
+        """In the storage, of the version with this path."""
+        return file_name(self.owner_id, path)

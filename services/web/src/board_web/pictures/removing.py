@@ -1,4 +1,7 @@
-"""Removes pictures that no text of their owner has, and files without a row: hourly in the worker, and at once in a purge."""
+"""Removes pictures that no text of their owner has, and files without a row: hourly in the worker, and at once in a purge.
+
+Invariant: the files of a picture in a reported text stay until the report's copy is erased, even without their row.
+"""
 
 import logging
 import threading
@@ -15,6 +18,7 @@ from servicekit.outbox.publishing import now
 from servicekit.problems import Unavailable
 
 from board_web.accounts.models import Departure, User
+from board_web.moderation.models import ReportedPicture
 from board_web.pages import board
 from board_web.pages.upstream import Refused
 from board_web.pictures import uses
@@ -33,6 +37,8 @@ def remove(picture: Picture) -> None:
     """OSError."""
     with transaction.atomic():
         Picture.objects.filter(id=picture.id).delete()
+    if ReportedPicture.objects.filter(picture_id=picture.id).exists():
+        return
     for path in {picture.address.path, picture.address.page_path}:
         default_storage.delete(picture.file_name(path))
 
@@ -63,13 +69,27 @@ def _require_whole_databases() -> None:
 
 
 def remove_files_of(owner_id: int, *, kept: Iterable[str] = (), before: datetime | None = None) -> None:
-    """All but those of the `kept` pictures; with `before`, only older ones. OSError."""
-    directory, kept = f"{DIRECTORY}/{owner_id}", set(kept)
+    """All but those of the `kept` and the reported pictures; with `before`, only older ones. OSError."""
+    directory = f"{DIRECTORY}/{owner_id}"
+    kept = {*kept, *ReportedPicture.objects.filter(owner_id=owner_id).values_list("picture_id", flat=True)}
     for name in _listed(directory)[1]:
         path = f"{directory}/{name}"
         with suppress(FileNotFoundError):
             if name[:ID_LENGTH] not in kept and (before is None or default_storage.get_modified_time(path) < before):
                 default_storage.delete(path)
+
+
+def remove_released(owner_id: int, picture_ids: set[str]) -> None:
+    """A report no longer keeps these pictures: remove the files of those that were deleted meanwhile. OSError."""
+    directory = f"{DIRECTORY}/{owner_id}"
+    kept = {
+        *Picture.objects.filter(id__in=picture_ids).values_list("id", flat=True),
+        *ReportedPicture.objects.filter(picture_id__in=picture_ids).values_list("picture_id", flat=True),
+    }
+    gone = picture_ids - kept
+    for name in _listed(directory)[1]:
+        if name[:ID_LENGTH] in gone:
+            default_storage.delete(f"{directory}/{name}")
 
 
 def _remove_strays() -> None:

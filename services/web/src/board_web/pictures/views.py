@@ -11,10 +11,11 @@ from rest_framework.request import Request
 from servicekit.identity import TokenAuthentication
 
 from board_web.accounts.models import User
+from board_web.moderation.models import ReportedPicture
 from board_web.pages.views.signed_in import user_of
 from board_web.pictures import addresses, attaching, receiving, uses
 from board_web.pictures.adding import picture_add
-from board_web.pictures.models import Picture
+from board_web.pictures.models import Picture, file_name
 from board_web.pictures.refusals import NotTaken
 
 PIECE_BYTES = 1 << 17
@@ -24,20 +25,27 @@ PIECE_BYTES = 1 << 17
 def show(request: HttpRequest, name: str) -> HttpResponseBase:
     """Browsers keep it and ask again each time, so it goes as soon as its text does. A hidden one is like one that never was."""
     address = addresses.parse(request.path)
-    picture = Picture.objects.select_related("owner").filter(id=address.id).first() if address else None
-    if picture is None or picture.address != address or not uses.may_see(picture, _reader(request)):
+    if address is None or (owner_id := _owner_if_visible(address, _reader(request))) is None:
         raise Http404
     tag = f'"{name}"'
     response: HttpResponseBase | None = get_conditional_response(request, tag)
     if response is None:
         try:
-            file = default_storage.open(picture.file_name(request.path))
+            file = default_storage.open(file_name(owner_id, request.path))
         except FileNotFoundError as error:
             raise Http404 from error
-        response = FileResponse(file, content_type=addresses.MEDIA_TYPES[picture.ending])
+        response = FileResponse(file, content_type=addresses.MEDIA_TYPES[address.ending])
         response.block_size = PIECE_BYTES
     response["ETag"] = tag
     return response
+
+
+def _owner_if_visible(address: addresses.Address, reader: User | None) -> int | None:
+    """The id of the picture's owner, if this reader may see it. Staff see a reported one after its deletion too. Unavailable."""
+    if reader is not None and reader.is_staff and (reported := ReportedPicture.objects.filter(picture_id=address.id).first()):
+        return reported.owner_id
+    picture = Picture.objects.select_related("owner").filter(id=address.id).first()
+    return picture.owner_id if picture is not None and picture.address == address and uses.may_see(picture, reader) else None
 
 
 def _reader(request: HttpRequest) -> User | None:

@@ -10,10 +10,12 @@ from django.views.decorators.http import require_http_methods, require_safe
 from board_web.accounts.limits import TooMany
 from board_web.accounts.models import User
 from board_web.accounts.selectors import user_by_name
-from board_web.moderation import blocks, reports, subjects
+from board_web.moderation import blocks, reports, shown, subjects
 from board_web.moderation.forms import ReportForm
 from board_web.moderation.models import Kind
 from board_web.notifications.blocks import changing
+from board_web.pages import people
+from board_web.pages.upstream import Refused
 from board_web.pages.views.answers import form_page, see_other
 from board_web.pages.views.errors import nobody
 from board_web.pages.views.signed_in import signed_in
@@ -25,14 +27,26 @@ BLOCKS = "/settings/blocks"
 @signed_in
 def report(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> HttpResponse:
     """The form, or that this member has sent it."""
-    subject = subjects.read(kind, subject_id, user)
-    context = {"subject": subject, "back": subjects.address_of(kind, subject_id)}
+    signed, back = request.POST.get(shown.FIELD, ""), subjects.address_of(kind, subject_id)
+    if subject := shown.read(signed, user, kind, subject_id):
+        # Only the name is taken from it: if the writer has left, `add_names` also blanks the text.
+        people.add_names([named := dict(subject)])
+        subject |= {"writer": named["writer"], "has_page": named["has_page"]}
+    else:
+        try:
+            subject = subjects.read(kind, subject_id, user)
+        except Refused:
+            if request.method == "POST" or not reports.has_reported(user, kind, subject_id):
+                raise
+            return render(request, "moderation/reported.html")
+        signed = shown.sign(subject, user, kind, subject_id)
+    context = {"subject": subject, "back": back, "shown": signed}
     form = ReportForm(request.POST if request.method == "POST" else None)
     if subject["writer_id"] == str(user.id):
         return render(request, "moderation/reported.html", context | {"is_mine": True})
     if form.is_valid():
         try:
-            reports.report(user, kind, subject_id, writer_id=int(subject["writer_id"]), **form.cleaned_data)
+            reports.report(user, kind, subject_id, subject, **form.cleaned_data)
         except TooMany as error:
             text = _("You can send %(count)d reports in 24 hours. Please try again later.")
             form.add_error(None, text % {"count": reports.PER_WINDOW})
@@ -40,7 +54,8 @@ def report(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> Htt
             response["Retry-After"] = str(error.seconds)
             return response
         return see_other(f"{request.path}?sent=1")
-    if reports.has_reported(user, kind, subject_id):
+    # A text that has changed can be reported again. Right after sending, the page confirms the report in any case.
+    if reports.has_reported(user, kind, subject_id, None if "sent" in request.GET else subject):
         return render(request, "moderation/reported.html", context)
     return form_page(request, "moderation/report.html", form, **context)
 

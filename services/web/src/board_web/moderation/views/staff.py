@@ -6,6 +6,7 @@ from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.utils.translation import gettext as _
 from django.views.decorators.http import require_http_methods, require_POST, require_safe
+from servicekit.fields import parse_id
 from servicekit.problems import Unavailable
 
 from board_web.accounts.models import User
@@ -24,14 +25,21 @@ CASES = 20
 QUEUE = "/mod"
 # In the address of a decision's page: staff came from the queue, and go back to it.
 FROM_QUEUE = "queue"
+# What has become of a reported text, for the template _case.html. UNKNOWN: its service is down.
+UNCHANGED, EDITED, GONE, UNKNOWN = "unchanged", "edited", "gone", "unknown"
+
+
+def page_number(request: HttpRequest) -> int:
+    """Http404."""
+    if not re.fullmatch("[1-9][0-9]{0,5}", page := request.GET.get("page", "1")):
+        raise Http404
+    return int(page)
 
 
 @require_safe
 @for_staff
 def queue(request: HttpRequest, user: User) -> HttpResponse:
-    if not re.fullmatch("[1-9][0-9]{0,5}", page := request.GET.get("page", "1")):
-        raise Http404
-    number = int(page)
+    number = page_number(request)
     cases, count = reports.cases(skip=(number - 1) * CASES, limit=CASES), reports.count_cases()
     if number > 1 and not cases:
         return see_other(QUEUE)
@@ -40,13 +48,27 @@ def queue(request: HttpRequest, user: User) -> HttpResponse:
         {
             "case": case,
             "address": subjects.address_of(case.kind, case.subject_id),
-            "subject": (found.get(case.kind) or {}).get(str(case.subject_id)),
-            "is_unknown": found.get(case.kind) is None,
+            "subject": (subject := (found.get(case.kind) or {}).get(str(case.subject_id))),
+            "change": UNKNOWN if found.get(case.kind) is None else _change_since(case, subject),
         }
         for case in cases
     ]
     context = {"entries": entries, "count": count, "next": number + 1 if number * CASES < count else None}
     return render(request, "moderation/queue.html", context)
+
+
+def _change_since(case: reports.Case, subject: Json | None) -> str:
+    """What has become of the text since it was reported. `subject` is None when its service no longer shows it."""
+    if subject is None or subject.get("deleted") or subject.get("is_emptied"):
+        return GONE
+    present = subject.get("title", ""), subject["content"]
+    return EDITED if any((text.title, text.content) != present for text in case.texts) else UNCHANGED
+
+
+def _last_seen(request: HttpRequest) -> int | None:
+    """The newest report that the page with this form accounted for; 0 when it had none."""
+    seen = request.POST.get("up_to", "")
+    return 0 if seen == "0" else parse_id(seen)
 
 
 def _subjects_of(cases: list[reports.Case], user: User) -> dict[str, dict[str, Json] | None]:
@@ -65,7 +87,7 @@ def _subjects_of(cases: list[reports.Case], user: User) -> dict[str, dict[str, J
 @for_staff
 def dismiss(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> HttpResponse:
     """Close the reports, and leave their subject as it is."""
-    reports.dismiss(kind, subject_id, by=user)
+    reports.dismiss(kind, subject_id, by=user, up_to=_last_seen(request))
     return see_other(QUEUE)
 
 
@@ -86,11 +108,13 @@ def decide(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> Htt
         return form_page(request, "moderation/decide_again.html", form, action=action, board_id=request.POST.get("board", ""))
     # The other buttons need no reason, so the browser must not ask for one.
     form.use_required_attribute = False
+    case = reports.case_of(kind, subject_id)
     context = {
         "kind": kind,
         "subject": subject,
         "back": address,
-        "case": reports.case_of(kind, subject_id),
+        "case": case,
+        "change": _change_since(case, subject) if case is not None else UNCHANGED,
         "others": [one for one in board.boards.for_people() if one["id"] != subject.get("board_id")],
     }
     return form_page(request, "moderation/decide.html", form, **context)
@@ -115,5 +139,5 @@ def _carry_out(request: HttpRequest, user: User, kind: Kind, subject_id: int, fo
         return False
     if kind == Kind.ARTICLE:
         OwnWrites(request.session).decided(subject)
-    reports.close(kind, subject_id)
+    reports.close(kind, subject_id, up_to=_last_seen(request))
     return True

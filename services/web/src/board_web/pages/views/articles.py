@@ -149,7 +149,7 @@ def edit(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
 @require_http_methods(["GET", "HEAD", "POST"])
 @signed_in
 def delete(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
-    """Asks first."""
+    """Asks first. An author cannot take the comments of others along, nor close the reports about the post."""
     article = board.article_source(article_id, user)
     shown = board.boards.by_id(article["board_id"])
     is_mine = article["writer_id"] == str(user.id)
@@ -157,11 +157,26 @@ def delete(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
         raise PermissionDenied
     form = ReasonForm(request.POST if request.method == "POST" else None)
     if form.is_valid():
+        if is_mine and _may_have_comments_of_others(article_id, user):
+            board.article_empty(user, article_id)
+            OwnWrites(request.session).wrote(board.article_source(article_id, user))
+            return see_other(f"/a/{article_id}")
         board.article_delete(user, article_id, form.cleaned_data["reason"])
         OwnWrites(request.session).deleted(article_id)
-        reports.close(Kind.ARTICLE, article_id)
+        if not is_mine:
+            reports.close(Kind.ARTICLE, article_id)
         return see_other(f"/b/{shown['slug']}?{DELETED}" if shown is not None else "/")
+    people.add_names([article])
     return form_page(request, "pages/delete.html", form, title=article["title"], back=f"/a/{article_id}", is_mine=is_mine)
+
+
+def _may_have_comments_of_others(article_id: int, user: User) -> bool:
+    """Hidden ones count. In doubt it has some: when the thread has several pages, or the comment service is down."""
+    try:
+        page = board.comments(article_id, page_size=COMMENTS, cursor=None, user=user)
+    except Unavailable:
+        return True
+    return page["next_cursor"] is not None or any(one["writer_id"] != str(user.id) for one in page["items"] if not one["deleted"])
 
 
 @require_http_methods(["GET", "HEAD", "POST"])

@@ -208,7 +208,8 @@ def delete(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
         place, page = _around(request, comment_id)
         following = list(dropwhile(lambda one: one["id"] != str(comment_id), page))[1:]
         board.comment_delete(user, comment_id, form.cleaned_data["reason"])
-        reports.close(Kind.COMMENT, comment_id)
+        if not is_mine:
+            reports.close(Kind.COMMENT, comment_id)
         if following and following[0]["parent_id"] == str(comment_id):
             # With replies it keeps its place, and says so itself.
             return see_other(_address(place, f"c{comment_id}"))

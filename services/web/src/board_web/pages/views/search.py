@@ -114,6 +114,8 @@ def _for_visitor(found: list[Json], blocked: frozenset[str]) -> list[Json]:
             item["title"] = {"text": _("Post of a member who has left"), "marks": []}
         elif item["article_writer_id"] in blocked:
             item["title"] = {"text": _("Post of somebody you have blocked"), "marks": []}
+        elif item["title"]["text"] == people.EMPTY_TITLE:
+            item["title"] = {"text": _("Post deleted by its author"), "marks": []}
         item["board"] = board.boards.by_id(item["board_id"])
         for part in (item["title"], item["excerpt"]):
             part["pieces"] = _pieces(part["text"], part["marks"])

@@ -3,6 +3,9 @@
 Each runs the functions that the installed apps name in `before_purge` or `after_purge`, with the time at which the purge began.
 `before` completes deletions that are under way. `after` removes rows that are copies, then what the database keeps of deleted
 rows. The output is lines of JSON: the progress, and at last what `remains`.
+
+`manage.py purge needed` changes nothing. It prints `is_needed`: whether a function that an app names in `needs_purge` knows of
+something to erase that no event shows, so that the periodic purge has to run.
 """
 
 import json
@@ -28,16 +31,23 @@ def moment(text: str) -> datetime:
     return datetime.fromisoformat(text).astimezone()
 
 
+def _named_by_apps(attribute: str) -> list[str]:
+    return [path for app in apps.get_app_configs() for path in getattr(app, attribute, ())]
+
+
 class Command(BaseCommand):
     help = "This service's part of a purge. `./board purge` runs it."
     requires_system_checks: list[str] = []  # noqa: RUF012 - Django's own shape
 
     def add_arguments(self, parser: CommandParser) -> None:
-        parser.add_argument("step", choices=("before", "after"), help="before or after the log is cut")
+        parser.add_argument("step", choices=("before", "after", "needed"), help="before or after the log is cut; or only ask")
         parser.add_argument("--began", type=moment, required=True, metavar="TIME", help="when the purge began, in ISO 8601")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        paths = [path for app in apps.get_app_configs() for path in getattr(app, f"{options['step']}_purge", ())]
+        if options["step"] == "needed":
+            self._say(is_needed=any(import_string(path)() for path in _named_by_apps("needs_purge")))
+            return
+        paths = _named_by_apps(f"{options['step']}_purge")
         if apps.is_installed("servicekit.outbox"):
             paths.append(OF_OUTBOX[options["step"]])
         try:

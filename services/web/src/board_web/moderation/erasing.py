@@ -1,0 +1,65 @@
+"""Erases the copies of reported texts, with their pictures, 30 days after their reports were closed (ADR 0079).
+
+The worker empties the rows hourly. An emptied row makes the periodic purge run, which deletes it and then removes what the
+database's files still have of the text.
+"""
+
+import logging
+import threading
+from datetime import datetime
+
+from django.db import DatabaseError, InterfaceError, connection
+from servicekit.outbox.publishing import unit_of_work
+
+from board_web.moderation import reports
+from board_web.moderation.models import ReportedPicture, ReportedText
+from board_web.pictures.removing import remove_released
+
+log = logging.getLogger(__name__)
+INTERVAL_SECONDS = 3600.0
+
+
+def erase_expired() -> None:
+    """DatabaseError, OSError. Files that a failure leaves behind are removed by the sweep of pictures."""
+    for text_id in list(reports.expired_texts().filter(is_erased=False).values_list("id", flat=True)):
+        pictures = ReportedPicture.objects.filter(text_id=text_id)
+        released = list(pictures)
+        with unit_of_work():
+            ReportedText.objects.filter(id=text_id).update(title="", content="", is_erased=True)
+            pictures.delete()
+        if released:
+            remove_released(released[0].owner_id, {one.picture_id for one in released})
+
+
+def needs_purge() -> bool:
+    """No event tells that a copy has expired, so the periodic purge asks here."""
+    return reports.expired_texts().exists()
+
+
+def purge_expired(began: datetime) -> None:
+    """In a purge, before the database's files are scrubbed. DatabaseError, OSError."""
+    erase_expired()
+    with unit_of_work():
+        ReportedText.objects.filter(is_erased=True).delete()
+
+
+class Sweeper:
+    """The component of the worker."""
+
+    name = "reported texts"
+
+    def run(self, stop: threading.Event) -> None:
+        while not stop.is_set():
+            try:
+                erase_expired()
+            except (DatabaseError, InterfaceError, OSError) as error:
+                log.warning("failed to erase the copies of reported texts, will retry in an hour: %s", error)
+            connection.close()
+            stop.wait(INTERVAL_SECONDS)
+
+    def problem(self) -> str | None:
+        return None
+
+
+def make_sweeper() -> Sweeper:
+    return Sweeper()

@@ -1,0 +1,34 @@
+"""The text that a report's form showed, carried in a signed hidden field.
+
+The report then keeps what the member saw, even if the author edits or deletes it while the member fills in the form.
+"""
+
+from datetime import timedelta
+
+from django.core import signing
+
+from board_web.accounts.models import User
+from board_web.moderation.models import Kind
+from board_web.pages.board import Json
+
+FIELD = "shown"
+# An older form reports the present text, so that a page left open cannot bring back what was erased long ago.
+MAX_AGE = timedelta(hours=1)
+_KEPT = ("title", "content", "writer_id", "created_at")
+
+
+def sign(subject: Json, user: User, kind: Kind, subject_id: int) -> str:
+    kept = {name: subject[name] for name in _KEPT if name in subject}
+    return signing.dumps(kept, salt=_salt(user, kind, subject_id), compress=True)
+
+
+def read(signed: str, user: User, kind: Kind, subject_id: int) -> Json | None:
+    """None when the value is missing, altered, too old, or was made for another member or subject."""
+    try:
+        return dict(signing.loads(signed, salt=_salt(user, kind, subject_id), max_age=MAX_AGE))
+    except signing.BadSignature:
+        return None
+
+
+def _salt(user: User, kind: Kind, subject_id: int) -> str:
+    return f"report {user.id} {kind} {subject_id}"

@@ -1,0 +1,35 @@
+"""Pages of staff with the copies of reported texts: one whole copy, and the reports that were closed lately."""
+
+from django.http import Http404, HttpRequest, HttpResponse
+from django.shortcuts import get_object_or_404, render
+from django.views.decorators.http import require_safe
+
+from board_web.accounts.models import User
+from board_web.accounts.selectors import user_by_name
+from board_web.moderation import reports, subjects
+from board_web.moderation.models import ReportedText
+from board_web.moderation.views.staff import CASES, page_number
+from board_web.pages.views.signed_in import for_staff
+
+
+@require_safe
+@for_staff
+def show(request: HttpRequest, user: User, text_id: int) -> HttpResponse:
+    text = get_object_or_404(ReportedText, id=text_id, is_erased=False)
+    return render(request, "moderation/copy.html", {"text": text})
+
+
+@require_safe
+@for_staff
+def show_closed(request: HttpRequest, user: User) -> HttpResponse:
+    """All of them, or with `about` those about one person's texts."""
+    number, name = page_number(request), request.GET.get("about", "")
+    closed = reports.recently_closed().select_related("text", "reporter", "writer")
+    if name:
+        if (person := user_by_name(name)) is None:
+            raise Http404
+        closed = closed.filter(writer=person)
+    found = list(closed[(number - 1) * CASES : number * CASES + 1])
+    entries = [{"report": one, "address": subjects.address_of(one.kind, one.subject_id)} for one in found[:CASES]]
+    context = {"entries": entries, "about": name, "next": number + 1 if len(found) > CASES else None}
+    return render(request, "moderation/closed.html", context)

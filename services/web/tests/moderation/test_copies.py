@@ -1,0 +1,248 @@
+"""A report keeps the text as it was reported, whatever its author does, until 30 days after staff have closed it."""
+
+import io
+import json
+import re
+from collections.abc import Callable
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+from board_services import BoardServices
+from board_web.moderation import erasing, reports, shown
+from board_web.moderation.models import Report, ReportedPicture, ReportedText
+from board_web.pictures import removing
+from board_web.pictures.models import Picture
+from django.core.files.uploadedfile import SimpleUploadedFile
+from django.core.management import call_command
+from django.db import connection
+from django.db.migrations.executor import MigrationExecutor
+from django.db.models import F
+from django.utils import timezone
+from page_visitor import PASSWORD, Visitor
+from photos import photo
+
+Join = Callable[..., Visitor]
+INSULT = "you are a fool"
+GONE, EDITED = "deleted or hidden in the meantime", "edited since it was reported"
+
+
+@pytest.fixture
+def staff(join: Join) -> Visitor:
+    return join("olga", is_staff=True, language="en")
+
+
+@pytest.fixture
+def author(join: Join) -> Visitor:
+    return join("troll", language="en")
+
+
+@pytest.fixture
+def member(join: Join) -> Visitor:
+    return join("mina", language="en")
+
+
+def hidden(html: str, name: str) -> str:
+    return str(re.findall(rf'name="{name}" value="(.*?)"', html)[0])
+
+
+def report(member: Visitor, subject: dict[str, Any]) -> None:
+    path = f"/report/{'article' if 'title' in subject else 'comment'}/{subject['id']}"
+    sent = member.post(path, reason="abuse", note="look", shown=hidden(member.get(path).html, "shown"))
+    assert "Your report has been sent" in member.get(sent.location).text
+
+
+def dismiss(staff: Visitor, post: dict[str, Any], queue: str | None = None) -> None:
+    up_to = hidden(queue or staff.get("/mod").html, "up_to")
+    assert staff.post(f"/mod/article/{post['id']}/dismiss", form_at="/", up_to=up_to).location == "/mod"
+
+
+def upload(owner: Visitor) -> Picture:
+    assert owner.post("/pictures", form_at="/", pictures=SimpleUploadedFile("a.jpg", photo())).status == 201
+    return Picture.objects.latest("created_at")
+
+
+def time_passes(days: int) -> None:
+    Report.objects.update(closed_at=F("closed_at") - timedelta(days=days), created_at=F("created_at") - timedelta(days=days))
+
+
+def purge(step: str) -> dict[str, Any]:
+    said = io.StringIO()
+    call_command("purge", step, "--began", timezone.now().isoformat(), stdout=said)
+    return dict(json.loads(said.getvalue().splitlines()[-1]))
+
+
+def test_staff_see_both_wordings_of_an_edited_text(
+    staff: Visitor, author: Visitor, member: Visitor, services: BoardServices
+) -> None:
+    post = services.article(writer_id=author.id, content=f"{INSULT} <script>")
+    report(member, post)
+    assert staff.get("/mod").text.count(INSULT) == 1 and EDITED not in staff.get("/mod").text
+    author.post(f"/a/{post['id']}/edit", title=post["title"], content="have a nice day", version=1)
+    for page in (staff.get("/mod"), staff.get(f"/mod/article/{post['id']}")):
+        assert page.text.index(INSULT) < page.text.index(EDITED) < page.text.index("have a nice day")
+        assert f"{INSULT} &lt;script&gt;" in page.html
+    services.down.add("article")
+    assert INSULT in staff.get("/mod").text
+
+
+@pytest.mark.parametrize("way", ["page", "page, with comments", "comment", "REST", "account"])
+def test_the_authors_deletion_closes_no_report(
+    way: str, staff: Visitor, author: Visitor, member: Visitor, services: BoardServices
+) -> None:
+    post = services.article(writer_id=author.id, content=INSULT)
+    if way == "page, with comments":
+        services.comment(post["id"])
+    subject = services.comment(post["id"], writer_id=author.id, content=INSULT) if way == "comment" else post
+    report(member, subject)
+    if way == "REST":
+        del services.now.articles[post["id"]]
+    elif way == "account":
+        assert author.post("/settings/delete", password=PASSWORD).location == "/deleted"
+    else:
+        assert author.post(f"/{'c' if way == 'comment' else 'a'}/{subject['id']}/delete").status == 303
+    time_passes(100)
+    erasing.erase_expired()
+    queue = staff.get("/mod").text
+    assert INSULT in queue and GONE in queue and "look" in queue and ("troll" in queue) == (way != "account")
+
+
+def test_a_report_has_what_the_form_showed(
+    staff: Visitor, author: Visitor, member: Visitor, services: BoardServices, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    post, other = services.article(writer_id=author.id, content=INSULT), services.article(content="harmless")
+    path = f"/report/article/{post['id']}"
+    signed = hidden(member.get(path).html, "shown")
+    del services.now.articles[post["id"]]
+    # It is of no use when it is altered, for another member or subject, or later.
+    assert member.post(path, form_at="/", reason="abuse", shown=f"{signed}x").status == 404
+    assert staff.post(path, form_at="/", reason="abuse", shown=signed).status == 404
+    member.post(f"/report/article/{other['id']}", reason="abuse", shown=signed)
+    with monkeypatch.context() as patch:
+        patch.setattr(shown, "MAX_AGE", timedelta(seconds=-1))
+        assert member.post(path, form_at="/", reason="abuse", shown=signed).status == 404
+    assert INSULT not in staff.get("/mod").text
+
+    refused = member.post(path, form_at="/", reason="other", shown=signed)
+    assert refused.status == 422 and INSULT in refused.text and hidden(refused.html, "shown") == signed
+    sent = member.post(path, form_at="/", reason="abuse", shown=signed)
+    assert "Your report has been sent" in member.get(sent.location).text and INSULT in staff.get("/mod").text
+
+
+@pytest.mark.full
+def test_further_reports_reach_staff(
+    staff: Visitor, member: Visitor, services: BoardServices, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    post = services.article(content="first wording")
+    for _ in range(2):
+        report(member, post)
+        assert "first wording" in staff.get("/mod").text
+        dismiss(staff, post)
+        assert reports.count_cases() == 0
+
+    report(member, post)
+    seen = staff.get("/mod").html
+    post["content"] = INSULT
+    report(member, post)
+    assert all(words in staff.get("/mod").text for words in ("first wording", INSULT))
+    dismiss(staff, post, seen)
+    assert INSULT in staff.get("/mod").text and "first wording" not in staff.get("/mod").text
+
+    # Nor does a dismissal close a wording for which the page had no room.
+    monkeypatch.setattr(reports, "SHOWN_MAX", 1)
+    post["content"] = "third wording"
+    report(member, post)
+    dismiss(staff, post)
+    assert [one.text.content for one in Report.objects.filter(is_open=True)] == ["third wording"]
+
+
+def test_a_long_copy_has_a_page_of_its_own(staff: Visitor, author: Visitor, member: Visitor, services: BoardServices) -> None:
+    report(member, services.article(writer_id=author.id, content="word " * 1000 + INSULT))
+    (path,) = re.findall(r'href="(/mod/copy/\d+)"', staff.get("/mod").html)
+    assert INSULT in staff.get(path).text
+    assert {one.get(page).status for one in (author, member) for page in (path, "/mod/closed")} == {403}
+
+
+def test_the_copy_is_erased_30_days_after_its_last_report_was_closed(
+    staff: Visitor, author: Visitor, member: Visitor, services: BoardServices
+) -> None:
+    post = services.article(writer_id=author.id, content=INSULT)
+    report(member, post)
+    path = f"/mod/copy/{ReportedText.objects.get().id}"
+    dismiss(staff, post)
+    time_passes(29)
+    erasing.erase_expired()
+    assert all(INSULT in staff.get(page).text for page in (path, "/mod/closed", "/mod/closed?about=troll"))
+    assert INSULT not in staff.get("/mod/closed?about=mina").text and not purge("needed")["is_needed"]
+
+    time_passes(1)
+    assert purge("needed")["is_needed"]
+    erasing.erase_expired()
+    assert ReportedText.objects.get().content == "" and INSULT not in staff.get("/mod/closed").text
+    assert staff.get(path).status == 404 and purge("needed")["is_needed"]
+    purge("after")
+    assert not ReportedText.objects.exists() and not purge("needed")["is_needed"]
+    directory = Path(connection.settings_dict["NAME"]).parent
+    connection.close()
+    assert not any(INSULT.encode() in file.read_bytes() for file in directory.iterdir() if file.is_file())
+
+
+@pytest.mark.full
+def test_staff_see_the_reported_pictures_until_the_copy_is_erased(
+    staff: Visitor, author: Visitor, member: Visitor, services: BoardServices, settings: Any, tmp_path: Path
+) -> None:
+    settings.MEDIA_ROOT = tmp_path / "uploads"
+    deleted, left, unreported, private = map(upload, (author, author, author, member))
+    content = "\n".join(one.address.markdown("x") for one in (deleted, left, private))
+    post = services.article(writer_id=author.id, content=content)
+    report(member, post)
+
+    def seen_by(visitor: Visitor) -> list[Picture]:
+        answers = [(one, visitor.client.get(one.address.path)) for one in (deleted, left, unreported, private)]
+        return [one for one, answer in answers if answer.getvalue().startswith(b"\xff\xd8")]
+
+    def stored() -> set[str]:
+        return {path.name[: len(left.id)] for path in settings.MEDIA_ROOT.rglob("*.jpg")}
+
+    removing.remove(deleted)
+    assert author.post("/settings/delete", password=PASSWORD).location == "/deleted"
+    removing.remove_files_of(int(author.id))
+    assert f'<img src="{deleted.address.page_path}"' in staff.get("/mod").html
+    assert seen_by(staff) == [deleted, left] and seen_by(member) == [private] and seen_by(Visitor()) == []
+    assert stored() == {deleted.id, left.id, private.id}
+
+    dismiss(staff, post)
+    time_passes(30)
+    erasing.purge_expired(timezone.now())
+    assert stored() == {private.id} and seen_by(staff) == [] and not ReportedPicture.objects.exists()
+
+
+@pytest.mark.full
+def test_a_picture_that_is_still_in_use_outlasts_the_copy(
+    staff: Visitor, author: Visitor, member: Visitor, services: BoardServices, settings: Any, tmp_path: Path
+) -> None:
+    settings.MEDIA_ROOT = tmp_path / "uploads"
+    address = upload(author).address
+    post = services.article(writer_id=author.id, content=address.markdown("x"))
+    report(member, post)
+    dismiss(staff, post)
+    time_passes(30)
+    erasing.erase_expired()
+    assert member.client.get(address.path).getvalue().startswith(b"\xff\xd8")
+
+
+@pytest.mark.full
+def test_reports_of_earlier_releases_open(staff: Visitor, member: Visitor, services: BoardServices) -> None:
+    post, earlier = services.article(content=INSULT), [("moderation", "0002_was_delayed")]
+    old = MigrationExecutor(connection).migrate(earlier).apps.get_model("moderation", "Report")
+    try:
+        for subject_id, is_open in ((post["id"], True), (5, False)):
+            row = {"kind": "article", "subject_id": subject_id, "reason": "spam", "note": "of old", "is_open": is_open}
+            old.objects.create(reporter_id=member.id, created_at=timezone.now(), **row)
+    finally:
+        call_command("migrate", verbosity=0)
+    assert all(words in staff.get("/mod").text for words in (INSULT, "of old", "Reports 1"))
+    dismiss(staff, post)
+    assert "No reports" in staff.get("/mod").text and "No reports" in staff.get("/mod/closed").text
+    assert Report.objects.count() == 2 and not erasing.needs_purge()
