@@ -49,8 +49,10 @@ def _with_wording(among: QuerySet[Report], subject: dict[str, Any]) -> QuerySet[
 
 
 @transaction.atomic
-def report(user: User, kind: Kind, subject_id: int, subject: dict[str, Any], *, reason: str, note: str) -> None:
-    """`subject` is the post or comment as the member saw it. Repeating a report that is still open changes nothing. TooMany."""
+def report(
+    user: User, kind: Kind, subject_id: int, *, writer_id: int, reason: str, note: str, subject: dict[str, Any] | None = None
+) -> None:
+    """Keeps a copy of `subject`, the text as the member saw it. Repeating a report that is open changes nothing. TooMany."""
     # The lock lets requests of one member count one after the other.
     User.objects.select_for_update(no_key=True).filter(id=user.id).first()
     if has_reported(user, kind, subject_id, subject):
@@ -59,21 +61,22 @@ def report(user: User, kind: Kind, subject_id: int, subject: dict[str, Any], *, 
     recent = Report.objects.filter(reporter=user, created_at__gt=now - WINDOW).aggregate(n=Count("id"), first=Min("created_at"))
     if recent["n"] >= PER_WINDOW:
         raise TooMany(math.ceil((recent["first"] + WINDOW - now).total_seconds()))
-    same = _with_wording(_open().filter(kind=kind, subject_id=subject_id), subject).first()
     Report.objects.create(
         reporter=user,
         kind=kind,
         subject_id=subject_id,
-        writer=User.objects.filter(id=subject["writer_id"]).first(),
-        text_id=same.text_id if same is not None else _copy(subject).id,
+        writer=User.objects.filter(id=writer_id).first(),
+        text=_copy(kind, subject_id, subject) if subject is not None else None,
         reason=reason,
         note=note,
         created_at=now,
     )
 
 
-def _copy(subject: dict[str, Any]) -> ReportedText:
+def _copy(kind: Kind, subject_id: int, subject: dict[str, Any]) -> ReportedText | None:
     """Only the writer's own pictures are kept: a link to another's picture must not reveal it or keep it from deletion."""
+    if same := _with_wording(_open().filter(kind=kind, subject_id=subject_id), subject).first():
+        return same.text
     text = ReportedText.objects.create(title=subject.get("title", ""), content=subject["content"])
     ids = {address.id for address in addresses.find(text.content)}
     pictures = Picture.objects.filter(owner_id=subject["writer_id"], id__in=ids)

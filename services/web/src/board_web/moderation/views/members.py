@@ -46,7 +46,7 @@ def report(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> Htt
         return render(request, "moderation/reported.html", context | {"is_mine": True})
     if form.is_valid():
         try:
-            reports.report(user, kind, subject_id, subject, **form.cleaned_data)
+            reports.report(user, kind, subject_id, writer_id=int(subject["writer_id"]), subject=subject, **form.cleaned_data)
         except TooMany as error:
             text = _("You can send %(count)d reports in 24 hours. Please try again later.")
             form.add_error(None, text % {"count": reports.PER_WINDOW})
