@@ -49,13 +49,15 @@ def test_a_post_and_what_becomes_of_it(visitor: NewVisitor, script: bool, width:
     reader.page.get_by_role("link", name="숫자로도").click()
     expect(reader.comment_of("숫자로도")).to_be_in_viewport()
 
-    # Nobody but the writer can do that, and what is deleted says so.
+    # Nobody but the writer can do that, and what is deleted says so. The reader's comment stays.
     reader.open(path)
     expect(reader.page.locator("article").get_by_role("link", name="수정")).to_have_count(0)
     writer.page.locator("article").get_by_role("link", name="삭제").click()
     writer.press("삭제")
     reader.open(path)
-    expect(reader.page.get_by_role("heading", level=1)).to_have_text("삭제된 글입니다")
+    expect(reader.page.get_by_role("heading", level=1)).to_have_text("작성자가 삭제한 글")
+    expect(reader.page.locator("article .prose")).to_be_empty()
+    expect(reader.comment_of("숫자로도")).to_be_visible()
 
 
 @with_and_without

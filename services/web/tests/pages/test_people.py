@@ -47,9 +47,9 @@ def test_a_person_has_comments_with_their_posts(guest: Any, join: Join, services
     assert services.asked == [("comment", "GET", f"/v1/writers/{minji.id}/comments"), ("read-view", "GET", "/v1/articles")]
 
 
-def test_comments_go_with_their_post(guest: Any, join: Join, services: BoardServices) -> None:
-    minji, jun = join("minji"), join("jun")
-    article = services.article(writer_id=minji.id)
+def test_comments_go_with_a_post_that_staff_delete(guest: Any, join: Join, services: BoardServices) -> None:
+    minji, jun = join("minji", is_staff=True), join("jun")
+    article = services.article()
     services.comment(article["id"], content="댓글", writer_id=jun.id)
     services.hold()
     minji.post(f"/a/{article['id']}/delete")
