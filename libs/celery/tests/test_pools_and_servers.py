@@ -12,6 +12,7 @@ from urllib.request import ProxyHandler, build_opener
 
 import pytest
 from repeats import soak_after
+from tinykraft.testing import Cluster, Security
 from tinykraft.testing.ports import free_ports
 from waiting import wait_until
 from wheels import install_into
@@ -47,8 +48,8 @@ def start(project, packages):
     print((project.directory / "output").read_text())
 
 
-def start_worker(start, pool, *arguments):
-    return start("-m", "celery", "-A", "deployed_app", "-q", "worker", "--pool", pool, *arguments)
+def start_worker(start, pool, *arguments, **variables):
+    return start("-m", "celery", "-A", "deployed_app", "-q", "worker", "--pool", pool, *arguments, **variables)
 
 
 @pytest.mark.parametrize("pool", ["gevent", "eventlet"])
@@ -70,6 +71,21 @@ def test_a_green_pool_runs_tasks_at_once_obeys_remote_control_and_shuts_down_war
     assert worker.wait(120) == 0
     assert Counter(project.names("ended")) == Counter(["flaky", *range(10)])
     project.wait_for_counts()
+    assert "Traceback" not in (project.directory / "output").read_text()
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("pool", ["gevent", "eventlet"])
+def test_a_green_pool_works_through_a_backlog_over_tls(make_project, overrides, start, pool):
+    with Cluster(1, overrides=overrides, security=Security("SASL_SSL", "SCRAM-SHA-512")) as brokers:
+        project = make_project("", client_file=brokers.client().properties_file)
+        project.send("fan_out", list(range(1000)))
+        worker = start_worker(start, pool, "--concurrency=100", "--task-events", SAMPLE_URL=project.url)
+        project.wait_for("ended", 1000)
+        project.wait_for_counts()
+        worker.terminate()
+        assert worker.wait(120) == 0
+    assert sorted(project.names("ended")) == list(range(1000))
     assert "Traceback" not in (project.directory / "output").read_text()
 
 

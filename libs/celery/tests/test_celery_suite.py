@@ -1,0 +1,100 @@
+"""Celery's own integration suite, from the source distribution of the pinned version, with this transport as its broker.
+
+Results go to Valkey, which most of the suite needs. Only the tests that the README names as unsupported may fail.
+"""
+
+import os
+import re
+import signal
+import subprocess
+import sys
+import tarfile
+from contextlib import suppress
+from importlib.metadata import version
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+from peers.valkey import valkey
+from wheels import foreign_environment, install_into, must
+
+README = Path(__file__).resolve().parents[1] / "README.md"
+PACKAGES = ("psutil", "pydantic", "pytest-rerunfailures", "sqlalchemy")
+PLUGINS = ("celery.contrib.pytest", "pytest_rerunfailures", "pytest_timeout")
+# These name hosts or ports that are not ours, such as amqp://foobar:1234, and send nothing through the transport.
+LEFT_OUT = (
+    "test_worker.py::test_run_worker",
+    "test_request_backend_down.py",
+    "test_inspect.py::test_Inspect::test_report_with_multiserver_result_backend",
+)
+# pytest's arguments for each run. The Django tests of test_worker.py build a solo worker, after which Celery refuses `result.get()`
+# unless the suite's own worker starts later, so that file has a process to itself. test_backend.py needs Azure's SDK and storage.
+RUNS = {
+    "worker": ("t/integration/test_worker.py",),
+    "others": ("t/integration", "--ignore=t/integration/test_worker.py", "--ignore=t/integration/test_backend.py"),
+}
+# A run in which far fewer tests pass has skipped them or has not found them.
+PASSED_MIN = 340
+TIMEOUT_S = 3600
+
+
+def unsupported():
+    """The tests in the list under the README's heading, as `module.class.function`."""
+    section = README.read_text("utf-8").split("## Celery's integration suite\n")[1].split("\n## ")[0]
+    return set(re.findall(r"^- `(test_[\w.]+)`", section, re.MULTILINE))
+
+
+def unpack_suite(directory):
+    """Only the tests and their settings are unpacked, so they run against the installed Celery."""
+    release = f"celery-{version('celery')}"
+    download = ("download", "-q", "--no-deps", "--no-binary=celery", "--no-build-isolation", f"celery=={version('celery')}")
+    must(directory, sys.executable, "-m", "pip", *download)
+    with tarfile.open(directory / f"{release}.tar.gz") as archive:
+        for member in archive:
+            if member.isfile() and re.fullmatch(rf"{release}/(pyproject\.toml|t/(integration/)?\w+\.py)", member.name):
+                (directory / member.name).parent.mkdir(parents=True, exist_ok=True)
+                (directory / member.name).write_bytes(archive.extractfile(member).read())
+    return directory / release
+
+
+def run_suite(source, environment, run):
+    """The outcome of each test, by its name without parameters: a list of (name, "passed" | "skipped" | "failed")."""
+    command = [sys.executable, "-m", "pytest", *RUNS[run], "-v", "--timeout=300", f"--junit-xml={run}.xml"]
+    command += [f"-p{plugin}" for plugin in PLUGINS] + [f"--deselect=t/integration/{test}" for test in LEFT_OUT]
+    with (source / f"{run}.log").open("w") as log:
+        suite = subprocess.Popen(command, cwd=source, env=environment, stdout=log, stderr=log, start_new_session=True)
+    try:
+        assert suite.wait(TIMEOUT_S) in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED), f"see {log.name}"
+    finally:
+        with suppress(ProcessLookupError):
+            os.killpg(suite.pid, signal.SIGKILL)
+        suite.wait()
+    outcomes = []
+    for case in ElementTree.parse(source / f"{run}.xml").iter("testcase"):
+        name = f"{case.get('classname')}.{case.get('name')}".removeprefix("t.integration.").partition("[")[0]
+        tags = {child.tag for child in case}
+        outcomes.append((name, "failed" if tags & {"failure", "error"} else "skipped" if "skipped" in tags else "passed"))
+    return outcomes
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(TIMEOUT_S + 600)
+def test_only_what_the_readme_calls_unsupported_fails(ours, tmp_path):
+    allowed, source, packages = unsupported(), unpack_suite(tmp_path), tmp_path / "packages"
+    install_into(packages, *PACKAGES)
+    with valkey(tmp_path) as results:
+        environment = foreign_environment() | {
+            "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
+            "PYTHONPATH": str(packages),
+            "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
+            "PYTEST_PLUGINS": "tinykraft_celery",
+            "TEST_BROKER": f"tinykraft://{ours.bootstrap_servers}/integration",
+            "TEST_BACKEND": results.url,
+            "REDIS_HOST": "127.0.0.1",
+            "REDIS_PORT": str(results.port),
+        }
+        outcomes = [outcome for run in RUNS for outcome in run_suite(source, environment, run)]
+    failed = {name for name, outcome in outcomes if outcome == "failed"}
+    assert failed - allowed == set(), f"see the logs in {source}"
+    assert allowed - failed == set(), "the README calls tests unsupported that do not fail"
+    assert sum(outcome == "passed" for _, outcome in outcomes) >= PASSED_MIN
