@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Any, ClassVar, TypeVar
-from weakref import WeakSet
+from weakref import WeakValueDictionary
 
 from tinykraft_wire.client.blocking import BlockingConnection
 from tinykraft_wire.client.exchange import LoginFailed, RequestFailed, RequestUnsupported
@@ -46,7 +46,8 @@ def time_left() -> float:
 class Link:
     """For one thread at a time; only `interrupt` may come from another."""
 
-    _all: ClassVar["WeakSet[Link]"] = WeakSet()
+    # By id. Unlike a WeakSet it can be listed while another thread adds to it.
+    _all: ClassVar["WeakValueDictionary[int, Link]"] = WeakValueDictionary()
     _forks = 0
 
     def __init__(self, address: Address, security: ClientSecurity) -> None:
@@ -56,7 +57,7 @@ class Link:
         # The process that opened the connection.
         self._process = os.getpid()
         self._interrupted = False
-        self._all.add(self)
+        self._all[id(self)] = self
 
     def ask(self, request: Request, response: type[R], *, wait_s: float = 0) -> R:
         """`wait_s`: how long the request lets the broker wait. Unavailable, Refused."""
@@ -107,8 +108,8 @@ class Link:
     @classmethod
     def close_inherited(cls) -> None:
         """Close this process's copies of the sockets that its parent opened."""
-        for link in list(cls._all):
-            if link._process != os.getpid():
+        for reference in cls._all.valuerefs():
+            if (link := reference()) and link._process != os.getpid():
                 link.close()
 
 
