@@ -27,8 +27,8 @@ LEFT_OUT = (
     "test_request_backend_down.py",
     "test_inspect.py::test_Inspect::test_report_with_multiserver_result_backend",
 )
-# pytest's arguments for each run. The Django tests of test_worker.py build a solo worker, after which Celery refuses `result.get()`
-# unless the suite's own worker starts later, so that file has a process to itself. test_backend.py needs Azure's SDK and storage.
+# pytest's arguments for each run. The Django tests of test_worker.py build a solo worker, after which Celery refuses
+# `result.get()` unless the suite's own worker starts later, so that file has a process to itself. test_backend.py needs Azure.
 RUNS = {
     "worker": ("t/integration/test_worker.py",),
     "others": ("t/integration", "--ignore=t/integration/test_worker.py", "--ignore=t/integration/test_backend.py"),
@@ -90,6 +90,7 @@ def test_only_what_the_readme_calls_unsupported_fails(ours, tmp_path):
             "PYTEST_PLUGINS": "tinykraft_celery",
             "TEST_BROKER": f"tinykraft://{ours.bootstrap_servers}/integration",
             "TEST_BACKEND": results.url,
+            "WORKER_LOGLEVEL": "INFO",  # some tests read the worker's log
             "REDIS_HOST": "127.0.0.1",
             "REDIS_PORT": str(results.port),
         }
