@@ -59,7 +59,7 @@ def test_a_mistake_is_named_and_no_password_is(url, words):
 )
 def test_an_option_of_another_transport_is_refused_by_name(options, words):
     with pytest.raises(BadOption, match=words) as raised:
-        Connection("tinykraft://127.0.0.1", transport_options=options).connect()
+        Options.parse("tinykraft://host", options)
     assert "secret" not in str(raised.value)
 
 
