@@ -379,3 +379,17 @@ def test_a_replica_manager_has_a_fetcher_for_each_leader() -> None:
     assert node.replicas.append(node.replicas.find("t2", 0), batch(), 1).first_offset == 0
     node.agree(PartitionChangeRecord(partition_id=0, topic_id=topic_id(1), leader=-1))
     assert closed == [2, 3, 2]
+
+
+def test_a_partition_is_not_fetched_while_it_rebuilds_its_producers() -> None:
+    world = World()
+    log = world.partitions[0].log
+    for sequence in range(300):
+        log.append_as_leader(batch(producer_id=1, producer_epoch=0, base_sequence=sequence), 3, world.node.clock.wall_ms())
+    world.partitions[0].truncate_to(299)
+    world.follow(0, 1)
+    assert [one.partition for one in world.asked[-1][0].topics[0].partitions] == [1]
+    world.node.turn()
+    world.turn(LIMITS.backoff_ms)
+    world.answer()
+    assert [(one.partition, one.fetch_offset) for one in world.asked[-1][0].topics[0].partitions] == [(0, 299)]

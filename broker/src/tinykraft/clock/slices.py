@@ -6,13 +6,15 @@ passes within a turn, so the number of steps is bounded as well.
 
 from collections import deque
 from collections.abc import Generator, Iterator
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from tinykraft.clock.port import Clock
 
 # What one turn of the loop may spend on background work.
 BUDGET_MS = 10
 STEPS_PER_TURN = 20
+# How many small objects one step frees.
+FREED_PER_STEP = 500
 T = TypeVar("T")
 # Work that has a result.
 Steps = Generator[None, None, T]
@@ -25,6 +27,17 @@ def finish(steps: Steps[T]) -> T:
             next(steps)
         except StopIteration as end:
             return end.value  # type: ignore[no-any-return]
+
+
+def clear_in_steps(*mappings: dict[Any, Any]) -> Iterator[None]:
+    """Empty these dictionaries gradually. Freeing a million objects at once would block the event loop."""
+    freed = 0
+    for mapping in mappings:
+        while mapping:
+            mapping.popitem()
+            freed += 1
+            if freed % FREED_PER_STEP == 0:
+                yield
 
 
 class Slices:

@@ -81,7 +81,7 @@ class LogCleaner:
         for key, one in self._logs.logs.items():
             if key[0] in self._left_out or (self._only is not None and key[0] not in self._only) or not compacts(one.config):
                 continue
-            if self._rests_until_ms.get(one, 0) > clock.monotonic_ms():
+            if self._rests_until_ms.get(one, 0) > clock.monotonic_ms() or one.is_rebuilding_producers:
                 continue
             hastens = self._marker_retention_ms is not None and not self._is_under_replicated(key)
             due_ms = self._markers_due_ms.get(one, 0) if hastens else None

@@ -24,7 +24,7 @@ from tinykraft.log.index import RELATIVE_OFFSET_MAX
 from tinykraft.log.log_config import compacts
 from tinykraft.log.open_files import OpenFiles
 from tinykraft.log.partition_log import PartitionLog
-from tinykraft.log.producer_state import NO_OFFSET
+from tinykraft.log.producer_state import NO_OFFSET, PRODUCERS_PER_STEP
 from tinykraft.log.segment import Segment
 from tinykraft.storage.port import File, FsyncError, OnDone
 
@@ -127,11 +127,13 @@ class Cleaning:
     def _clean(self) -> DiskSteps:
         log, config = self.log, self.log.config
         newest = NewestOffsets(self._part.start_offset)
-        last_offsets = {
-            producer_id: entry.batches[-1].last_offset if entry.batches else NO_OFFSET
-            for producer_id, entry in log.producers.items()
-        }
-        epochs = {producer_id: entry.epoch for producer_id, entry in log.producers.items()}
+        last_offsets: dict[int, int] = {}
+        epochs: dict[int, int] = {}
+        for producer_id, entry in log.producers.frozen().items():
+            last_offsets[producer_id] = entry.batches[-1].last_offset if entry.batches else NO_OFFSET
+            epochs[producer_id] = entry.epoch
+            if len(epochs) % PRODUCERS_PER_STEP == 0:
+                yield None
         ends = [*(segment.base_offset for segment in self._segments[1:]), self._part.end_offset]
         for segment, end in zip(tuple(self._segments), ends, strict=True):
             if end > self._part.start_offset and not newest.is_full:

@@ -4,7 +4,7 @@ Invariants: segments are consecutive, the last one is active; `log_start_offset 
 are those of the log as it stands. Only `flush_soon` and a clean close make it durable. Below the recovery point the log, its
 indexes and its leader epochs are durable, and a start after a crash trusts them unseen.
 Only this class adds and removes segments. Its parts see the list of segments, not the log: `reader` finds batches, `retention`
-says which segments are due, `durability` fsyncs them.
+says which segments are due, `durability` fsyncs them, `log_producers` keeps their producers.
 Leaves out: appending (`partition_log`), what is visible (`replication`), which logs exist (`log_manager`). Source: ``LocalLog``.
 """
 
@@ -22,8 +22,9 @@ from tinykraft.log.file_names import DELETED, SWAP
 from tinykraft.log.file_slice import Batches, FileSlice
 from tinykraft.log.leader_epochs import UNDEFINED_EPOCH
 from tinykraft.log.log_config import LogConfig, compacts, deletes
+from tinykraft.log.log_producers import LogProducers, RunInSlices, run_at_once
 from tinykraft.log.open_files import OpenFiles
-from tinykraft.log.producer_recovery import drop_snapshot, drop_snapshots_before, load_producers, write_snapshot
+from tinykraft.log.producer_recovery import drop_snapshot, drop_snapshots_before, write_snapshot
 from tinykraft.log.producer_state import ProducerState
 from tinykraft.log.reader import LogReader, Search
 from tinykraft.log.recovery import LogLoader
@@ -35,6 +36,8 @@ from tinykraft.storage.port import ReadError
 log = logging.getLogger("tinykraft.log")
 # How much of a segment is read batch by batch after the disk has failed to read some of it.
 SUSPECT_BYTES = 1 << 20
+# A roll writes the snapshot of more producers than this in slices.
+SNAPSHOT_AT_ONCE_MAX = 1000
 # Calls back after so many milliseconds.
 CallLater = Callable[[int, Callable[[], None]], object]
 
@@ -42,7 +45,7 @@ CallLater = Callable[[int, Callable[[], None]], object]
 class LocalLog:
     """See the module. `on_failure` hears of a directory that cannot be trusted, `on_refusal` of an error that concerns one
     operation, `on_cut` of less being durable, `on_torn` of a cut that was left half done: the log has to be opened again.
-    `high_watermark`, `may_be_unindexed`: see `LogLoader`.
+    `high_watermark`, `may_be_unindexed`: see `LogLoader`. `in_slices` runs long work on the producers.
     """
 
     def __init__(
@@ -62,6 +65,7 @@ class LocalLog:
         on_torn: Callable[[OSError], None] = lambda error: None,
         high_watermark: int = sys.maxsize,
         may_be_unindexed: bool = False,
+        in_slices: RunInSlices = run_at_once,
     ) -> None:
         self._files, self._storage = files, files.storage
         self.directory, self.call_later = directory, call_later
@@ -79,7 +83,10 @@ class LocalLog:
             may_be_unindexed=may_be_unindexed,
         ).load()
         # The parts hold `segments` and `epochs` too, so both are changed in place and never replaced.
-        self.segments, self.producers, self.epochs = loaded.segments, loaded.producers, loaded.epochs
+        self.segments, self.epochs = loaded.segments, loaded.epochs
+        self._producers = LogProducers(
+            self._storage, directory, self.segments, loaded.producers, in_slices=in_slices, on_error=self.fail, on_torn=self._torn
+        )
         self.cut_bytes, self._aborted_checkpoint = loaded.cut_bytes, loaded.aborted_checkpoint
         self.log_end_offset = max(loaded.end_offset, self.segments[-1].base_offset)
         self.log_start_offset = min(max(start_offset, self.segments[0].base_offset), self.log_end_offset)
@@ -115,6 +122,25 @@ class LocalLog:
         return self.segments[-1]
 
     @property
+    def producers(self) -> ProducerState:
+        """Their state at the log end offset. While `is_rebuilding_producers`, this blocks until the rebuild is complete."""
+        return self._producers.current() if self._producers.is_rebuilding else self._producers.state
+
+    @producers.setter
+    def producers(self, state: ProducerState) -> None:
+        self._producers.replace(state)
+
+    @property
+    def is_rebuilding_producers(self) -> bool:
+        """Whether the state of the producers is being rebuilt after a truncation. Appends and maintenance should wait."""
+        return self._producers.is_rebuilding
+
+    @property
+    def producer_count(self) -> int:
+        """How many producers are in memory. This never waits for a rebuild."""
+        return len(self._producers.state)
+
+    @property
     def size_bytes(self) -> int:
         return sum(segment.size for segment in self.segments)
 
@@ -130,6 +156,11 @@ class LocalLog:
         self.fail(error)
         return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, f"{self.directory}: {error.strerror or error}")
 
+    def _torn(self, error: OSError) -> KafkaError:
+        """As `refusal`, for a truncation that is left half done."""
+        self._on_torn(error)
+        return self.refusal(error)
+
     def fail(self, error: OSError) -> None:
         """Tell the node that the directory has failed, or that one operation has."""
         if is_of_directory(error):
@@ -144,7 +175,11 @@ class LocalLog:
 
         OSError leaves everything as it was.
         """
-        self.write_snapshot()
+        has_many_producers = len(self.producers) > SNAPSHOT_AT_ONCE_MAX
+        if has_many_producers:
+            self._aborted_checkpoint.save()
+        else:
+            self.write_snapshot()
         self.active.seal()
         new = Segment(
             self._files,
@@ -160,6 +195,8 @@ class LocalLog:
             raise
         self.durability.sealed(self.active)
         self.segments.append(new)
+        if has_many_producers:
+            self._producers.write_snapshot_in_slices(new)
         self.flush_soon(lambda error: self.on_rolled() if error is None and not self.durability.closed else None)
 
     def write_snapshot(self, *, durable: bool = False) -> None:
@@ -183,7 +220,8 @@ class LocalLog:
     def truncate_to(self, offset: int) -> bool:
         """Cut off the batch that holds `offset` and everything after it; False when the log ends there or before.
 
-        Indexes, epochs and producers are then those of the shorter log. OSError of the disk is the end of the directory.
+        Indexes and epochs are then those of the shorter log; the producers may take longer (`is_rebuilding_producers`).
+        OSError of the disk is the end of the directory.
         """
         if offset >= self.log_end_offset:
             # Epochs without a record of their own go all the same: this node led, and another one was chosen before anything
@@ -195,6 +233,7 @@ class LocalLog:
         if offset <= self.log_start_offset:
             self.truncate_fully(offset)
             return True
+        unchanged_from = self.active.base_offset
         try:
             while self.active.base_offset > offset:
                 self.remove(self.segments.pop())
@@ -203,12 +242,9 @@ class LocalLog:
             end_offset = max(end_offset, self.active.base_offset, self.log_start_offset)
             self.epochs.truncate_from_end(end_offset)
             self._cut_back_to(end_offset)
-            before = self.producers
-            self.producers, _ = load_producers(self._storage, self.directory, self.segments, end_offset)
-            self.producers.take_over(before, end_offset)
+            self._producers.truncated(end_offset, unchanged_from=unchanged_from, has_transactions=self.has_transactions)
         except OSError as error:
-            self._on_torn(error)
-            raise self.refusal(error) from error
+            raise self._torn(error) from error
         return True
 
     def truncate_fully(self, offset: int, epoch: int = UNDEFINED_EPOCH) -> None:
@@ -233,8 +269,7 @@ class LocalLog:
             self.log_start_offset = offset
             self._cut_back_to(offset)
         except OSError as error:
-            self._on_torn(error)
-            raise self.refusal(error) from error
+            raise self._torn(error) from error
 
     def _cut_back_to(self, end_offset: int) -> None:
         self.log_end_offset = end_offset
@@ -312,6 +347,8 @@ class LocalLog:
 
     def _drop_before(self, offset: int) -> None:
         """OSError."""
+        # A rebuild reads the segments that are about to go.
+        self._producers.current()
         self.log_start_offset = offset = min(offset, self.log_end_offset)
         gone = self._retention.count_before(offset)
         for segment in self.segments[:gone]:
@@ -328,7 +365,7 @@ class LocalLog:
 
         def durable(error: OSError | None) -> None:
             self._superseding = False
-            if error is not None or self.durability.closed:
+            if error is not None or self.durability.closed or self.is_rebuilding_producers:
                 return
             try:
                 self._drop_before(offset)
@@ -341,16 +378,16 @@ class LocalLog:
             self._superseding = True
             self.flush_soon(durable)
 
-    def apply_retention(self, now_ms: int, high_watermark: int) -> int:
+    def apply_retention(self, now_ms: int, high_watermark: int, *, most: int = sys.maxsize) -> int:
         """Drop whole old segments by time and size, only below the high watermark; how many went. `now_ms` is wall time.
 
-        A topic that is only compacted loses nothing.
+        A topic that is only compacted loses nothing. `most`: how many segments this call may drop.
         """
-        if not deletes(self.config):
+        if not deletes(self.config) or self.is_rebuilding_producers:
             return 0
         dropped = 0
         try:
-            while self._retention.first_is_due(self.config, now_ms, high_watermark, self.log_end_offset):
+            while dropped < most and self._retention.first_is_due(self.config, now_ms, high_watermark, self.log_end_offset):
                 if len(self.segments) == 1:
                     self.roll(now_ms)
                 self.remove_later(self.segments[0])
@@ -470,6 +507,9 @@ class LocalLog:
     def write_out(self) -> list[str]:
         """Write everything for a clean stop, the producers in a snapshot; what must be fsynced before it is one. OSError."""
         self.durability.close()
+        if self.is_rebuilding_producers:
+            # The stop does not wait for the rebuild: the next start replays the same batches.
+            return self.durability.write_out(self._aborted_checkpoint.save, has_producers=False)
         return self.durability.write_out(self.write_snapshot, has_producers=len(self.producers) > 0)
 
     def close(self, *, clean: bool) -> None:
@@ -479,5 +519,6 @@ class LocalLog:
             if clean:
                 self._storage.fsync_all(self.write_out())
         finally:
+            self._producers.close()
             for segment in self.segments:
                 segment.close()

@@ -17,6 +17,7 @@ from collections.abc import Callable, Collection, Iterator
 from tinykraft_wire.protocol.types import uuid_from_base64, uuid_to_base64
 
 from tinykraft.clock.port import Clock
+from tinykraft.clock.slices import Slices
 from tinykraft.log.cached_reads import CachedReads
 from tinykraft.log.checkpoints import CheckpointWriter, Offsets, encode_offsets, read_offsets
 from tinykraft.log.failure import LogDirFailure, is_of_directory
@@ -31,6 +32,7 @@ from tinykraft.log.file_names import (
 from tinykraft.log.log_config import LogConfig
 from tinykraft.log.open_files import OpenFiles
 from tinykraft.log.partition_log import PartitionLog
+from tinykraft.log.producer_state import ProducerState
 from tinykraft.log.properties import DirectoryError, MetaProperties
 from tinykraft.storage.port import Lane, Lock, ReadError, Storage
 
@@ -47,14 +49,27 @@ Key = tuple[str, int]
 REFUSAL_SAID_EVERY_MS = 10_000
 # The files of the metadata log that are open at a time: its newest segment, and what a lagging follower reads.
 METADATA_FILES_MAX = 12
+# What one step of background work does: the segments that it deletes, or the logs that it finds nothing to do in.
+SEGMENTS_PER_STEP, LOGS_PER_STEP = 10, 100
 
 log = logging.getLogger("tinykraft.log")
 
 
 class LogManager:
-    """All partitions on one directory. `on_failure` hears of the first failure only."""
+    """All partitions on one directory. `on_failure` hears of the first failure only. `slices` are those of the node."""
 
-    def __init__(self, storage: Storage, clock: Clock, directory: str, on_failure: Callable[[LogDirFailure], None]) -> None:
+    def __init__(
+        self,
+        storage: Storage,
+        clock: Clock,
+        directory: str,
+        on_failure: Callable[[LogDirFailure], None],
+        *,
+        slices: Slices | None = None,
+    ) -> None:
+        self._slices = slices or Slices(clock)
+        # The names of the periodic tasks that have not finished their last run.
+        self._running: set[str] = set()
         self._storage = storage
         self._clock = clock
         self.directory = directory
@@ -199,6 +214,7 @@ class LogManager:
             on_torn=lambda error: self._torn(key, error),
             high_watermark=self.high_watermarks.get(key, 0),
             may_be_unindexed=self._may_be_unindexed,
+            in_slices=self._slices.add,
         )
         opened.first_dirty_offset = min(max(self._first_dirty.get(key, 0), opened.log_start_offset), opened.log_end_offset)
         self._unopened.discard(key)
@@ -321,6 +337,8 @@ class LogManager:
         closed = self.logs.pop(key, None)
         if closed is not None:
             closed.close(clean=False)
+            # This frees the old state in slices.
+            closed.producers = ProducerState()
         elif not self._storage.exists(directory):
             return
         target = self._path(set_aside_name(topic, partition, topic_id.hex, DELETE_DIRECTORY))
@@ -353,18 +371,46 @@ class LogManager:
 
     # Upkeep.
 
-    def apply_retention(self, high_watermark_of: Callable[[Key], int]) -> None:
-        """Called every log.retention.check.interval.ms."""
-        now = self._clock.wall_ms()
-        for key, log in self.logs.items():
-            if key[0] != METADATA_TOPIC:
-                log.apply_retention(now, high_watermark_of(key))
+    def apply_retention(
+        self, high_watermark_of: Callable[[Key], int], on_dropped: Callable[[Key], None] = lambda key: None
+    ) -> None:
+        """Delete old segments, in slices. Called every log.retention.check.interval.ms. `on_dropped`: a log begins later now."""
+
+        def apply(key: Key, one: PartitionLog) -> Iterator[None]:
+            while key[0] != METADATA_TOPIC and self.logs.get(key) is one:
+                if not one.apply_retention(self._clock.wall_ms(), high_watermark_of(key), most=SEGMENTS_PER_STEP):
+                    return
+                on_dropped(key)
+                yield
+
+        self._in_each_log("retention", apply)
 
     def expire_producers(self, expiration_ms: int) -> None:
-        """Forget producers that were silent for so long."""
-        now = self._clock.wall_ms()
-        for log in self.logs.values():
-            log.producers.expire(now, expiration_ms)
+        """Forget producers that were silent for so long, in slices."""
+
+        def expire(key: Key, one: PartitionLog) -> Iterator[None]:
+            if not one.is_rebuilding_producers:
+                has_producers = len(one.producers) > 0
+                yield from one.producers.expire_in_steps(self._clock.wall_ms(), expiration_ms)
+                if has_producers:
+                    yield
+
+        self._in_each_log("producer expiry", expire)
+
+    def _in_each_log(self, task: str, work: Callable[[Key, PartitionLog], Iterator[None]]) -> None:
+        """Run a periodic task on each log that is still open when its turn comes, unless the last run has not ended."""
+
+        def run() -> Iterator[None]:
+            for number, (key, one) in enumerate(list(self.logs.items()), start=1):
+                if self.logs.get(key) is one:
+                    yield from work(key, one)
+                if number % LOGS_PER_STEP == 0:
+                    yield
+            self._running.remove(task)
+
+        if task not in self._running:
+            self._running.add(task)
+            self._slices.add(run())
 
     def _call_later(self, delay_ms: int, callback: Callable[[], None]) -> None:
         self._clock.call_at(self._clock.monotonic_ms() + delay_ms, callback)

@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterator, Sequence
 
 from tinykraft_wire.record.batch import BatchHeader
 
+from tinykraft.clock.slices import Steps, finish
 from tinykraft.log import producer_snapshot
 from tinykraft.log.file_names import SNAPSHOT, offset_in_name, segment_path
 from tinykraft.log.producer_state import ProducerState
@@ -19,6 +20,7 @@ from tinykraft.storage.port import Storage
 
 # How far before a snapshot of the producers their batches are looked for.
 RECALLED_OFFSETS = 500
+BATCHES_PER_STEP = 100
 
 
 def write_snapshot(storage: Storage, directory: str, offset: int, state: ProducerState, *, durable: bool = False) -> None:
@@ -37,6 +39,13 @@ def drop_snapshots_before(storage: Storage, directory: str, start_offset: int) -
     """Remove the snapshots of producers that nobody needs who begins at `start_offset`."""
     for offset, path in _snapshots(storage, directory):
         if offset < start_offset:
+            storage.remove(path)
+
+
+def drop_snapshots_after(storage: Storage, directory: str, end_offset: int) -> None:
+    """Remove the snapshots of producers that know batches which a truncation at `end_offset` has removed."""
+    for offset, path in _snapshots(storage, directory):
+        if offset > end_offset:
             storage.remove(path)
 
 
@@ -61,6 +70,21 @@ def load_producers(
     checked after a crash; `has_transactions`: whether that has met one. They get their aborted transactions again, and a
     snapshot among them is not trusted with transactions: a power cut may have brought it back from before a truncation.
     """
+    return finish(
+        load_producers_in_steps(storage, directory, segments, end_offset, recovered=recovered, has_transactions=has_transactions)
+    )
+
+
+def load_producers_in_steps(
+    storage: Storage,
+    directory: str,
+    segments: list[Segment],
+    end_offset: int,
+    *,
+    recovered: Sequence[Segment] = (),
+    has_transactions: bool = False,
+) -> Steps[tuple[ProducerState, bool]]:
+    """As `load_producers`. The segments must not change between the steps."""
     bases = {segment.base_offset for segment in segments}
     trusted_offset = recovered[0].base_offset if recovered else end_offset
     state, start = ProducerState(), 0
@@ -69,7 +93,7 @@ def load_producers(
         is_outside = offset > end_offset or offset < segments[0].base_offset
         if found and offset in bases:
             continue
-        decoded = None if found or is_outside else producer_snapshot.decode(storage.read(path))
+        decoded = None if found or is_outside else (yield from producer_snapshot.decode_in_steps(storage.read(path)))
         if decoded is not None and offset > trusted_offset:
             has_transactions = has_transactions or decoded.has_transactions
         if decoded is None or (has_transactions and offset > trusted_offset):
@@ -78,13 +102,27 @@ def load_producers(
         else:
             state, start, found = decoded, offset, True
     _recall(state, start, segments)
-    state.transactions.seen_from = start
+    state.transactions.seen_from = state.end_offset = start
     for segment in _from(segments, start):
         if has_transactions and segment.base_offset > trusted_offset:
             with contextlib.suppress(OSError):  # without it, the next start reads more
                 write_snapshot(storage, directory, segment.base_offset, state)
-        _replay(state, start, segment, indexes=bool(recovered) and segment.base_offset >= trusted_offset)
+        yield from _replay(state, start, segment, indexes=bool(recovered) and segment.base_offset >= trusted_offset)
     return state, removed
+
+
+def rebuild_producers(
+    storage: Storage, directory: str, segments: list[Segment], end_offset: int, before: ProducerState
+) -> Steps[ProducerState]:
+    """The producers of a log that was truncated at `end_offset`. `before` has only checkpoints that are still valid."""
+    if before.checkpoints:
+        state, start = before.at_last_checkpoint(), before.checkpoints[-1].offset
+        for segment in _from(segments, start):
+            yield from _replay(state, start, segment, indexes=False)
+    else:
+        state, _ = yield from load_producers_in_steps(storage, directory, segments, end_offset)
+    state.take_over(before, end_offset)
+    return state
 
 
 def rebuild_aborted(storage: Storage, directory: str, segments: list[Segment], doubtful: Collection[Segment]) -> bool:
@@ -95,9 +133,9 @@ def rebuild_aborted(storage: Storage, directory: str, segments: list[Segment], d
     for segment in _from(segments, start):
         if segment.base_offset in bases:
             segment.reset_aborted()
-            _replay(state, start, segment, indexes=True)
+            finish(_replay(state, start, segment, indexes=True))
         elif segment.base_offset < last_base:
-            _replay(state, start, segment, indexes=False)
+            finish(_replay(state, start, segment, indexes=False))
     return state.has_transactions or any(segment.aborted is not None for segment in doubtful)
 
 
@@ -111,7 +149,7 @@ def recall_unreplicated(storage: Storage, directory: str, segments: list[Segment
         return
     earlier, start = _snapshot_before(storage, directory, segments, offset)
     for segment in _from(segments, start):
-        _replay(earlier, start, segment, indexes=False)
+        finish(_replay(earlier, start, segment, indexes=False))
     state.transactions.take_unreplicated(earlier.transactions, sys.maxsize)
 
 
@@ -149,9 +187,11 @@ def _headers(segment: Segment, offset: int) -> Iterator[tuple[int, BatchHeader]]
     return scan_headers(segment.log, found[0], segment.size) if found is not None else iter(())
 
 
-def _replay(state: ProducerState, start: int, segment: Segment, *, indexes: bool) -> None:
+def _replay(state: ProducerState, start: int, segment: Segment, *, indexes: bool) -> Steps[None]:
     """Tell `state` of the batches from `start` on. `indexes`: add the aborted transactions to the segment's index."""
-    for position, header in _headers(segment, start):
+    for number, (position, header) in enumerate(_headers(segment, start), start=1):
+        if number % BATCHES_PER_STEP == 0:
+            yield
         if header.producer_id < 0:
             continue
         aborted = state.update(header, segment.log.pread(header.size, position) if header.is_control else None)

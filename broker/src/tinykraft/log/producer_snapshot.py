@@ -5,11 +5,13 @@ it say the same.
 """
 
 import struct
+from collections.abc import Mapping
 
 from tinykraft_wire.record.batch import NO_SEQUENCE
 from tinykraft_wire.record.crc import crc32c
 
-from tinykraft.log.producer_state import NO_OFFSET, ProducedBatch, ProducerEntry, ProducerState
+from tinykraft.clock.slices import Steps, finish
+from tinykraft.log.producer_state import NO_OFFSET, PRODUCERS_PER_STEP, ProducedBatch, ProducerEntry, ProducerState
 
 VERSION = 1
 SUFFIX = ".snapshot"
@@ -21,8 +23,15 @@ _ENTRY = struct.Struct(">qhiqiqiq")
 
 def encode(state: ProducerState) -> bytes:
     """The file's content."""
-    body = bytearray(_COUNT.pack(len(state)))
-    for producer_id, entry in state.items():
+    return finish(encode_in_steps(dict(state.items())))
+
+
+def encode_in_steps(producers: Mapping[int, ProducerEntry]) -> Steps[bytes]:
+    """As `encode`. The producers must not change between the steps: see `ProducerState.frozen`."""
+    body = bytearray(_COUNT.pack(len(producers)))
+    for number, (producer_id, entry) in enumerate(producers.items(), start=1):
+        if number % PRODUCERS_PER_STEP == 0:
+            yield
         last = entry.batches[-1] if entry.batches else ProducedBatch(NO_SEQUENCE, NO_OFFSET, 0, entry.last_timestamp)
         body += _ENTRY.pack(
             producer_id,
@@ -39,6 +48,11 @@ def encode(state: ProducerState) -> bytes:
 
 def decode(data: bytes) -> ProducerState | None:
     """None when the file is not whole, or of another version."""
+    return finish(decode_in_steps(data))
+
+
+def decode_in_steps(data: bytes) -> Steps[ProducerState | None]:
+    """As `decode`."""
     if len(data) < _START.size + _COUNT.size:
         return None
     version, crc = _START.unpack_from(data)
@@ -54,4 +68,6 @@ def decode(data: bytes) -> ProducerState | None:
         if offset >= 0:
             entry.batches.append(ProducedBatch(sequence, offset, delta, timestamp))
         state.add(producer_id, entry)
+        if len(state) % PRODUCERS_PER_STEP == 0:
+            yield
     return state

@@ -3,6 +3,7 @@
 Per producer: its epoch and its last five batches. A batch that is among them is answered with its first offset again;
 a gap is refused; an unknown producer may begin anywhere (its state may have been lost to retention). A marker is refused when
 its producer epoch or its coordinator epoch is stale. A producer with an open transaction never expires.
+Entries are copy-on-write, so a `Checkpoint` of all producers costs only a shallow copy of a dictionary.
 Leaves out: what transactions hold back (`transactions`), the guards of their first writes (`verification`).
 Source: ``ProducerAppendInfo``, ``ProducerStateEntry``, ``ProducerStateManager``.
 """
@@ -22,6 +23,7 @@ from tinykraft_wire.record.batch import (
 )
 from tinykraft_wire.record.markers import read_marker
 
+from tinykraft.clock.slices import Steps, clear_in_steps, finish
 from tinykraft.log.transactions import EPOCH_BUMP_SINCE, AbortedTransaction, Transactions, TxnMarker
 from tinykraft.log.verification import ONGOING, VerificationGuard, Verifications
 
@@ -29,6 +31,11 @@ BATCHES_KEPT = 5
 NO_OFFSET = -1
 NO_COORDINATOR_EPOCH = -1
 EPOCH_MAX = 2**15 - 1
+# A checkpoint is taken after this many offsets, or after as many as there are producers, so that its cost per record is constant.
+CHECKPOINT_OFFSETS = 10_000
+# The older one serves a truncation that reaches back beyond the newer one.
+CHECKPOINTS_KEPT = 2
+PRODUCERS_PER_STEP = 250
 
 
 class ProducedBatch(NamedTuple):
@@ -51,7 +58,7 @@ class ProducedBatch(NamedTuple):
 class ProducerEntry:
     """One producer."""
 
-    __slots__ = ("batches", "coordinator_epoch", "epoch", "last_timestamp", "txn_first_offset")
+    __slots__ = ("batches", "coordinator_epoch", "epoch", "generation", "last_timestamp", "txn_first_offset")
 
     def __init__(
         self,
@@ -66,6 +73,18 @@ class ProducerEntry:
         self.last_timestamp = last_timestamp
         self.coordinator_epoch = coordinator_epoch
         self.txn_first_offset = txn_first_offset
+        # If this is not the generation of its `ProducerState`, a checkpoint may share the entry, and it must not be changed.
+        self.generation = 0
+
+    def copy(self) -> "ProducerEntry":
+        entry = ProducerEntry(
+            self.epoch,
+            last_timestamp=self.last_timestamp,
+            coordinator_epoch=self.coordinator_epoch,
+            txn_first_offset=self.txn_first_offset,
+        )
+        entry.batches.extend(self.batches)
+        return entry
 
     @property
     def last_sequence(self) -> int:
@@ -86,15 +105,55 @@ class ProducerEntry:
             self.epoch = epoch
 
 
+class Checkpoint(NamedTuple):
+    """The producers of a log as they were when it ended at `offset`. It exists only in memory."""
+
+    offset: int
+    producers: dict[int, ProducerEntry]
+    # The first offsets of the open transactions, by producer.
+    open_transactions: dict[int, int]
+
+
 class ProducerState:
     """All producers of one partition, as of the end of its log."""
 
-    __slots__ = ("producers", "transactions", "verifications")
+    __slots__ = ("_checkpoint_due", "_generation", "checkpoints", "end_offset", "producers", "transactions", "verifications")
 
     def __init__(self) -> None:
         self.producers: dict[int, ProducerEntry] = {}
         self.transactions = Transactions()
         self.verifications = Verifications()
+        # No batch at or after this offset has changed the state.
+        self.end_offset = 0
+        # The oldest first. A truncation replays the log from one of them instead of from the start of the segment.
+        self.checkpoints: list[Checkpoint] = []
+        self._checkpoint_due = CHECKPOINT_OFFSETS
+        self._generation = 0
+
+    def frozen(self) -> dict[int, ProducerEntry]:
+        """The producers as they are now, for work that takes several steps. Later batches change nothing in the result."""
+        self._generation += 1
+        return self.producers.copy()
+
+    def take_checkpoint(self, offset: int) -> None:
+        """Remember the current state as that of the log up to `offset`."""
+        self.checkpoints.append(Checkpoint(offset, self.frozen(), self.transactions.open.copy()))
+        del self.checkpoints[:-CHECKPOINTS_KEPT]
+        self._checkpoint_due = offset + max(CHECKPOINT_OFFSETS, len(self.producers))
+
+    def at_last_checkpoint(self) -> "ProducerState":
+        """A new state that continues from the newest checkpoint."""
+        offset, producers, open_transactions = self.checkpoints[-1]
+        state = ProducerState()
+        state.producers, state.transactions.open = producers.copy(), open_transactions.copy()
+        state.checkpoints = [Checkpoint(one.offset, one.producers.copy(), one.open_transactions) for one in self.checkpoints[:-1]]
+        state.end_offset, state._generation = offset, self._generation
+        state.take_checkpoint(offset)
+        return state
+
+    def release(self) -> Iterator[None]:
+        """Free the memory of a state that is no longer used, in steps."""
+        return clear_in_steps(self.producers, *(checkpoint.producers for checkpoint in self.checkpoints))
 
     def __len__(self) -> int:
         return len(self.producers)
@@ -207,11 +266,14 @@ class ProducerState:
 
         A control batch brings its bytes.
         """
+        if header.base_offset >= self._checkpoint_due:
+            self.take_checkpoint(header.base_offset)
+        self.end_offset = header.base_offset + header.last_offset_delta + 1
         entry = self.producers.get(header.producer_id)
-        if entry is None:
-            entry = self.producers[header.producer_id] = ProducerEntry(header.producer_epoch)
-        else:
-            entry.set_epoch(header.producer_epoch)
+        if entry is None or entry.generation != self._generation:
+            entry = self.producers[header.producer_id] = ProducerEntry(header.producer_epoch) if entry is None else entry.copy()
+            entry.generation = self._generation
+        entry.set_epoch(header.producer_epoch)
         if header.is_control:
             return self._end_transaction(header, entry, batch)
         entry.batches.append(
@@ -247,11 +309,23 @@ class ProducerState:
 
     def expire(self, now_ms: int, expiration_ms: int) -> int:
         """Forget producers that were silent for `expiration_ms` and have nothing open; how many. `now_ms` is wall time."""
-        expired = [producer_id for producer_id, entry in self.producers.items() if _is_expired(entry, now_ms, expiration_ms)]
-        for producer_id in expired:
-            del self.producers[producer_id]
+        return finish(self.expire_in_steps(now_ms, expiration_ms))
+
+    def expire_in_steps(self, now_ms: int, expiration_ms: int) -> Steps[int]:
+        """As `expire`. Each producer is judged when its turn comes, so one that writes in the meantime stays."""
+        expired = 0
+        for number, producer_id in enumerate(list(self.producers), start=1):
+            entry = self.producers.get(producer_id)
+            if entry is not None and _is_expired(entry, now_ms, expiration_ms):
+                del self.producers[producer_id]
+                expired += 1
+                for checkpoint in self.checkpoints:
+                    if checkpoint.producers.get(producer_id) is entry:
+                        del checkpoint.producers[producer_id]
+            if number % PRODUCERS_PER_STEP == 0:
+                yield
         self.verifications.expire(now_ms - expiration_ms)
-        return len(expired)
+        return expired
 
     def items(self) -> Iterator[tuple[int, ProducerEntry]]:
         """By ascending producer id."""

@@ -100,10 +100,12 @@ class Broker:
     driver: RaftDriver = field(init=False)
 
     def __post_init__(self) -> None:
-        self.logs = LogManager(self.world.storage, self.world.clock, self.config.log_directory, self._log_directory_failed)
+        self._slices = Slices(self.world.clock)
+        self.logs = LogManager(
+            self.world.storage, self.world.clock, self.config.log_directory, self._log_directory_failed, slices=self._slices
+        )
         self.disk_watch = DiskWatch(self.world.storage, self.world.clock, self.config.log_directory, self.logs.fail)
         self.metadata = MetadataPublisher()
-        self._slices = Slices(self.world.clock)
         # Its authorizer is the first subscriber of the metadata: the others may answer requests that have waited.
         self.security = NodeSecurity(self.config, self._slices, self.world.storage, self.world.randomness, self.metadata)
         self.authorizer = self.security.authorizer
@@ -367,7 +369,7 @@ class Broker:
         self.services.transactions.follow(before, after, may_lead=not self._stopping)
         if SHARE_GROUP_STATE in after.topics or SHARE_GROUP_STATE in before.topics:
             self.services.persister.coordinator.follow(before, after, may_lead=not self._stopping)
-        if deleted := [name for name in before.topics if name not in after.topics]:
+        if deleted := [name for name, topic in before.topics.items() if topic.topic_id not in after.names_by_id]:
             groups.forget_topic(*deleted)
 
     def _follow_leaders(self, before: MetadataImage, after: MetadataImage) -> None:

@@ -85,7 +85,7 @@ class ReplicaFetcher:
         self._partitions: dict[Key, Partition] = {}
         # Partitions that rest after an error, until when.
         self._resting: dict[Key, int] = {}
-        # How long those rest next time that rested because metadata comes to nodes at different moments.
+        # How long those rest next time whose pause is doubled each time.
         self._skew_ms: dict[Key, int] = {}
         # Partitions that wait for an fsync, and what ends the time for which the next fetch waits with them.
         self._flushing: set[Key] = set()
@@ -142,6 +142,13 @@ class ReplicaFetcher:
             self._flushing.add(key)
             self._drop(key)
 
+    def _rest_while_rebuilding(self, keys: Iterable[Key]) -> None:
+        """A partition that rebuilds its producer state cannot append, and must not join the ISR by a fetch."""
+        for key in list(keys):
+            partition = self._partitions[key]
+            if partition.log.is_rebuilding_producers and key not in self._resting and key not in self._flushing:
+                self._rest(key, partition, "its producer state is being rebuilt", self._doubled_backoff_ms(key))
+
     def _drop(self, key: Key) -> None:
         """Nothing is asked of this partition for now."""
         self._changed.pop(key, None)
@@ -170,7 +177,9 @@ class ReplicaFetcher:
             return
         if self._resting:
             self._wake_rested()
-        self._leave_out_unflushed(self._partitions if self._session_id == NO_SESSION else self._changed)
+        due = self._partitions if self._session_id == NO_SESSION else self._changed
+        self._rest_while_rebuilding(due)
+        self._leave_out_unflushed(due)
         if len(self._resting) + len(self._flushing) == len(self._partitions):
             if self._resting:
                 rest_ms = max(1, min(self._resting.values()) - self._clock.monotonic_ms())
@@ -305,8 +314,10 @@ class ReplicaFetcher:
 
     def _backoff_ms(self, key: Key, code: ErrorCode) -> int:
         """The next one's is twice as long when only one side has heard of a new leader yet, and never longer than the usual."""
-        if code not in SKEW:
-            return self._limits.backoff_ms
+        return self._doubled_backoff_ms(key) if code in SKEW else self._limits.backoff_ms
+
+    def _doubled_backoff_ms(self, key: Key) -> int:
+        """Exponential backoff, for a cause that usually ends within milliseconds."""
         rest_ms = min(self._skew_ms.get(key, SKEW_REST_MS), self._limits.backoff_ms)
         self._skew_ms[key] = rest_ms * 2
         return rest_ms

@@ -213,7 +213,7 @@ class ReplicaManager:
         self, partition: Partition, fetch: FollowerFetch, leader_epoch: int, max_bytes: int, *, at_least_one: bool
     ) -> Batches | DivergingEpoch | None:
         """The records that a follower lacks, or where its log diverges. KafkaError."""
-        leader = partition.leading(leader_epoch)
+        leader = partition.leading(leader_epoch, for_follower=True)
         if fetch.replica_id not in leader.followers:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"broker {fetch.replica_id} is not a replica of {partition}")
         if NO_BROKER_EPOCH < fetch.broker_epoch < self._registered_epoch(fetch.replica_id):
@@ -288,8 +288,10 @@ class ReplicaManager:
         self._local.checkpoint_high_watermarks()
 
     def apply_retention(self) -> None:
-        self._logs.apply_retention(self.high_watermark_of)
-        for partition in self.partitions.values():
+        self._logs.apply_retention(self.high_watermark_of, self._log_start_moved)
+
+    def _log_start_moved(self, key: Key) -> None:
+        if (partition := self.partitions.get(key)) is not None:
             partition.mark()
 
     def high_watermark_of(self, key: Key) -> int:

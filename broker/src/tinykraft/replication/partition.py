@@ -189,13 +189,19 @@ class Partition:
     def is_leader(self) -> bool:
         return self.leader is not None
 
-    def leading(self, claimed_epoch: int = NO_EPOCH) -> PartitionLeader:
-        """The leader's state. KafkaError when this node does not lead, or not in the epoch the other side knows (-1: any)."""
+    def leading(self, claimed_epoch: int = NO_EPOCH, *, for_follower: bool = False) -> PartitionLeader:
+        """The leader's state. KafkaError when this node does not lead, or not in the epoch the other side knows (-1: any).
+
+        A leader that is still rebuilding its producer state serves only followers. It can neither detect a duplicate nor tell
+        which transactions are open, so clients get an error after which they retry.
+        """
         if claimed_epoch not in (NO_EPOCH, self.leader_epoch):
             older = claimed_epoch < self.leader_epoch
             raise KafkaError(ErrorCode.FENCED_LEADER_EPOCH if older else ErrorCode.UNKNOWN_LEADER_EPOCH)
         if self.leader is None:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        if not for_follower and self.log.is_rebuilding_producers:
+            raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"{self} is rebuilding its producer state after a truncation")
         return self.leader
 
     # Appending.
@@ -258,7 +264,8 @@ class Partition:
         if after == self.high_watermark or (after := min(after, self.flushed_offset)) <= self.high_watermark:
             return False
         self.high_watermark = after
-        self.log.producers.transactions.replicated(after)
+        if not self.log.is_rebuilding_producers:
+            self.log.producers.transactions.replicated(after)
         self.mark()
         return True
 
@@ -284,6 +291,8 @@ class Partition:
     @property
     def last_stable_offset(self) -> int:
         """How far a consumer with read_committed may read."""
+        if self.log.is_rebuilding_producers:
+            return min(self.log.log_start_offset, self.high_watermark)
         return self.log.last_stable_offset(self.high_watermark)
 
     def read(self, offset: int, max_bytes: int, *, at_least_one: bool) -> Batches | None:

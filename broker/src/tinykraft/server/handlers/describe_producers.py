@@ -42,6 +42,8 @@ def _partition(topic: str, index: int, broker: BrokerServices) -> PartitionRespo
         partition = broker.replicas.find(topic, index)
     except KafkaError as error:
         return PartitionResponse(partition_index=index, error_code=error.code)
+    if partition.log.is_rebuilding_producers:
+        return PartitionResponse(partition_index=index, error_code=ErrorCode.NOT_LEADER_OR_FOLLOWER)
     producers = [
         ActiveProducer(
             producer_id=producer_id,

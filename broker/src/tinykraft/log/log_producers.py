@@ -1,0 +1,136 @@
+"""The producer state of one open log, and the work on it that is too long for one turn of the event loop: rebuilding it after a
+truncation, writing a large snapshot, and freeing its memory.
+
+Invariant: nobody sees a state that is half rebuilt. Callers that can wait check `is_rebuilding`; for any other, `current`
+completes the rebuild at once. Leaves out: what the state means (`producer_state`), reading it from files (`producer_recovery`).
+"""
+
+from collections.abc import Callable, Iterator
+
+from tinykraft_wire.protocol.errors import KafkaError
+
+from tinykraft.clock.slices import Steps, clear_in_steps, finish
+from tinykraft.log.file_names import SNAPSHOT, segment_path
+from tinykraft.log.producer_recovery import drop_snapshots_after, rebuild_producers
+from tinykraft.log.producer_snapshot import encode_in_steps
+from tinykraft.log.producer_state import ProducerEntry, ProducerState
+from tinykraft.log.segment import Segment
+from tinykraft.storage.port import Storage
+
+# Takes work that is done step by step, as `Slices.add` does.
+RunInSlices = Callable[[Iterator[None]], None]
+
+
+def run_at_once(work: Iterator[None]) -> None:
+    """A `RunInSlices` for a log that is used without an event loop."""
+    for _ in work:
+        pass
+
+
+class LogProducers:
+    """See the module. `segments` is the list that the log keeps current.
+
+    `on_error` hears of a snapshot that could not be written. `on_torn` hears of a rebuild that has failed, after which the log
+    must be opened again, and returns the error for the caller.
+    """
+
+    def __init__(
+        self,
+        storage: Storage,
+        directory: str,
+        segments: list[Segment],
+        state: ProducerState,
+        *,
+        in_slices: RunInSlices,
+        on_error: Callable[[OSError], None],
+        on_torn: Callable[[OSError], KafkaError],
+    ) -> None:
+        self._storage = storage
+        self._directory = directory
+        self._segments = segments
+        self._in_slices = in_slices
+        self._on_error = on_error
+        self._on_torn = on_torn
+        # To read only. During a rebuild, `state` is the one from before the truncation.
+        self.state = state
+        self.is_rebuilding = False
+        self._rebuild: Steps[None] | None = None
+        # The snapshot that is being written, and at most one that waits for it, each with the segment that begins there.
+        self._snapshots: list[tuple[Segment, dict[int, ProducerEntry]]] = []
+        self._is_closed = False
+
+    def current(self) -> ProducerState:
+        """The state at the end of the log. KafkaError when a rebuild has to be completed first, and the disk fails."""
+        if self._rebuild is not None:
+            try:
+                finish(self._rebuild)
+            except OSError as error:
+                raise self._on_torn(error) from error
+        return self.state
+
+    def replace(self, state: ProducerState) -> None:
+        """Continue with this state; a rebuild that is under way is abandoned."""
+        before, self.state = self.state, state
+        self._rebuild, self.is_rebuilding = None, False
+        if len(before):
+            self._in_slices(before.release())
+
+    def close(self) -> None:
+        """Abandon all work. The next opening of the log replays what a missing snapshot would have had."""
+        self._is_closed, self._rebuild = True, None
+
+    # After a truncation.
+
+    def truncated(self, end_offset: int, *, unchanged_from: int, has_transactions: bool) -> None:
+        """The log ends at `end_offset` now: begin to rebuild the state, unless the batches that were cut had no part in it.
+
+        `unchanged_from`: compaction has not touched the batches from this offset on. OSError.
+        """
+        drop_snapshots_after(self._storage, self._directory, end_offset)
+        before = self.state
+        before.checkpoints = [one for one in before.checkpoints if unchanged_from <= one.offset <= end_offset]
+        if not self.is_rebuilding and (before.end_offset <= end_offset or not (len(before) or has_transactions)):
+            return
+        self._rebuild = rebuild = self._rebuild_at(end_offset)
+        self.is_rebuilding = True
+        # The first step is usually the only one.
+        if next(rebuild, rebuild) is None:
+            self._in_slices(self._continue(rebuild))
+
+    def _rebuild_at(self, end_offset: int) -> Steps[None]:
+        self.replace((yield from rebuild_producers(self._storage, self._directory, self._segments, end_offset, self.state)))
+
+    def _continue(self, rebuild: Steps[None]) -> Iterator[None]:
+        # An error must not close the log while the caller of `truncated` still uses it.
+        yield
+        try:
+            while self._rebuild is rebuild and next(rebuild, rebuild) is None:
+                yield
+        except OSError as error:
+            self._on_torn(error)
+
+    # At a roll.
+
+    def write_snapshot_in_slices(self, segment: Segment) -> None:
+        """Write the current state as the snapshot at the start of this new segment."""
+        state = self.current()
+        # It serves a truncation that comes before the file is written.
+        state.take_checkpoint(segment.base_offset)
+        is_writing = bool(self._snapshots)
+        self._snapshots[1:] = [(segment, state.frozen())]
+        if not is_writing:
+            self._in_slices(self._write_snapshots())
+
+    def _write_snapshots(self) -> Iterator[None]:
+        while self._snapshots:
+            segment, producers = self._snapshots[0]
+            content = yield from encode_in_steps(producers)
+            # Truncation, retention and compaction make a snapshot invalid exactly when they remove its segment.
+            if not self._is_closed and segment in self._segments:
+                try:
+                    path = segment_path(self._directory, segment.base_offset, SNAPSHOT)
+                    self._storage.write_atomically(path, content, durable=False)
+                except OSError as error:
+                    self._on_error(error)
+            yield from clear_in_steps(producers)
+            del self._snapshots[0]

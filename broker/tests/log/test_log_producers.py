@@ -1,0 +1,227 @@
+"""Work on many producers and batches takes many turns of the event loop, and nobody sees a state that is half done."""
+
+import errno
+import random
+from itertools import pairwise
+
+import pytest
+from tinykraft.clock.simulated import WALL_START_MS
+from tinykraft.clock.slices import STEPS_PER_TURN
+from tinykraft.log import local_log, producer_recovery, producer_snapshot, producer_state
+from tinykraft.log.log_manager import SEGMENTS_PER_STEP
+from tinykraft.log.producer_state import ProducerState
+from tinykraft.log.transactions import TxnMarker
+from tinykraft.storage.port import ReadError
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.metadata_records import PartitionChangeRecord
+from tinykraft_wire.record.builder import build_batch
+
+from ..replication.node import NODE, Node, topic_id
+
+BATCHES, PRODUCERS = 200, 10
+
+
+@pytest.fixture(autouse=True)
+def small_steps(monkeypatch):
+    monkeypatch.setattr(producer_recovery, "BATCHES_PER_STEP", 2)
+    monkeypatch.setattr(producer_state, "PRODUCERS_PER_STEP", 2)
+    monkeypatch.setattr(producer_snapshot, "PRODUCERS_PER_STEP", 2)
+    monkeypatch.setattr(local_log, "SNAPSHOT_AT_ONCE_MAX", 3)
+
+
+@pytest.fixture
+def replayed(monkeypatch):
+    """The offsets of the batches that any producer state has been told of."""
+    offsets, update = [], ProducerState.update
+
+    def counted(state, header, batch=None):
+        offsets.append(header.base_offset)
+        return update(state, header, batch)
+
+    monkeypatch.setattr(ProducerState, "update", counted)
+    return offsets
+
+
+def produced(producer_id, sequence, timestamp=WALL_START_MS, **options):
+    return build_batch([(b"k", b"v")], timestamp, producer_id=producer_id, producer_epoch=0, base_sequence=sequence, **options)
+
+
+def filled(batches=BATCHES, producers=PRODUCERS):
+    """A node whose partition has no leader, and batches of some producers in turn."""
+    node = Node()
+    node.create(replicas=[NODE, 2], isr=[NODE], leader=-1)
+    partition = node.replicas.find("t", 0)
+    for number in range(batches):
+        partition.log.append_as_leader(produced(number % producers, number // producers), 0, WALL_START_MS)
+    node.turn()
+    return node, partition
+
+
+def elect(node):
+    node.agree(PartitionChangeRecord(partition_id=0, topic_id=topic_id(1), leader=NODE))
+
+
+def facts(state):
+    entries = {
+        producer_id: (one.epoch, list(one.batches), one.coordinator_epoch, one.txn_first_offset)
+        for producer_id, one in state.items()
+    }
+    return entries, state.transactions.open
+
+
+def test_a_truncation_replays_a_bounded_number_of_batches_in_each_turn(replayed):
+    node, partition = filled()
+    replayed.clear()
+    partition.truncate_to(BATCHES - 3)
+    counts = [0, len(replayed)]
+    while partition.log.is_rebuilding_producers:
+        assert node.clock.step()
+        counts.append(len(replayed))
+    assert max(after - before for before, after in pairwise(counts)) <= 2 * STEPS_PER_TURN
+    assert facts(partition.log.producers) == facts(filled(BATCHES - 3)[1].log.producers)
+
+
+def test_a_truncation_replays_only_from_the_last_checkpoint_before_it(monkeypatch, replayed):
+    monkeypatch.setattr(producer_state, "CHECKPOINT_OFFSETS", 30)
+    node, partition = filled()
+    replayed.clear()
+    partition.truncate_to(170)
+    node.turn()
+    assert replayed == list(range(150, 170))
+    assert facts(partition.log.producers) == facts(filled(170)[1].log.producers)
+
+
+def test_cutting_off_batches_without_a_producer_replays_nothing(replayed):
+    _, partition = filled()
+    partition.log.append_as_leader(build_batch([(b"k", b"v")], WALL_START_MS), 0, WALL_START_MS)
+    replayed.clear()
+    partition.truncate_to(BATCHES)
+    assert (partition.log.is_rebuilding_producers, replayed, len(partition.log.producers)) == (False, [], PRODUCERS)
+
+
+def test_a_leader_refuses_clients_until_its_producers_are_rebuilt():
+    node, partition = filled()
+    partition.truncate_to(BATCHES - 1)
+    elect(node)
+    kept, cut = (produced(number, BATCHES // PRODUCERS - 1) for number in (PRODUCERS - 2, PRODUCERS - 1))
+    with pytest.raises(KafkaError) as refusal:
+        node.replicas.append(partition, cut, 1)
+    assert refusal.value.code is ErrorCode.NOT_LEADER_OR_FOLLOWER
+    assert (partition.last_stable_offset, partition.log.is_rebuilding_producers) == (0, True)
+    assert partition.leading(for_follower=True) is partition.leader
+    node.turn()
+    assert [node.replicas.append(partition, one, 1).duplicate for one in (kept, cut)] == [True, False]
+    assert partition.last_stable_offset == BATCHES
+
+
+def test_a_caller_that_does_not_wait_gets_the_whole_state():
+    _, partition = filled()
+    partition.truncate_to(BATCHES - 3)
+    assert partition.log.is_rebuilding_producers
+    assert facts(partition.log.producers) == facts(filled(BATCHES - 3)[1].log.producers)
+
+
+def test_a_clean_stop_does_not_wait_for_the_rebuild_and_leaves_no_wrong_snapshot(replayed):
+    node, partition = filled()
+    partition.truncate_to(BATCHES - 3)
+    replayed.clear()
+    node.logs.close(clean=True)
+    node.turn()
+    assert replayed == []
+    node.start()
+    assert node.logs.clean
+    assert facts(node.replicas.find("t", 0).log.producers) == facts(filled(BATCHES - 3)[1].log.producers)
+
+
+def test_a_read_error_during_the_rebuild_takes_the_partition_offline(monkeypatch):
+    node, partition = filled()
+    partition.truncate_to(BATCHES - 3)
+
+    def unreadable(*arguments):
+        raise ReadError(errno.EIO, "bad sector", "t-0")
+
+    monkeypatch.setattr(ProducerState, "update", unreadable)
+    node.turn()
+    assert (node.replicas.partitions, node.failures) == ({}, [])
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_after_any_truncations_the_state_is_what_it_was_at_that_offset(monkeypatch, seed):
+    monkeypatch.setattr(producer_state, "CHECKPOINT_OFFSETS", 7)
+    rng = random.Random(seed)
+    node, partition = filled(0)
+    log = partition.log
+
+    def now():
+        entries, open_transactions = facts(log.producers)
+        # A snapshot on disk has only the last batch of each producer.
+        return {key: (epoch, last[-1:], *rest) for key, (epoch, last, *rest) in entries.items()}, dict(open_transactions)
+
+    history = [now()]
+    for _ in range(25):
+        for _ in range(rng.randrange(30)):
+            producer_id = rng.randrange(6)
+            entry = log.producers.producers.get(producer_id)
+            if producer_id in log.producers.transactions.open and rng.random() < 0.4:
+                log.append_marker(TxnMarker(producer_id, 0, 0, committed=rng.random() < 0.5), 0, WALL_START_MS)
+            else:
+                batch = produced(producer_id, entry.last_sequence + 1 if entry else 0, transactional=producer_id < 3)
+                log.append_as_leader(batch, 0, WALL_START_MS)
+            history.append(now())
+            if rng.random() < 0.03:
+                log.roll(WALL_START_MS)
+        for _ in range(rng.randint(1, 2)):
+            log.truncate_to(max(0, log.log_end_offset - rng.randrange(15)))
+            for _ in range(rng.randrange(3)):
+                node.clock.step()
+        node.turn()
+        del history[log.log_end_offset + 1 :]
+        assert now() == history[-1]
+
+
+def snapshots(node):
+    return [name for name in node.storage.list_directory("/data/t-0") if name.endswith(".snapshot")]
+
+
+def test_the_snapshot_of_a_roll_is_written_in_slices_as_of_the_roll():
+    node, partition = filled(producers=BATCHES)
+    expected = producer_snapshot.encode(partition.log.producers)
+    partition.log.roll(WALL_START_MS)
+    assert snapshots(node) == []
+    for producer_id, sequence in ((BATCHES - 1, 1), (BATCHES, 0)):
+        partition.log.append_as_leader(produced(producer_id, sequence), 0, WALL_START_MS)
+    node.turn()
+    assert node.storage.read(f"/data/t-0/{BATCHES:020}.snapshot") == expected
+
+
+def test_a_snapshot_is_not_written_when_a_truncation_has_overtaken_it():
+    node, partition = filled(producers=BATCHES)
+    partition.log.roll(WALL_START_MS)
+    partition.truncate_to(BATCHES - 1)
+    node.turn()
+    assert (snapshots(node), len(partition.log.producers)) == ([], BATCHES - 1)
+
+
+def test_producers_expire_in_slices_and_one_that_writes_meanwhile_stays():
+    node, partition = filled(producers=BATCHES)
+    node.settle(5000)
+    node.logs.expire_producers(1000)
+    node.clock.step()
+    assert len(partition.log.producers) >= BATCHES - 2 * (STEPS_PER_TURN + 1)
+    partition.log.append_as_leader(produced(BATCHES - 1, 1, node.clock.wall_ms()), 0, node.clock.wall_ms())
+    node.turn()
+    assert list(partition.log.producers.producers) == [BATCHES - 1]
+
+
+def test_retention_drops_a_bounded_number_of_segments_in_one_step():
+    node, partition = filled(0)
+    elect(node)
+    node.set("retention.ms", "1")
+    for number in range(3 * SEGMENTS_PER_STEP):
+        node.replicas.append(partition, produced(0, number), 1)
+        partition.log.roll(WALL_START_MS)
+    node.settle()
+    node.replicas.apply_retention()
+    assert partition.log.log_start_offset == SEGMENTS_PER_STEP
+    node.turn()
+    assert partition.log.log_start_offset == 3 * SEGMENTS_PER_STEP
