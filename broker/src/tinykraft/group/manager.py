@@ -29,18 +29,20 @@ from tinykraft_wire.record.records import Record
 
 from tinykraft.clock.port import Clock, Timer
 from tinykraft.clock.randomness import Randomness
-from tinykraft.clock.slices import Slices
+from tinykraft.clock.slices import FREED_PER_STEP, Slices, Steps, WorkPool, finish
 from tinykraft.config import BrokerConfig
 from tinykraft.coordinator.journal import NO_PRODUCER, Journal, Producer
 from tinykraft.coordinator.ports import CoordinatorLog, Done
 from tinykraft.coordinator.runtime import LOAD_RETRY_MS, RECORDS_PER_STEP, CoordinatorRuntime, partition_of
 from tinykraft.group.classic_group import ClassicGroup, GroupState, Member, Reply
+from tinykraft.group.cleanup import Cleanup, remove_offsets_of
 from tinykraft.group.group import SHOWN_CHARACTERS, Group, GroupType, Surroundings, not_found  # noqa: F401 - a released place
 from tinykraft.group.membership import Client, Membership
 from tinykraft.group.offsets import Offsets, commit_error
 from tinykraft.group.rebalance import join_error
 from tinykraft.group.shard import Shard, log
 from tinykraft.metadata.image import MetadataImage
+from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
 
 if TYPE_CHECKING:
     from tinykraft.group.consumer.classic_members import ClassicMembers
@@ -54,6 +56,11 @@ __all__ = ["LOAD_RETRY_MS", "Coordinator", "GroupManager", "log", "partition_of"
 
 CLASSIC = GroupType.CLASSIC.value
 GROUP_ID_NOT_FOUND_IN_DESCRIBE_SINCE = 6
+# How many shards remove offsets at a time. With all fifty, each step of a TLS handshake would wait for fifty others.
+CLEANUPS_MAX = 2
+# A group with up to so many offsets is deleted with one batch, and so atomically.
+DELETED_AT_ONCE_MAX = 500
+DELETED_PER_STEP, LISTED_PER_STEP = 50, 500
 # The sender of a marker knows no errors of coordinators. It asks again after NOT_LEADER_OR_FOLLOWER.
 NOT_READY = (ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
 
@@ -62,6 +69,7 @@ class Coordinator:
     """The state machine of one partition: its shard, with the parts that change it.
 
     The parts for the other types of groups are made, and imported, when they are first needed. `image()` is the newest metadata.
+    `cleanups` runs the removal of offsets for all shards of a node.
     """
 
     def __init__(
@@ -75,6 +83,7 @@ class Coordinator:
         image: Callable[[], MetadataImage] = MetadataImage,
         rebalances: Counter[GroupType] | None = None,
         persister: "Callable[[], SharePersister] | None" = None,
+        cleanups: WorkPool | None = None,
     ) -> None:
         self._persister = persister
         self.shard = Shard(journal)
@@ -83,6 +92,9 @@ class Coordinator:
         self.node = Surroundings(
             clock, slices or Slices(clock), randomness, config, image, Counter() if rebalances is None else rebalances
         )
+        self.cleanup = Cleanup(self.shard, (cleanups or self.node.slices).add)
+        # The groups whose offsets are being deleted in slices.
+        self.deleting: set[str] = set()
 
     @cached_property
     def consumers(self) -> "ConsumerMembership":
@@ -126,7 +138,7 @@ class Coordinator:
         self.shard.replay_marker(producer_id, committed=committed)
 
     def on_loaded(self) -> Iterator[None]:
-        """The sessions of all members begin."""
+        """The sessions of all members begin, and the removal of offsets of topics that were deleted meanwhile."""
         yield from self.shard.finish_loading()
         for number, group in enumerate(list(self.shard.groups.values()), start=1):
             if isinstance(group, ClassicGroup):
@@ -135,14 +147,21 @@ class Coordinator:
                 self.membership_of(group).on_loaded(group)
             if number % RECORDS_PER_STEP == 0:
                 yield
+        # In the last step: from the next one on, this shard hears of deletions. An empty image says nothing about topics.
+        if CONSUMER_OFFSETS in (image := self.node.image()).topics:
+            self.shard.deleted_topics.add_missed(self.shard.loaded_topics, image)
+            self.cleanup.remove_stale()
+        self.shard.loaded_topics = {}
 
     def on_unloaded(self) -> None:
         """Members that wait for a phase to end look for the next coordinator."""
         rebalance = self.membership.rebalance
-        for group in [one for one in self.shard.groups.values() if isinstance(one, ClassicGroup)]:
+        for group in [one for one in self.shard.groups.values() if isinstance(one, ClassicGroup) and one.members]:
             for member in list(group.members.values()):
                 rebalance.answer_join(group, member, join_error(ErrorCode.NOT_COORDINATOR, member.member_id))
                 rebalance.answer_sync(group, member, ErrorCode.NOT_COORDINATOR)
+        if self.shard.stored_items > FREED_PER_STEP:
+            self.node.slices.add(self.shard.release())
 
 
 class GroupManager:
@@ -160,13 +179,23 @@ class GroupManager:
         persister: "Callable[[], SharePersister] | None" = None,
     ) -> None:
         self._clock = clock
+        self._slices = slices
         self._config = config
+        cleanups = WorkPool(slices, CLEANUPS_MAX)
         self.rebalances: Counter[GroupType] = Counter()
         self.runtime = CoordinatorRuntime(
             offsets_log,
             slices,
             lambda journal: Coordinator(
-                journal, clock, randomness, config, slices=slices, image=image, rebalances=self.rebalances, persister=persister
+                journal,
+                clock,
+                randomness,
+                config,
+                slices=slices,
+                image=image,
+                rebalances=self.rebalances,
+                persister=persister,
+                cleanups=cleanups,
             ),
         )
         self._timer: Timer | None = None
@@ -195,13 +224,14 @@ class GroupManager:
 
     def _expire(self) -> None:
         for coordinator in self.runtime.machines.values():
-            coordinator.offsets.expire()
+            coordinator.cleanup.expire(coordinator.offsets.expire_in_steps())
         self._schedule_expiry()
 
     def forget_topic(self, topic: str, *others: str) -> None:
-        """Topics were deleted."""
+        """Topics were deleted. Their offsets are hidden at once, and removed in slices."""
         for coordinator in self.runtime.machines.values():
-            coordinator.offsets.forget_topic(topic, *others)
+            coordinator.shard.deleted_topics.add((topic, *others))
+            coordinator.cleanup.remove_stale()
 
     def ensure_topic(self) -> None:
         """Ask for `__consumer_offsets` to be made, with the settings that the coordinator wants."""
@@ -214,7 +244,11 @@ class GroupManager:
     def _find(self, group_id: str, *, empty_allowed: bool = False) -> Coordinator:
         if not group_id and not empty_allowed:
             raise KafkaError(ErrorCode.INVALID_GROUP_ID)
-        return self.runtime.find(group_id)
+        coordinator = self.runtime.find(group_id)
+        if group_id in coordinator.deleting:
+            # Clients retry after this error. Nobody must see, or add to, offsets that are half deleted.
+            raise KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
+        return coordinator
 
     # Members.
 
@@ -290,21 +324,24 @@ class GroupManager:
 
     def list_groups(self, request: ListGroupsRequest) -> ListGroupsResponse:
         """All groups that this node coordinates, or COORDINATOR_LOAD_IN_PROGRESS while it does not know all of them."""
+        return finish(self.list_groups_in_steps(request))
+
+    def list_groups_in_steps(
+        self, request: ListGroupsRequest, is_visible: Callable[[str], bool] = lambda group_id: True
+    ) -> Steps[ListGroupsResponse]:
+        """As `list_groups`, with only those groups whose id `is_visible`."""
         if self.runtime.is_loading:
             return ListGroupsResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
         states = {state.strip().lower() for state in request.states_filter}
         types = {kind.strip().lower() for kind in request.types_filter}
-        found = [
-            ListedGroup(
-                group_id=group.group_id,
-                protocol_type=group.protocol_type or "",
-                group_state=group.state.value,
-                group_type=group.type.value,
-            )
-            for _, coordinator in sorted(self.runtime.machines.items())
-            for group in coordinator.shard.groups.values()
-            if (not states or group.state.value.lower() in states) and (not types or group.type in types)
-        ]
+        found: list[ListedGroup] = []
+        groups = [group for _, one in sorted(self.runtime.machines.items()) for group in one.shard.groups.values()]
+        for number, group in enumerate(groups, start=1):
+            matches = (not states or group.state.value.lower() in states) and (not types or group.type in types)
+            if matches and group.state is not GroupState.DEAD and is_visible(group.group_id):
+                found.append(_listed(group))
+            if number % LISTED_PER_STEP == 0:
+                yield
         return ListGroupsResponse(groups=found)
 
     def describe_groups(self, request: DescribeGroupsRequest, version: int) -> DescribeGroupsResponse:
@@ -333,18 +370,30 @@ class GroupManager:
     def delete_groups(self, request: DeleteGroupsRequest, reply: Reply) -> None:
         """Delete groups without members, with their offsets; answered when all are decided."""
         results: dict[str, ErrorCode | None] = dict.fromkeys(request.groups_names)
+        undecided = len(results)
 
         def decided(group_id: str, code: ErrorCode) -> None:
+            nonlocal undecided
             results[group_id] = code
-            if None not in results.values():
+            undecided -= 1
+            if not undecided:
                 reply(_deleted(results))
 
-        if not results:
-            reply(DeleteGroupsResponse())
-        for group_id in list(results):
-            self._delete(group_id, decided)
+        def delete_all() -> Iterator[None]:
+            deleted = 0
+            for group_id in list(results):
+                if deleted >= DELETED_PER_STEP:
+                    deleted = 0
+                    yield
+                deleted += 1 + (yield from self._delete(group_id, partial(decided, group_id)))
 
-    def _delete(self, group_id: str, decided: Callable[[str, ErrorCode], None]) -> None:
+        if results:
+            self._slices.add(delete_all())
+        else:
+            reply(DeleteGroupsResponse())
+
+    def _delete(self, group_id: str, done: Done) -> Steps[int]:
+        """Returns how many tombstones its last step has written."""
         try:
             coordinator = self._find(group_id, empty_allowed=True)
             group = coordinator.shard.groups.get(group_id)
@@ -353,14 +402,36 @@ class GroupManager:
             if not group.is_empty:
                 raise KafkaError(ErrorCode.NON_EMPTY_GROUP)
         except KafkaError as error:
-            decided(group_id, error.code)
-            return
-        tombstones, done = coordinator.offsets.tombstones(group_id), partial(decided, group_id)
+            done(error.code)
+            return 0
+        shard = coordinator.shard
+        if len(shard.partitions_of(group_id)) > DELETED_AT_ONCE_MAX:
+            coordinator.deleting.add(group_id)
+            code = yield from remove_offsets_of(shard, group_id)
+            coordinator.deleting.remove(group_id)
+            if code is not ErrorCode.NONE:
+                done(code)
+                return 0
+            if shard.groups.get(group_id) is not group or not group.is_empty:
+                # It has expired meanwhile; or a member has joined, as it could have done right after the deletion.
+                shard.journal.when_committed(done)
+                return 0
+        tombstones = coordinator.offsets.tombstones(group_id)
         if isinstance(group, ClassicGroup):
             coordinator.membership.rebalance.timers.stop_all(group)
-            coordinator.shard.journal.write(tombstones, done)
+            shard.journal.write(tombstones, done)
         else:
             coordinator.membership_of(group).delete(group, tombstones, done)
+        return len(tombstones)
+
+
+def _listed(group: Group) -> ListedGroup:
+    return ListedGroup(
+        group_id=group.group_id,
+        protocol_type=group.protocol_type or "",
+        group_state=group.state.value,
+        group_type=group.type.value,
+    )
 
 
 def _described(group: ClassicGroup, member: Member, *, with_metadata: bool) -> DescribedGroupMember:

@@ -1,6 +1,6 @@
 """OffsetCommit, TxnOffsetCommit, OffsetFetch, OffsetDelete, and the expiry of offsets. Source: ``OffsetMetadataManager``.
 
-Topics are named here; handlers translate topic ids.
+Topics are named here; handlers translate topic ids. Leaves out: removing many offsets in slices (`cleanup`).
 """
 
 from collections.abc import Collection, Mapping
@@ -29,10 +29,12 @@ from tinykraft_wire.protocol.messages.offset_fetch import (
 from tinykraft_wire.protocol.types import ZERO_UUID
 
 from tinykraft.clock.port import Clock
+from tinykraft.clock.slices import Steps, finish
 from tinykraft.config import BrokerConfig
 from tinykraft.coordinator.journal import NO_PRODUCER, Producer
 from tinykraft.coordinator.ports import KeyValue
 from tinykraft.group.classic_group import ClassicGroup, Reply
+from tinykraft.group.cleanup import expire_offsets, remove_stale_offsets
 from tinykraft.group.group import Group
 from tinykraft.group.membership import Membership
 from tinykraft.group.pending import TopicPartition
@@ -109,13 +111,14 @@ class Offsets:
     def fetch(self, request: OffsetFetchRequestGroup) -> OffsetFetchResponseGroup:
         """The offsets of one group; -1 for those there are none of. Null topics ask for all."""
         self._check_fetch(request)
-        return _fetched_group(request, self._shard.committed_offsets(request.group_id), ())
+        return _fetched_group(request, self._without_stale(request, self._shard.committed_offsets(request.group_id)), ())
 
     def fetch_stable(self, request: OffsetFetchRequestGroup, reply: Reply) -> None:
         """As `fetch`, with all that was written so far, and UNSTABLE_OFFSET_COMMIT for what a transaction may still change."""
         self._check_fetch(request)
         group_id = request.group_id
-        response = _fetched_group(request, self._shard.offsets.get(group_id, {}), self._shard.pending.of(group_id))
+        known = self._without_stale(request, self._shard.offsets.get(group_id, {}))
+        response = _fetched_group(request, known, self._shard.pending.of(group_id))
 
         def committed(code: ErrorCode) -> None:
             # Java's consumers before 3.9 do not retry after COORDINATOR_NOT_AVAILABLE.
@@ -123,6 +126,16 @@ class Offsets:
             reply(response if code is ErrorCode.NONE else failed)
 
         self._shard.journal.when_committed(committed)
+
+    def _without_stale(
+        self, request: OffsetFetchRequestGroup, known: Mapping[TopicPartition, OffsetCommitValue]
+    ) -> Mapping[TopicPartition, OffsetCommitValue]:
+        """What the request may see of these offsets: none of a deleted topic, even before its tombstone is written."""
+        deleted = self._shard.deleted_topics
+        if not deleted.deletions:
+            return known
+        asked = known if request.topics is None else [(one.name, i) for one in request.topics for i in one.partition_indexes]
+        return {key: known[key] for key in asked if key in known and not deleted.is_stale(request.group_id, key, known[key])}
 
     def _check_fetch(self, request: OffsetFetchRequestGroup) -> None:
         if (group := self._shard.groups.get(request.group_id)) is not None:
@@ -140,7 +153,7 @@ class Offsets:
         except KafkaError as error:
             reply(OffsetDeleteResponse(error_code=error.code))
             return
-        known = self._partitions(request.group_id)
+        known = set(self._shard.partitions_of(request.group_id))
         response = OffsetDeleteResponse()
         records: list[KeyValue] = []
         for topic in request.topics:
@@ -164,38 +177,24 @@ class Offsets:
 
     def tombstones(self, group_id: str) -> list[KeyValue]:
         """What makes a group and all its offsets forgotten."""
-        known = sorted(self._partitions(group_id))
+        known = sorted(self._shard.partitions_of(group_id))
         offsets = [offset_record(group_id, topic, index, None) for topic, index in known]
         return offsets + self._shard.groups[group_id].tombstones()
 
     def forget_topic(self, topic: str, *others: str) -> None:
-        """These topics were deleted: so are the offsets in them."""
-        gone = {topic, *others}
-        records = [
-            offset_record(group_id, name, index, None)
-            for group_id in sorted({*self._shard.offsets, *self._shard.pending.groups})
-            for name, index in sorted(key for key in self._partitions(group_id) if key[0] in gone)
-        ]
-        self._shard.write_in_parts(records)
-
-    def _partitions(self, group_id: str) -> set[TopicPartition]:
-        """Those with an offset, pending or not."""
-        return {*self._shard.offsets.get(group_id, ()), *self._shard.pending.of(group_id)}
+        """These topics were deleted: so are the offsets in them, all at once. A node does this in slices (`cleanup`)."""
+        self._shard.deleted_topics.add((topic, *others))
+        finish(remove_stale_offsets(self._shard))
 
     # Expiry.
 
     def expire(self) -> None:
+        """Do all of `expire_in_steps` at once."""
+        finish(self.expire_in_steps())
+
+    def expire_in_steps(self) -> Steps[None]:
         """Forget offsets that are too old, and groups without members that have none left; nothing that is pending."""
-        now = self._clock.wall_ms()
-        records: list[KeyValue] = []
-        for group_id, group in sorted(self._shard.groups.items()):
-            known = self._shard.offsets.get(group_id, {})
-            pending = self._shard.pending.of(group_id)
-            expired = [key for key in sorted(known) if key not in pending and self._is_expired(group, key[0], known[key], now)]
-            records += [offset_record(group_id, topic, index, None) for topic, index in expired]
-            if group.may_expire and not pending and len(expired) == len(known):
-                records += group.tombstones()
-        self._shard.write_in_parts(records)
+        return expire_offsets(self._shard, self._is_expired, self._clock.wall_ms())
 
     def _is_expired(self, group: Group, topic: str, value: OffsetCommitValue, now_ms: int) -> bool:
         since = group.retention_start_ms(topic, value)

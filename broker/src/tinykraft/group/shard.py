@@ -15,13 +15,16 @@ from typing import Any
 from tinykraft_wire.protocol.codec import MalformedMessage
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.group_records import OffsetCommitValue
+from tinykraft_wire.protocol.types import UUID
 from tinykraft_wire.record.batch import NO_PRODUCER_ID
 from tinykraft_wire.record.records import Record
 
+from tinykraft.clock.slices import FREED_PER_STEP, clear_in_steps
 from tinykraft.coordinator.journal import APPEND_ERRORS, Journal, Producer  # noqa: F401 - the released place of APPEND_ERRORS
 from tinykraft.coordinator.ports import Done, KeyValue
 from tinykraft.coordinator.runtime import RECORDS_PER_STEP
 from tinykraft.group.classic_group import ClassicGroup, GroupState
+from tinykraft.group.deleted_topics import DeletedTopics
 from tinykraft.group.group import Group, GroupType
 from tinykraft.group.pending import PendingOffsets, TopicPartition
 from tinykraft.group.records import (
@@ -55,6 +58,9 @@ class Shard:
         # As of the end of the log.
         self.offsets: dict[str, dict[TopicPartition, OffsetCommitValue]] = {}
         self.pending = PendingOffsets()
+        self.deleted_topics = DeletedTopics()
+        # The name and id of each topic that the load has found an offset of.
+        self.loaded_topics: dict[tuple[str, UUID], None] = {}
         # The latest changes of `offsets`, oldest first: where the log ended then, whose offset it was, and its value before.
         self._changes: deque[tuple[int, str, TopicPartition, OffsetCommitValue | None]] = deque()
         self._is_loaded = False
@@ -65,6 +71,11 @@ class Shard:
     @property
     def partition(self) -> int:
         return self.journal.partition
+
+    @property
+    def stored_items(self) -> int:
+        """How many groups and offsets are in memory, also during a load. Any thread may ask."""
+        return len(self.groups) + len(self._undecoded) + sum(map(len, list(self.offsets.values())))
 
     # Replaying.
 
@@ -118,6 +129,10 @@ class Shard:
 
     def _replay_offset(self, record: OffsetRecord, producer_id: int) -> None:
         key = (record.topic, record.partition)
+        if record.value is not None and not self._is_loaded:
+            self.loaded_topics[record.topic, record.value.topic_id] = None
+        elif record.value is not None and self.deleted_topics.deletions:
+            self.deleted_topics.note_commit(record.group, key)
         if record.value is None:
             self.pending.delete(record.group, key)
         elif producer_id == NO_PRODUCER_ID:
@@ -159,17 +174,48 @@ class Shard:
 
     def finish_loading(self) -> Iterator[None]:
         """Offsets without a group are those of a consumer that assigns partitions to itself."""
-        for number, record in enumerate(self._undecoded.values(), start=1):
-            self._apply_late(record)
-            if number % RECORDS_PER_STEP == 0:
+        keys = list(self._undecoded)[::-1]
+        while keys:
+            # Each record is freed here, and not all of them at the end.
+            self._apply_late(self._undecoded.pop(keys.pop()))
+            if keys and len(keys) % RECORDS_PER_STEP == 0:
                 yield
         self._is_loaded, self._undecoded, self._keys_of_transactions = True, {}, set()
-        for number, group_id in enumerate([*self.offsets, *self.pending.groups], start=1):
+        for number, group_id in enumerate(self.groups_with_offsets(), start=1):
             self.group(group_id, create=True)
             if number % RECORDS_PER_STEP == 0:
                 yield
 
+    def release(self) -> Iterator[None]:
+        """Free most of the memory of a shard that was unloaded, in steps."""
+        yield from clear_in_steps(self._undecoded)
+        freed = 0
+        while self.offsets:
+            group_id, offsets = self.offsets.popitem()
+            freed += len(offsets) + 1
+            yield from clear_in_steps(offsets)
+            # Callbacks of other groups may still be due, and look their group up.
+            if (group := self.group(group_id)) is not None and group.is_empty:
+                del self.groups[group_id]
+            if freed >= FREED_PER_STEP:
+                freed = 0
+                yield
+
     # Reading and writing.
+
+    def groups_with_offsets(self) -> list[str]:
+        """The ids of the groups that have an offset, pending or not."""
+        return [*self.offsets, *(group_id for group_id in self.pending.groups if group_id not in self.offsets)]
+
+    def partitions_of(self, group_id: str) -> list[TopicPartition]:
+        """The partitions in which a group has an offset, pending or not."""
+        known = self.offsets.get(group_id, {})
+        return [*known, *(key for key in self.pending.of(group_id) if key not in known)]
+
+    def has_stale_offset(self, group_id: str, key: TopicPartition) -> bool:
+        """Whether the group has an offset here, pending or not, that belongs to a deleted topic."""
+        value = self.offsets.get(group_id, {}).get(key)
+        return (value is not None or key in self.pending.of(group_id)) and self.deleted_topics.is_stale(group_id, key, value)
 
     def group(self, group_id: str, *, create: bool = False) -> ClassicGroup | None:
         """The classic group with this id; with `create` a new empty one when no group of any type has it."""
@@ -199,12 +245,23 @@ class Shard:
             for offset in offsets:
                 self._replay_offset(offset, producer.producer_id)
 
+        if self.deleted_topics.deletions:
+            # A commit in a transaction would otherwise leave the deleted topic's offset in place, and no longer stale.
+            stale = [one for one in offsets if self.has_stale_offset(one.group, (one.topic, one.partition))]
+            code = self.journal.write([offset_record(one.group, one.topic, one.partition, None) for one in stale])
+            if code is not ErrorCode.NONE:
+                done(code)
+                return
         is_whole = all(one.value is None or one.value.expire_timestamp == NO_TIMESTAMP for one in offsets)
         self.journal.write([offset_record(*one) for one in offsets], done, producer=producer, apply=replay if is_whole else None)
 
-    def write_in_parts(self, records: Sequence[KeyValue]) -> None:
-        """Append records that need not hold together, in batches of a bounded size. Once one is refused the rest stays undone."""
+    def write_in_parts(self, records: Sequence[KeyValue]) -> ErrorCode:
+        """Append records that need not hold together, in batches of a bounded size.
+
+        Returns NONE, or why a batch was refused; the rest is then not written.
+        """
         for part in in_parts(records, PART_BYTES):
             if (code := self.journal.write(part)) is not ErrorCode.NONE:
                 log.warning("failed to remove expired records from %s: %s", self.journal, code.name)
-                return
+                return code
+        return ErrorCode.NONE

@@ -1,0 +1,60 @@
+"""Which offsets of a shard belong to a deleted topic and still wait for their tombstones.
+
+The tombstones are written in slices (`cleanup`), and in the meantime a topic of the same name may be created and get commits.
+So the old offsets are called stale from the moment of the deletion: no fetch returns them, and no newer offset is taken for one.
+"""
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+
+from tinykraft_wire.protocol.messages.group_records import OffsetCommitValue
+from tinykraft_wire.protocol.types import UUID, ZERO_UUID
+
+from tinykraft.group.pending import TopicPartition
+from tinykraft.metadata.image import MetadataImage
+
+
+@dataclass(slots=True, eq=False)
+class Deletion:
+    """One deletion of a topic."""
+
+    # Only for a deletion that a load has found: the id of the topic that has the name now. Its offsets are not stale.
+    successor_id: UUID | None = None
+    # (group, partition) of the offsets that were committed since.
+    recommitted: set[tuple[str, int]] = field(default_factory=set)
+
+
+class DeletedTopics:
+    """See the module."""
+
+    def __init__(self) -> None:
+        # By topic name, until all its stale offsets have tombstones.
+        self.deletions: dict[str, Deletion] = {}
+
+    def add(self, topics: Iterable[str]) -> None:
+        """All offsets that these topics have now are stale."""
+        self.deletions |= {topic: Deletion() for topic in topics}
+
+    def add_missed(self, loaded: Iterable[tuple[str, UUID]], image: MetadataImage) -> None:
+        """Find the deletions that no coordinator has completed, given the (name, id) of the topics of all loaded offsets.
+
+        The image must be at least as new as this node's election. It then has every topic that an earlier coordinator knew.
+        """
+        for name, topic_id in loaded:
+            topic = image.topics.get(name)
+            if topic is None:
+                self.deletions[name] = Deletion()
+            elif topic_id not in (ZERO_UUID, topic.topic_id):
+                self.deletions[name] = Deletion(topic.topic_id)
+
+    def note_commit(self, group_id: str, key: TopicPartition) -> None:
+        if (deletion := self.deletions.get(key[0])) is not None:
+            deletion.recommitted.add((group_id, key[1]))
+
+    def is_stale(self, group_id: str, key: TopicPartition, value: OffsetCommitValue | None) -> bool:
+        """`value` is the stored offset, or None when there is only one that a transaction has not committed yet."""
+        deletion = self.deletions.get(key[0])
+        if deletion is None or (group_id, key[1]) in deletion.recommitted:
+            return False
+        # An offset without a topic id may belong to the successor.
+        return deletion.successor_id is None or (value is not None and value.topic_id not in (ZERO_UUID, deletion.successor_id))
