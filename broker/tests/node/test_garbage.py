@@ -8,9 +8,13 @@ from tinykraft.node.garbage import FREEZE_BLOCKS_MIN, THAW_BLOCKS_MIN, Freezer
 
 
 @pytest.fixture
-def collect(monkeypatch):
+def freezer():
+    return Freezer()
+
+
+@pytest.fixture
+def collect(monkeypatch, freezer):
     """A collection that begins and ends with these numbers of blocks; what the freezer did around it."""
-    freezer = Freezer()
 
     def collect(before, after, generation=2):
         done = []
@@ -36,3 +40,12 @@ def test_everything_is_collected_whenever_the_heap_has_doubled(collect):
     assert collect(2 * THAW_BLOCKS_MIN - 1, THAW_BLOCKS_MIN) == ["freeze"]
     assert collect(2 * THAW_BLOCKS_MIN, FREEZE_BLOCKS_MIN) == ["thaw", "freeze"]
     assert collect(THAW_BLOCKS_MIN, THAW_BLOCKS_MIN) == ["thaw", "freeze"]
+
+
+def test_growth_that_stored_data_explains_causes_no_collection_of_everything(collect, freezer):
+    freezer.stored_blocks = lambda: 4 * THAW_BLOCKS_MIN
+    assert collect(4 * THAW_BLOCKS_MIN, 4 * THAW_BLOCKS_MIN) == ["freeze"]
+    freezer.stored_blocks = lambda: 0
+    assert collect(4 * THAW_BLOCKS_MIN, 4 * THAW_BLOCKS_MIN) == ["freeze"], "what was unloaded is still being freed"
+    assert collect(5 * THAW_BLOCKS_MIN, FREEZE_BLOCKS_MIN) == ["thaw", "freeze"]
+    assert collect(THAW_BLOCKS_MIN, FREEZE_BLOCKS_MIN) == ["thaw", "freeze"]

@@ -9,7 +9,7 @@ import logging
 import struct
 from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache
-from typing import Generic, TypeVar
+from typing import Generic, TypeVar, cast
 
 from tinykraft_wire.protocol.codec import MalformedMessage
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
@@ -79,6 +79,10 @@ class CoordinatorRuntime(Generic[M]):
             raise KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS if self.loads(partition) else ErrorCode.NOT_COORDINATOR)
         return machine
 
+    def all_machines(self) -> list[M]:
+        """Those that serve and those that load. Any thread may ask."""
+        return [cast("M", journal.machine) for journal in list(self._journals.values())]
+
     def loads(self, partition: int) -> bool:
         return partition in self._journals and partition not in self.machines
 
@@ -109,8 +113,9 @@ class CoordinatorRuntime(Generic[M]):
     def on_elected(self, partition: int, epoch: int) -> None:
         """This node leads the partition in `epoch`: load it in slices."""
         self.on_resigned(partition)
-        journal = self._journals[partition] = Journal(self.topic, partition, epoch, self._slices.clock)
+        journal = Journal(self.topic, partition, epoch, self._slices.clock)
         journal.machine = machine = self._make_machine(journal)
+        self._journals[partition] = journal
         self._slices.add(_while_open(journal, self._load(journal, machine)))
 
     def on_resigned(self, partition: int) -> None:

@@ -189,13 +189,14 @@ def _share_states(page: Page, broker: Broker) -> None:
 
 def _groups(page: Page, manager: GroupManager) -> None:
     """Of the groups that this node coordinates."""
-    groups = [group for coordinator in manager.runtime.machines.values() for group in coordinator.shard.groups.values()]
+    shards = [coordinator.shard for coordinator in manager.runtime.machines.values()]
+    counts = Counter((group.type, group.state) for shard in shards for group in shard.groups.values())
     name = "kafka_server_group_coordinator_metrics"
-    by_type = {kind.value: sum(group.type is kind for group in groups) for kind in GroupType}
+    by_type = {kind.value: sum(count for (one, _), count in counts.items() if one is kind) for kind in GroupType}
     page.gauge(f"{name}_group_count", "Groups coordinated here.", by_type, "protocol")
     for kind, states in GROUP_STATES.items():
         by_state = Counter(dict.fromkeys(states, 0))
-        by_state.update(group.state.lower() for group in groups if group.type is kind)
+        by_state.update({state.lower(): count for (one, state), count in counts.items() if one is kind})
         page.gauge(f"{name}_{kind}_group_count", f"The {kind} groups coordinated here.", by_state, "state")
         page.counter(f"{name}_{kind}_group_rebalance_count", f"New epochs of {kind} groups.", manager.rebalances[kind])
 

@@ -3,22 +3,40 @@
 A full collection visits every object: 140 ms with 5,000 partitions. So in a large heap, what has survived one is frozen and not
 visited again. Frozen objects are still freed when nothing refers to them. Only those in cycles wait for a collection of
 everything, which comes when the heap has doubled since the last one. Bound: `THAW_BLOCKS_MIN`, or twice what was in use then.
+That collection takes half a second for a million offsets, so growth that stored data explains does not count (docs/adr/0073).
 """
 
 import gc
 import sys
+from collections.abc import Callable
+
+from tinykraft.server.services import BrokerServices
 
 OLDEST_GENERATION = 2
 # In blocks of Python's allocator.
 FREEZE_BLOCKS_MIN = 250_000
 THAW_BLOCKS_MIN = 2_500_000
+# Upper estimates: for an offset, a group or a transactional id; and for a producer with its last five batches.
+BLOCKS_PER_ITEM, BLOCKS_PER_PRODUCER = 12, 36
+
+
+def stored_blocks(services: BrokerServices) -> int:
+    """How many blocks the stored data of a broker may take. A collection can begin on any thread, so this reads copies."""
+    items = sum(one.shard.stored_items for one in services.groups.runtime.all_machines())
+    items += sum(one.stored_items for one in services.transactions.runtime.all_machines())
+    producers = sum(log.producer_count for log in list(services.logs.logs.values()))
+    return BLOCKS_PER_ITEM * items + BLOCKS_PER_PRODUCER * producers
 
 
 class Freezer:
     """See the module. An entry for `gc.callbacks`."""
 
     def __init__(self) -> None:
+        # Set when the broker serves.
+        self.stored_blocks: Callable[[], int] = lambda: 0
         self._thaw_at_blocks = THAW_BLOCKS_MIN
+        # The most that stored data has taken since the last collection of everything. Data that is dropped is freed gradually.
+        self._explained_blocks = 0
         self._thawed = False
 
     def __call__(self, phase: str, info: dict[str, int]) -> None:
@@ -26,11 +44,14 @@ class Freezer:
             return
         blocks = sys.getallocatedblocks()
         if phase == "start":
-            self._thawed = blocks >= self._thaw_at_blocks
+            if blocks >= self._thaw_at_blocks + self._explained_blocks:
+                self._explained_blocks = max(self._explained_blocks, self.stored_blocks())
+            self._thawed = blocks >= self._thaw_at_blocks + self._explained_blocks
             if self._thawed:
                 gc.unfreeze()
             return
         if self._thawed:
             self._thaw_at_blocks = max(THAW_BLOCKS_MIN, 2 * blocks)
+            self._explained_blocks = 0
         if self._thawed or blocks >= FREEZE_BLOCKS_MIN:
             gc.freeze()

@@ -21,7 +21,7 @@ from tinykraft.config import BrokerConfig
 from tinykraft.network.real import RealNetwork
 from tinykraft.node.broker import START_ERRORS, Broker, World
 from tinykraft.node.fault_handler import FaultHandler
-from tinykraft.node.garbage import Freezer
+from tinykraft.node.garbage import Freezer, stored_blocks
 from tinykraft.storage.real import RealStorage, raise_descriptor_limit
 
 try:
@@ -157,6 +157,10 @@ def run(
     failed.daemon = True
     thread_hook = threading.excepthook
 
+    def ready(broker: Broker) -> None:
+        freezer.stored_blocks = lambda: stored_blocks(broker.services)
+        on_ready(broker)
+
     async def main() -> None:
         stop = asyncio.Event()
         loop = asyncio.get_running_loop()
@@ -171,7 +175,7 @@ def run(
             loop.add_signal_handler(number, on_signal)
         _report_threads_to(loop)
         try:
-            await serve(config, cluster_id, on_ready, stop, world, metrics=metrics, short_waits=short_waits)
+            await serve(config, cluster_id, ready, stop, world, metrics=metrics, short_waits=short_waits)
         except Exception:
             failed.start()
             raise

@@ -73,6 +73,11 @@ class TransactionShard:
         # This partition's share of the node's figures.
         self._id_bytes = self._open_partitions = 0
 
+    @property
+    def stored_items(self) -> int:
+        """How many transactional ids are in memory, also during a load."""
+        return len(self.transactions) + len(self._loaded)
+
     # Loading.
 
     def replay(self, record: Record, producer_id: int) -> None:
