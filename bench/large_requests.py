@@ -1,26 +1,24 @@
 """How long another client waits while a broker serves requests for thousands of partitions, or decompresses a large batch.
 
-The other client is a process of its own, which asks for the broker's API versions again and again. The large requests are
-made by hand and all go to the first broker, which leads every partition: no client library would split them.
+The large requests are made by hand and all go to the first broker, which leads every partition:
+no client library would split them.
 """
 
 import time
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from functools import partial
-from multiprocessing import get_context
-from multiprocessing.connection import Connection as Pipe
 from typing import Any
 
 from brokers import Broker
 from failover import wait_for
 from measurements import TIMEOUT_SECONDS
-from table import LONGEST_WAIT, Figures
+from other_client import OtherClient
+from table import Figures
 from tinykraft.cli.wire import Connection
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.message import Request, Response
 from tinykraft_wire.protocol.messages import (
-    api_versions,
     create_topics,
     delete_records,
     delete_topics,
@@ -44,7 +42,6 @@ TOPICS, PARTITIONS = 1000, 5
 NAMES = [f"many-{number}" for number in range(TOPICS)]
 # One compressed batch, which has 100 MB of records.
 LARGE_TOPIC, LARGE_RECORDS, LARGE_RECORD_BYTES = "compacted", 1000, 100_000
-PAUSE_SECONDS = 0.002
 # What a broker does after its response, such as removing logs, counts too.
 AFTER_SECONDS = 0.5
 TIMEOUT_MS = int(TIMEOUT_SECONDS * 1000)
@@ -56,78 +53,47 @@ LATEST, TOPIC_RESOURCE = -1, 2
 def longest_waits(broker: Broker) -> Figures:
     """The longest wait of the other client during each kind of request."""
     addresses = [(host, int(port)) for host, _, port in (one.rpartition(":") for one in broker.bootstrap_servers.split(","))]
-    context = get_context("spawn")
-    pipe, its_pipe = context.Pipe()
-    other = context.Process(target=_ask_again_and_again, args=(addresses[0], its_pipe))
-    other.start()
-    its_pipe.close()
-    figures: Figures = {}
-    try:
-        with closing(Asker(addresses)) as asker:
-            for name, work in asker.kinds():
-                _longest_since(pipe)
+    with closing(OtherClient()) as other, closing(Asker(addresses)) as asker:
+        for name, work in asker.kinds():
+            with other.beside(name, addresses[0]):
                 work()
                 time.sleep(AFTER_SECONDS)
-                figures[f"{LONGEST_WAIT} {name}, ms"] = _longest_since(pipe)
-    finally:
-        other.kill()
-        other.join()
-    return figures
-
-
-def _longest_since(pipe: Pipe) -> float:
-    pipe.send(None)
-    return float(pipe.recv())
-
-
-def _ask_again_and_again(address: tuple[str, int], pipe: Pipe) -> None:
-    """In the other client's process. Each message in the pipe asks for the longest wait since the one before."""
-    connection = Connection(*address, "other", TIMEOUT_SECONDS)
-    request = api_versions.ApiVersionsRequest(client_software_name="bench", client_software_version="1")
-    longest = 0.0
-    while True:
-        began = time.monotonic()
-        connection.ask(request, api_versions.ApiVersionsResponse)
-        longest = max(longest, time.monotonic() - began)
-        if pipe.poll(PAUSE_SECONDS):
-            pipe.recv()
-            pipe.send(longest * 1000)
-            longest = 0.0
+        return other.figures
 
 
 class Asker:
     """The client with the large requests. A request that fails for any partition is a RuntimeError."""
 
     def __init__(self, addresses: list[tuple[str, int]]) -> None:
-        self._connection = Connection(*addresses[0], "large", TIMEOUT_SECONDS)
+        self.connection = Connection(*addresses[0], "large", TIMEOUT_SECONDS)
         # Addresses are in the order of the node ids, which begin at 1.
         self._replicas = list(range(1, len(addresses) + 1))
 
     def close(self) -> None:
-        self._connection.close()
+        self.connection.close()
 
     def kinds(self) -> Iterator[tuple[str, Callable[[], None]]]:
         """The name of each kind of request, and a function that sends it. What comes between them is not measured."""
-        yield "CreateTopics", partial(self._create, NAMES, PARTITIONS)
+        yield "CreateTopics", partial(self.create, NAMES, PARTITIONS)
         small = build_batch([Record(0, _now_ms(), b"key", b"value")])
-        yield "Produce", partial(self._produce, NAMES, PARTITIONS, small)
+        yield "Produce", partial(self.produce, NAMES, PARTITIONS, small)
         yield "Fetch", self._fetch
         yield "Metadata and Describe requests", self._describe
         yield "ListOffsets", lambda: self._list_offsets(NAMES, PARTITIONS, LATEST, 0)
         yield "OffsetCommit and OffsetFetch", partial(self._commit, self._group())
-        yield "DeleteRecords", self._delete_records
-        self._create([LARGE_TOPIC], 1, {"cleanup.policy": "compact"})
+        yield "DeleteRecords", partial(self.delete_records, NAMES, PARTITIONS, 1)
+        self.create([LARGE_TOPIC], 1, {"cleanup.policy": "compact"})
         large = build_batch([Record(0, _now_ms(), b"key", bytes(LARGE_RECORD_BYTES))] * LARGE_RECORDS, codec=ZSTD)
         yield "a batch of 100 MB, decompressed", partial(self._produce_and_search, large)
-        yield "DeleteTopics", self._delete
+        yield "DeleteTopics", partial(self.delete, NAMES)
 
-    def _ask(self, request: Request, response: type[Response], version: int | None = None) -> Any:
-        answer = self._connection.ask(request, response, version_max=version)
+    def ask(self, request: Request, response: type[Response], version: int | None = None) -> Any:
+        answer = self.connection.ask(request, response, version_max=version)
         if code := _first_error(answer):
             raise RuntimeError(f"{type(request).__name__} failed with {ErrorCode(code).name}")
         return answer
 
-    def _create(self, names: list[str], count: int, settings: dict[str, str] | None = None) -> None:
+    def create(self, names: list[str], count: int, settings: dict[str, str] | None = None) -> None:
         """Returns when the last partition is open."""
         places = [create_topics.CreatableReplicaAssignment(partition_index=n, broker_ids=self._replicas) for n in range(count)]
         configs = [create_topics.CreatableTopicConfig(name=name, value=value) for name, value in (settings or {}).items()]
@@ -135,52 +101,52 @@ class Asker:
             create_topics.CreatableTopic(name=name, num_partitions=-1, replication_factor=-1, assignments=places, configs=configs)
             for name in names
         ]
-        self._ask(create_topics.CreateTopicsRequest(topics=topics, timeout_ms=TIMEOUT_MS), create_topics.CreateTopicsResponse)
+        self.ask(create_topics.CreateTopicsRequest(topics=topics, timeout_ms=TIMEOUT_MS), create_topics.CreateTopicsResponse)
         last = _offsets_request(names[-1:], count, LATEST)
-        wait_for(lambda: _first_error(self._connection.ask(last, list_offsets.ListOffsetsResponse)), lambda code: not code)
+        wait_for(lambda: _first_error(self.connection.ask(last, list_offsets.ListOffsetsResponse)), lambda code: not code)
 
-    def _produce(self, names: list[str], count: int, batch: bytes) -> None:
+    def produce(self, names: list[str], count: int, batch: bytes) -> None:
         data = [produce.PartitionProduceData(index=index, records=batch) for index in range(count)]
         topics = [produce.TopicProduceData(name=name, partition_data=data) for name in names]
         request = produce.ProduceRequest(acks=-1, timeout_ms=TIMEOUT_MS, topic_data=topics)
-        self._ask(request, produce.ProduceResponse, PRODUCE_VERSION)
+        self.ask(request, produce.ProduceResponse, PRODUCE_VERSION)
 
     def _produce_and_search(self, batch: bytes) -> None:
-        self._produce([LARGE_TOPIC], 1, batch)
+        self.produce([LARGE_TOPIC], 1, batch)
         self._list_offsets([LARGE_TOPIC], 1, 0)
 
     def _fetch(self) -> None:
         wanted = [fetch.FetchPartition(partition=index, partition_max_bytes=1 << 20) for index in range(PARTITIONS)]
         topics = [fetch.FetchTopic(topic=name, partitions=wanted) for name in NAMES]
-        self._ask(fetch.FetchRequest(max_bytes=50 << 20, topics=topics), fetch.FetchResponse, FETCH_VERSION)
+        self.ask(fetch.FetchRequest(max_bytes=50 << 20, topics=topics), fetch.FetchResponse, FETCH_VERSION)
 
     def _describe(self) -> None:
-        self._ask(metadata.MetadataRequest(topics=None), metadata.MetadataResponse)
+        self.ask(metadata.MetadataRequest(topics=None), metadata.MetadataResponse)
         page = describe_topic_partitions.DescribeTopicPartitionsRequest(response_partition_limit=TOPICS * PARTITIONS)
-        self._ask(page, describe_topic_partitions.DescribeTopicPartitionsResponse)
-        self._ask(describe_log_dirs.DescribeLogDirsRequest(topics=None), describe_log_dirs.DescribeLogDirsResponse)
+        self.ask(page, describe_topic_partitions.DescribeTopicPartitionsResponse)
+        self.ask(describe_log_dirs.DescribeLogDirsRequest(topics=None), describe_log_dirs.DescribeLogDirsResponse)
         topics = [describe_producers.TopicRequest(name=name, partition_indexes=list(range(PARTITIONS))) for name in NAMES]
-        self._ask(describe_producers.DescribeProducersRequest(topics=topics), describe_producers.DescribeProducersResponse)
+        self.ask(describe_producers.DescribeProducersRequest(topics=topics), describe_producers.DescribeProducersResponse)
         resources = [
             describe_configs.DescribeConfigsResource(resource_type=TOPIC_RESOURCE, resource_name=name, configuration_keys=None)
             for name in NAMES
         ]
         request = describe_configs.DescribeConfigsRequest(resources=resources, include_synonyms=True)
-        self._ask(request, describe_configs.DescribeConfigsResponse)
+        self.ask(request, describe_configs.DescribeConfigsResponse)
 
     def _list_offsets(self, names: list[str], count: int, *timestamps: int) -> None:
         for timestamp in timestamps:
-            self._ask(_offsets_request(names, count, timestamp), list_offsets.ListOffsetsResponse)
+            self.ask(_offsets_request(names, count, timestamp), list_offsets.ListOffsetsResponse)
 
     def _group(self) -> str:
         """A group whose coordinator is the first broker, and is ready."""
         request = find_coordinator.FindCoordinatorRequest(coordinator_keys=[f"group-{number}" for number in range(50)])
         found = wait_for(
-            lambda: self._connection.ask(request, find_coordinator.FindCoordinatorResponse), lambda one: not _first_error(one)
+            lambda: self.connection.ask(request, find_coordinator.FindCoordinatorResponse), lambda one: not _first_error(one)
         )
         group = next(one.key for one in found.coordinators if one.node_id == self._replicas[0])
         wait_for(
-            lambda: self._connection.ask(_committed(group), offset_fetch.OffsetFetchResponse), lambda one: not _first_error(one)
+            lambda: self.connection.ask(_committed(group), offset_fetch.OffsetFetchResponse), lambda one: not _first_error(one)
         )
         return group
 
@@ -188,17 +154,17 @@ class Asker:
         offsets = [offset_commit.OffsetCommitRequestPartition(partition_index=n, committed_offset=1) for n in range(PARTITIONS)]
         topics = [offset_commit.OffsetCommitRequestTopic(name=name, partitions=offsets) for name in NAMES]
         request = offset_commit.OffsetCommitRequest(group_id=group, topics=topics)
-        self._ask(request, offset_commit.OffsetCommitResponse, OFFSETS_VERSION)
-        self._ask(_committed(group), offset_fetch.OffsetFetchResponse)
+        self.ask(request, offset_commit.OffsetCommitResponse, OFFSETS_VERSION)
+        self.ask(_committed(group), offset_fetch.OffsetFetchResponse)
 
-    def _delete_records(self) -> None:
-        offsets = [delete_records.DeleteRecordsPartition(partition_index=index, offset=1) for index in range(PARTITIONS)]
-        topics = [delete_records.DeleteRecordsTopic(name=name, partitions=offsets) for name in NAMES]
-        self._ask(delete_records.DeleteRecordsRequest(topics=topics, timeout_ms=TIMEOUT_MS), delete_records.DeleteRecordsResponse)
+    def delete_records(self, names: list[str], count: int, offset: int) -> None:
+        offsets = [delete_records.DeleteRecordsPartition(partition_index=index, offset=offset) for index in range(count)]
+        topics = [delete_records.DeleteRecordsTopic(name=name, partitions=offsets) for name in names]
+        self.ask(delete_records.DeleteRecordsRequest(topics=topics, timeout_ms=TIMEOUT_MS), delete_records.DeleteRecordsResponse)
 
-    def _delete(self) -> None:
-        topics = [delete_topics.DeleteTopicState(name=name) for name in NAMES]
-        self._ask(delete_topics.DeleteTopicsRequest(topics=topics, timeout_ms=TIMEOUT_MS), delete_topics.DeleteTopicsResponse)
+    def delete(self, names: list[str]) -> None:
+        topics = [delete_topics.DeleteTopicState(name=name) for name in names]
+        self.ask(delete_topics.DeleteTopicsRequest(topics=topics, timeout_ms=TIMEOUT_MS), delete_topics.DeleteTopicsResponse)
 
 
 def _offsets_request(names: list[str], count: int, timestamp: int) -> Request:

@@ -13,6 +13,7 @@ import consumer_groups
 import failover
 import flushing
 import large_requests
+import maintenance
 import measurements as measure
 import network
 import perf_tools
@@ -228,6 +229,11 @@ def secured(side: Side, number: int) -> Figures:
     return figures
 
 
+def stored_data(side: Side, number: int) -> Figures:
+    side.end()
+    return maintenance.longest_waits()
+
+
 def _silence(what: str, seconds: float) -> Figures:
     return {f"{what}, s without acknowledgement": seconds}
 
@@ -246,7 +252,7 @@ def ours_alone(options: argparse.Namespace, side: str) -> int:
 
 
 def ours_once(options: argparse.Namespace, side: str) -> int:
-    """For the growth of memory, which says nothing about a JVM whose heap has a fixed size."""
+    """For what takes minutes; and for the growth of memory, which says nothing about a JVM whose heap has a fixed size."""
     return int(side == OURS)
 
 
@@ -283,6 +289,7 @@ MEASUREMENTS = {
     "transactional-ids": Measurement(transactional_ids, ours_once, (3,)),
     "group-joins": Measurement(group_joins),
     "large-requests": Measurement(many_partitions, ours_alone),
+    "maintenance": Measurement(stored_data, ours_once, (1,)),
     "kill": Measurement(kill, kills, (3,)),
     "kill-controller": Measurement(kill_controller, kills, (3,)),
     "stop": Measurement(stop, once, (3,)),

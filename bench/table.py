@@ -90,7 +90,7 @@ ABSOLUTE = {
         "memory for 100,000 transactional ids, MB": 64.0,
     },
 }
-# The figures of `large_requests` begin alike, and have one bound.
+# The figures of `other_client` begin alike, and have one bound.
 LONGEST_WAIT, LONGEST_WAIT_MS = "longest wait beside", 100.0
 # For these the worst value counts, not the median.
 WORST = frozenset(name for name in ABSOLUTE[3] if "killed" in name)
