@@ -4,22 +4,24 @@ Each scenario has brokers of its own, whose logs are written while they are stop
 of its work can be seen, and the broker is idle again where that result comes before the end of the work.
 """
 
+import socket
 import subprocess
 import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
-from brokers import cpu_seconds
 from large_requests import NAMES, PARTITIONS, Asker
 from other_client import OtherClient
 from stored_files import PRODUCERS, SmallBatches, now_ms, write_internal_topic, write_segments
 from table import Figures
 from tinykraft.coordinator.ports import KeyValue
 from tinykraft.group.records import offset_record
+from tinykraft.log.log_manager import CLEAN_SHUTDOWN
 from tinykraft.metadata.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from tinykraft.testing import Cluster
 from tinykraft.testing.ports import free_ports
@@ -43,8 +45,8 @@ from tinykraft_wire.record.builder import build_batch
 
 OFFSETS, MANY_GROUPS, FEW_GROUPS, SEGMENTS = 1_000_000, 100_000, 10, 1000
 TIMEOUT_SECONDS = 600.0
-# The broker is idle when it takes less than this share of a core for a second. The other client alone costs about a tenth.
-IDLE_SHARE = 0.2
+# The broker is idle when its event loop wants a core for less than this share of a second.
+IDLE_SHARE = 0.7
 # A whole round of compaction over the segment takes minutes, and all its steps are alike.
 COMPACTION_SECONDS = 10
 MONTH_MS = 30 * 24 * 3600 * 1000
@@ -71,25 +73,38 @@ class Node:
 
     def __init__(self, directory: Path) -> None:
         self.data = directory / "data"
-        self.address = (HOST, free_ports(1)[0])
+        self.address, self.controller_address = ((HOST, port) for port in free_ports(2))
         self._log = directory / "log"
 
     @contextmanager
-    def running(self, settings: dict[str, str] | None = None) -> Iterator[None]:
-        listener = f"PLAINTEXT://{HOST}:{self.address[1]}"
-        own = {"listeners": f"{listener},CONTROLLER://{HOST}:0", "advertised.listeners": listener, "log.dirs": str(self.data)}
+    def started(self, settings: dict[str, str] | None = None) -> Iterator["subprocess.Popen[str]"]:
+        listener, controller = f"PLAINTEXT://{HOST}:{self.address[1]}", f"{HOST}:{self.controller_address[1]}"
+        own = {
+            "listeners": f"{listener},CONTROLLER://{controller}",
+            "advertised.listeners": listener,
+            "controller.quorum.voters": f"1@{controller}",
+            "log.dirs": str(self.data),
+        }
         overrides = [f"--override={name}={value}" for name, value in (own | ONE_REPLICA | (settings or {})).items()]
         command = [sys.executable, "-c", START, "start", *overrides]
         with self._log.open("a") as log, subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, text=True) as process:
+            self.pid = process.pid
             try:
-                assert process.stdout is not None
-                if not process.stdout.readline().startswith("ready "):
-                    raise RuntimeError(f"the broker did not start: {self._log.read_text().splitlines()[-1]}")
-                self.pid = process.pid
-                with closing(Asker([self.address])) as self.asker:
-                    yield
+                yield process
             finally:
                 process.terminate()
+
+    def wait_until_ready(self, process: "subprocess.Popen[str]") -> None:
+        assert process.stdout is not None
+        if not process.stdout.readline().startswith("ready "):
+            raise RuntimeError(f"the broker did not start: {self._log.read_text().splitlines()[-1]}")
+
+    @contextmanager
+    def running(self, settings: dict[str, str] | None = None) -> Iterator[None]:
+        with self.started(settings) as process:
+            self.wait_until_ready(process)
+            with closing(Asker([self.address])) as self.asker:
+                yield
 
     def create_internal_topic(self, key_type: int) -> None:
         request = FindCoordinatorRequest(key_type=key_type, coordinator_keys=["any"])
@@ -101,9 +116,9 @@ class Node:
         )
         self.asker.ask(IncrementalAlterConfigsRequest(resources=[resource]), IncrementalAlterConfigsResponse)
 
-    def count_groups(self, states: tuple[str, ...] = ()) -> int | None:
+    def count_groups(self) -> int | None:
         """None while the coordinator loads."""
-        response = self.asker.connection.ask(ListGroupsRequest(states_filter=list(states)), ListGroupsResponse)
+        response = self.asker.connection.ask(ListGroupsRequest(), ListGroupsResponse)
         return None if response.error_code else len(response.groups)
 
 
@@ -111,37 +126,37 @@ def longest_waits() -> Figures:
     """The longest wait of the other client during each kind of maintenance."""
     batches = SmallBatches()
     scenarios: list[Callable[[Node, OtherClient], None]] = [
-        lambda node, other: large_segment(node, other, batches),
-        lambda node, other: offsets(node, other, MANY_GROUPS),
-        lambda node, other: offsets(node, other, FEW_GROUPS),
+        partial(large_segment, batches=batches),
+        partial(recovery, batches=batches),
+        *(partial(one, groups=groups) for groups in (MANY_GROUPS, FEW_GROUPS) for one in (deleted_offsets, expired_offsets)),
         transactional_ids,
         many_files,
     ]
     with closing(OtherClient()) as other:
-        truncation(other, batches)
+        follower(other, batches)
         for scenario in scenarios:
             with tempfile.TemporaryDirectory(prefix="board-bench-") as directory:
                 scenario(Node(Path(directory)), other)
         return other.figures
 
 
-def truncation(other: OtherClient, batches: SmallBatches) -> None:
-    """The worst case: broker 2 has restarted, so it has no checkpoint in memory, and replays the whole segment."""
+def follower(other: OtherClient, batches: SmallBatches) -> None:
+    """The worst truncation: broker 2 has restarted cleanly, so it has no checkpoint in memory, and replays the whole segment."""
     with Cluster(3) as cluster:
         addresses = [(HOST, cluster.brokers[node_id].port) for node_id in (1, 2)]
         with closing(Asker(addresses)) as asker:
             asker.create(["big"], 1)
         cluster.stop(2)
         cluster.stop(1)
-        leader, follower = (cluster.brokers[node_id].data / "big-0" for node_id in (1, 2))
-        batches.write(leader, batches.count - 4)
-        batches.write(follower, batches.count)
+        ahead, behind = (cluster.brokers[node_id].data / "big-0" for node_id in (2, 1))
+        batches.write(behind, batches.count - 4)
+        batches.write(ahead, batches.count)
         cluster.start(2)
         with other.beside("a follower's truncation in a segment of 1 GiB", addresses[1]):
             cluster.start(1)
             _until(lambda: cluster.isr_of("big", 0) == [1, 2])
             _until_idle(cluster.brokers[2].pid)
-        if _log_bytes(follower) != _log_bytes(leader):
+        if _log_bytes(ahead) != _log_bytes(behind):
             raise RuntimeError("the follower has not truncated its log")
 
 
@@ -182,13 +197,21 @@ def large_segment(node: Node, other: OtherClient, batches: SmallBatches) -> None
         _until_idle(node.pid)
 
 
-def offsets(node: Node, other: OtherClient, groups: int) -> None:
-    """Each way to remove offsets takes half of the million, so that two loads serve four of them."""
-    what, names = f"a million offsets in {groups:,} groups", [f"group-{number}" for number in range(groups)]
+def recovery(node: Node, other: OtherClient, batches: SmallBatches) -> None:
+    """The broker serves no clients yet, so the other one asks its controller, as the other voters would."""
     with node.running():
-        node.asker.create(["a", "b"], 1)
-        node.create_internal_topic(GROUP_KEY)
-    write_internal_topic(node.data, CONSUMER_OFFSETS, _offset_records(names, ("a", "b"), expired=0))
+        node.asker.create(["big"], 1)
+    batches.write(node.data / "big-0", batches.count)
+    (node.data / CLEAN_SHUTDOWN).unlink()
+    with node.started() as process:
+        _until(lambda: _listens(node.controller_address), pause_seconds=0.01)
+        with other.beside("the recovery of a segment of 1 GiB after a crash", node.controller_address):
+            node.wait_until_ready(process)
+
+
+def deleted_offsets(node: Node, other: OtherClient, groups: int) -> None:
+    """The topic takes half of the offsets with it, and DeleteGroups the rest."""
+    what, names = f"a million offsets in {groups:,} groups", _store_offsets(node, groups, expired=0)
     with node.running():
         with other.beside(f"loading and listing {what}", node.address):
             _until(lambda: node.count_groups() == groups)
@@ -198,8 +221,12 @@ def offsets(node: Node, other: OtherClient, groups: int) -> None:
         with other.beside(f"DeleteGroups, with {what}", node.address):
             for first in range(0, groups, GROUPS_PER_REQUEST):
                 node.asker.ask(DeleteGroupsRequest(groups_names=names[first : first + GROUPS_PER_REQUEST]), DeleteGroupsResponse)
-        node.asker.create(["a"], 1)
-    write_internal_topic(node.data, CONSUMER_OFFSETS, _offset_records(names, ("a", "b"), expired=groups // 2))
+
+
+def expired_offsets(node: Node, other: OtherClient, groups: int) -> None:
+    """Half of the groups expire, and the rest is unloaded, as when the broker loses all partitions of the offsets topic."""
+    what = f"a million offsets in {groups:,} groups"
+    _store_offsets(node, groups, expired=groups // 2)
     with node.running({"offsets.retention.check.interval.ms": "10000"}):
         with other.beside(f"the expiry of offsets, with {what}", node.address):
             _until(lambda: node.count_groups() == groups // 2, pause_seconds=3)
@@ -208,8 +235,18 @@ def offsets(node: Node, other: OtherClient, groups: int) -> None:
             _until_idle(node.pid)
 
 
-def _offset_records(groups: list[str], topics: tuple[str, ...], expired: int) -> Iterator[tuple[str, list[KeyValue]]]:
-    """The offsets of the first `expired` groups are a month old. The partitions need not exist."""
+def _store_offsets(node: Node, groups: int, *, expired: int) -> list[str]:
+    """The names of the groups. The offsets of the first `expired` ones are a month old."""
+    names, topics = [f"group-{number}" for number in range(groups)], ["a", "b"]
+    with node.running():
+        node.asker.create(topics, 1)
+        node.create_internal_topic(GROUP_KEY)
+    write_internal_topic(node.data, CONSUMER_OFFSETS, _offset_records(names, topics, expired))
+    return names
+
+
+def _offset_records(groups: list[str], topics: list[str], expired: int) -> Iterator[tuple[str, list[KeyValue]]]:
+    """The topics have fewer partitions than there are offsets, which only a commit would notice."""
     indexes = [index.to_bytes(4, "big") for index in range(OFFSETS // len(groups) // len(topics))]
     for number, group in enumerate(groups):
         value = OffsetCommitValue(offset=1000, commit_timestamp=now_ms() - (MONTH_MS if number < expired else 0))
@@ -260,6 +297,11 @@ def many_files(node: Node, other: OtherClient) -> None:
             _until(lambda: set(node.data.glob("__cluster_metadata-0/*.checkpoint")) - before)
 
 
+def _listens(address: tuple[str, int]) -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex(address) == 0
+
+
 def _log_bytes(directory: Path) -> int:
     return sum(path.stat().st_size for path in directory.glob("*.log"))
 
@@ -273,9 +315,13 @@ def _until(holds: Callable[[], Any], pause_seconds: float = 0.5) -> None:
 
 
 def _is_idle(pid: int) -> bool:
-    before = cpu_seconds([pid])
+    def busy_seconds() -> float:
+        """The time for which the main thread has run or has waited for a core."""
+        return sum(map(int, Path(f"/proc/{pid}/schedstat").read_text().split()[:2])) / 1e9
+
+    before = busy_seconds()
     time.sleep(1)
-    return cpu_seconds([pid]) - before < IDLE_SHARE
+    return busy_seconds() - before < IDLE_SHARE
 
 
 def _until_idle(pid: int) -> None:

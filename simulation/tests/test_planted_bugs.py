@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from tinykraft.clock.slices import finish
 from tinykraft.controller.manager import DECISIONS
 from tinykraft.core import Result
 from tinykraft.log.open_files import LogFile
@@ -39,18 +40,23 @@ def acknowledged_before_it_is_written(patch: pytest.MonkeyPatch) -> None:
 
 
 def torn_tail_stays(patch: pytest.MonkeyPatch) -> None:
-    recover = Segment.recover
+    recover = Segment.recover_in_steps
 
     def careless(self: Segment, *arguments: Any) -> Any:
+        yield
         with pytest.MonkeyPatch.context() as inner:
             inner.setattr(LogFile, "truncate", lambda file, size: None)
-            return recover(self, *arguments)
+            return finish(recover(self, *arguments))
 
-    patch.setattr(Segment, "recover", careless)
+    patch.setattr(Segment, "recover_in_steps", careless)
 
 
 def producers_are_forgotten(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr("tinykraft.log.recovery.load_producers", lambda *arguments, **options: (ProducerState(), False))
+    def nobody(*arguments: Any, **options: Any) -> Any:
+        yield
+        return ProducerState(), False
+
+    patch.setattr("tinykraft.log.recovery.load_producers_in_steps", nobody)
 
 
 def commit_answered_before_it_is_written(patch: pytest.MonkeyPatch) -> None:

@@ -27,7 +27,7 @@ from tinykraft.log.open_files import OpenFiles
 from tinykraft.log.producer_recovery import drop_snapshot, drop_snapshots_before, write_snapshot
 from tinykraft.log.producer_state import ProducerState
 from tinykraft.log.reader import LogReader, Search
-from tinykraft.log.recovery import LogLoader
+from tinykraft.log.recovery import Loaded, LogLoader
 from tinykraft.log.retention import Retention
 from tinykraft.log.segment import Segment
 from tinykraft.log.transactions import AbortedTransaction
@@ -46,6 +46,7 @@ class LocalLog:
     """See the module. `on_failure` hears of a directory that cannot be trusted, `on_refusal` of an error that concerns one
     operation, `on_cut` of less being durable, `on_torn` of a cut that was left half done: the log has to be opened again.
     `high_watermark`, `may_be_unindexed`: see `LogLoader`. `in_slices` runs long work on the producers.
+    `loaded`: what a `LogLoader` with the same arguments has found already.
     """
 
     def __init__(
@@ -66,12 +67,13 @@ class LocalLog:
         high_watermark: int = sys.maxsize,
         may_be_unindexed: bool = False,
         in_slices: RunInSlices = run_at_once,
+        loaded: Loaded | None = None,
     ) -> None:
         self._files, self._storage = files, files.storage
         self.directory, self.call_later = directory, call_later
         self._on_failure, self._on_refusal, self._on_torn = on_failure, on_refusal, on_torn
         self.configure(config)
-        loaded = LogLoader(
+        loader = LogLoader(
             files,
             directory,
             index_interval_bytes=config.index_interval_bytes,
@@ -81,7 +83,8 @@ class LocalLog:
             now_ms=now_ms,
             high_watermark=high_watermark,
             may_be_unindexed=may_be_unindexed,
-        ).load()
+        )
+        loaded = loaded or loader.load()
         # The parts hold `segments` and `epochs` too, so both are changed in place and never replaced.
         self.segments, self.epochs = loaded.segments, loaded.epochs
         self._producers = LogProducers(

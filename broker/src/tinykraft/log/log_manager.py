@@ -12,7 +12,7 @@ import json
 import logging
 import posixpath
 import uuid
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 
 from tinykraft_wire.protocol.types import uuid_from_base64, uuid_to_base64
 
@@ -29,11 +29,12 @@ from tinykraft.log.file_names import (
     partition_in_name,
     set_aside_name,
 )
-from tinykraft.log.log_config import LogConfig
+from tinykraft.log.log_config import LogConfig, compacts
 from tinykraft.log.open_files import OpenFiles
 from tinykraft.log.partition_log import PartitionLog
 from tinykraft.log.producer_state import ProducerState
 from tinykraft.log.properties import DirectoryError, MetaProperties
+from tinykraft.log.recovery import Loaded, LogLoader
 from tinykraft.storage.port import Lane, Lock, ReadError, Storage
 
 CLEAN_SHUTDOWN = ".kafka_cleanshutdown"
@@ -51,6 +52,7 @@ REFUSAL_SAID_EVERY_MS = 10_000
 METADATA_FILES_MAX = 12
 # What one step of background work does: the segments that it deletes, or the logs that it finds nothing to do in.
 SEGMENTS_PER_STEP, LOGS_PER_STEP = 10, 100
+PRELOADED_PER_STEP = 5
 
 log = logging.getLogger("tinykraft.log")
 
@@ -100,6 +102,8 @@ class LogManager:
         # Those that could not be opened: there is no clean stop without them.
         self._unopened: set[Key] = set()
         self._may_be_unindexed = False
+        # What `preload` has found, or the error that it has met, until the partition is opened; and the id of its topic.
+        self._preloaded: dict[Key, tuple[uuid.UUID, Loaded | OSError]] = {}
         self._lock: Lock | None = None
         self.clean = False
         # The epoch of the life that ended with a clean stop; the controller lets such a broker stay in its ISRs (KIP-966).
@@ -197,6 +201,7 @@ class LogManager:
         self.topic_ids[key] = topic_id
         if self._storage.exists(directory):
             self._unopened.add(key)
+        loaded = self._take_preloaded(key, topic_id)
         was_there = self._claim(directory, key, topic_id)
         opened = self.logs[key] = PartitionLog(
             self._metadata_files if topic == METADATA_TOPIC else self.files,
@@ -215,6 +220,7 @@ class LogManager:
             high_watermark=self.high_watermarks.get(key, 0),
             may_be_unindexed=self._may_be_unindexed,
             in_slices=self._slices.add,
+            loaded=loaded,
         )
         opened.first_dirty_offset = min(max(self._first_dirty.get(key, 0), opened.log_start_offset), opened.log_end_offset)
         self._unopened.discard(key)
@@ -232,6 +238,47 @@ class LogManager:
             )
         return opened
 
+    def preload(self, wanted: Iterable[tuple[Key, uuid.UUID, LogConfig]], *, cluster_has_transactions: bool) -> Iterator[None]:
+        """Read and recover the logs of these partitions in steps, so that `first_opening` is short. It reports their errors."""
+        may_be_unindexed = cluster_has_transactions and not self._storage.exists(self._path(TRANSACTIONS_INDEXED))
+        for number, (key, topic_id, config) in enumerate(wanted, start=1):
+            directory = self._path(f"{key[0]}-{key[1]}")
+            loader = LogLoader(
+                self.files,
+                directory,
+                index_interval_bytes=config.index_interval_bytes,
+                recovery_point=self._recovery_points.get(key, 0),
+                clean=self.clean,
+                compacted=compacts(config),
+                now_ms=self._clock.wall_ms(),
+                high_watermark=self.high_watermarks.get(key, 0),
+                may_be_unindexed=may_be_unindexed,
+            )
+            try:
+                if self._topic_id(directory) == topic_id:
+                    # A stop from now on may leave its repair half done, so it is no clean one.
+                    self._unopened.add(key)
+                    self._preloaded[key] = topic_id, (yield from loader.load_in_steps())
+            except OSError as error:
+                self._preloaded[key] = topic_id, error
+                if is_of_directory(error):
+                    return
+            if number % PRELOADED_PER_STEP == 0:
+                yield
+
+    def _take_preloaded(self, key: Key, topic_id: uuid.UUID | None) -> Loaded | None:
+        """None when there is nothing, or its topic was deleted since. Raises the OSError that `preload` has met."""
+        found_id, found = self._preloaded.pop(key, (None, None))
+        if isinstance(found, OSError):
+            if found_id == topic_id:
+                raise found
+        elif found_id == topic_id:
+            return found
+        elif found is not None:
+            for segment in found.segments:
+                segment.close()
+        return None
+
     @contextlib.contextmanager
     def first_opening(self, *, cluster_has_transactions: bool) -> Iterator[None]:
         """Around the opening of all partitions at the start. Once in a directory's life, their transactions are indexed."""
@@ -239,6 +286,9 @@ class LogManager:
         is_indexed = self._storage.exists(path)
         self._may_be_unindexed = cluster_has_transactions and not is_indexed
         yield
+        for key in list(self._preloaded):
+            self._take_preloaded(key, None)
+            self._unopened.discard(key)
         if not is_indexed and not self._unopened:
             self._may_be_unindexed = False
             with contextlib.suppress(OSError):  # without it, the next start does the same
@@ -499,6 +549,8 @@ class LogManager:
             except OSError as error:
                 log.error("failed to close %s cleanly: %s", self.directory, error)
         self.logs.clear()
+        for key in list(self._preloaded):
+            self._take_preloaded(key, None)
         self.release()
 
     def _write_marker(self, broker_epoch: int) -> None:

@@ -14,13 +14,12 @@ from tinykraft.clock.slices import Steps, finish
 from tinykraft.log import producer_snapshot
 from tinykraft.log.file_names import SNAPSHOT, offset_in_name, segment_path
 from tinykraft.log.producer_state import ProducerState
-from tinykraft.log.scan import scan_headers
+from tinykraft.log.scan import BATCHES_PER_STEP, scan_headers
 from tinykraft.log.segment import Segment
 from tinykraft.storage.port import Storage
 
 # How far before a snapshot of the producers their batches are looked for.
 RECALLED_OFFSETS = 500
-BATCHES_PER_STEP = 100
 
 
 def write_snapshot(storage: Storage, directory: str, offset: int, state: ProducerState, *, durable: bool = False) -> None:
@@ -127,37 +126,60 @@ def rebuild_producers(
 
 def rebuild_aborted(storage: Storage, directory: str, segments: list[Segment], doubtful: Collection[Segment]) -> bool:
     """Index the aborted transactions of some segments anew; whether a transaction was met on the way."""
+    return finish(rebuild_aborted_in_steps(storage, directory, segments, doubtful))
+
+
+def rebuild_aborted_in_steps(
+    storage: Storage, directory: str, segments: list[Segment], doubtful: Collection[Segment]
+) -> Steps[bool]:
+    """As `rebuild_aborted`."""
     bases = {segment.base_offset for segment in doubtful}
-    state, start = _snapshot_before(storage, directory, segments, min(bases))
+    state, start = yield from _snapshot_before(storage, directory, segments, min(bases))
     last_base = max(bases)
     for segment in _from(segments, start):
         if segment.base_offset in bases:
             segment.reset_aborted()
-            finish(_replay(state, start, segment, indexes=True))
+            yield from _replay(state, start, segment, indexes=True)
         elif segment.base_offset < last_base:
-            finish(_replay(state, start, segment, indexes=False))
+            yield from _replay(state, start, segment, indexes=False)
     return state.has_transactions or any(segment.aborted is not None for segment in doubtful)
 
 
 def recall_unreplicated(storage: Storage, directory: str, segments: list[Segment], state: ProducerState, offset: int) -> None:
     """Let `state` count the transactions whose markers are at `offset` or after it, if its snapshot has hidden some."""
+    finish(recall_unreplicated_in_steps(storage, directory, segments, state, offset))
+
+
+def recall_unreplicated_in_steps(
+    storage: Storage, directory: str, segments: list[Segment], state: ProducerState, offset: int
+) -> Steps[None]:
+    """As `recall_unreplicated`."""
     seen_from = state.transactions.seen_from
     if offset >= seen_from:
         return
     headers = (header for segment in _from(segments, offset) for _, header in _headers(segment, offset))
-    if next((header.base_offset for header in headers if header.is_control), seen_from) >= seen_from:
+    for number, header in enumerate(headers, start=1):
+        if header.base_offset >= seen_from:
+            return
+        if header.is_control:
+            break
+        if number % BATCHES_PER_STEP == 0:
+            yield
+    else:
         return
-    earlier, start = _snapshot_before(storage, directory, segments, offset)
+    earlier, start = yield from _snapshot_before(storage, directory, segments, offset)
     for segment in _from(segments, start):
-        finish(_replay(earlier, start, segment, indexes=False))
+        yield from _replay(earlier, start, segment, indexes=False)
     state.transactions.take_unreplicated(earlier.transactions, sys.maxsize)
 
 
-def _snapshot_before(storage: Storage, directory: str, segments: list[Segment], limit: int) -> tuple[ProducerState, int]:
+def _snapshot_before(storage: Storage, directory: str, segments: list[Segment], limit: int) -> Steps[tuple[ProducerState, int]]:
     """The producers at `limit` or at an offset before it, and that offset."""
     for offset, path in _snapshots(storage, directory):
-        if segments[0].base_offset <= offset <= limit and (state := producer_snapshot.decode(storage.read(path))) is not None:
-            return state, offset
+        if segments[0].base_offset <= offset <= limit:
+            state = yield from producer_snapshot.decode_in_steps(storage.read(path))
+            if state is not None:
+                return state, offset
     return ProducerState(), 0
 
 

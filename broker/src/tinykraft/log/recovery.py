@@ -16,6 +16,7 @@ from typing import NamedTuple
 
 from tinykraft_wire.record.batch import TRANSACTIONAL_FLAG, BatchHeader
 
+from tinykraft.clock.slices import Steps, finish
 from tinykraft.log import producer_recovery
 from tinykraft.log.aborted_checkpoint import AbortedCheckpoint
 from tinykraft.log.checkpoints import read_lines
@@ -34,12 +35,13 @@ from tinykraft.log.file_names import (
 )
 from tinykraft.log.leader_epochs import LeaderEpochs
 from tinykraft.log.open_files import LogFile, OpenFiles
-from tinykraft.log.producer_recovery import load_producers, rebuild_aborted, recall_unreplicated
+from tinykraft.log.producer_recovery import load_producers_in_steps, rebuild_aborted_in_steps, recall_unreplicated_in_steps
 from tinykraft.log.producer_state import ProducerState
-from tinykraft.log.scan import scan_headers
+from tinykraft.log.scan import BATCHES_PER_STEP, scan_headers
 from tinykraft.log.segment import Segment
 
 log = logging.getLogger("tinykraft.log")
+SEGMENTS_PER_STEP = 10
 
 
 @dataclass
@@ -101,6 +103,10 @@ class LogLoader:
 
     def load(self) -> Loaded:
         """Open all segments, recovering those that need it. An empty directory gets its first segment."""
+        return finish(self.load_in_steps())
+
+    def load_in_steps(self) -> Steps[Loaded]:
+        """As `load`. Nothing else may use the directory between the steps."""
         names = self._names()
         bases = sorted(base for name in names if (base := offset_in_name(name, LOG)) is not None)
         segments: list[Segment] = []
@@ -118,27 +124,29 @@ class LogLoader:
                 segment.remove()
                 self._removed = True
                 if last and not hole:
-                    self._recover(loaded.segments[-1], loaded)
+                    yield from self._recover(loaded.segments[-1], loaded)
                 continue
             if loaded.segments and not self._clean:
                 self._cut_overlap(loaded.segments[-1], base)
             suspect = not self._clean and (last or bases[number + 1] > self._recovery_point)
-            self._open(segment, loaded, suspect=suspect, last=last)
+            yield from self._open(segment, loaded, suspect=suspect, last=last)
+            if len(segments) % SEGMENTS_PER_STEP == 0:
+                yield
         if not loaded.segments:
             first = self._segment(0, ())
             first.create()
             loaded.segments.append(first)
-        loaded.epochs = self._epochs(loaded)
-        self._load_producers(loaded)
+        loaded.epochs = yield from self._epochs(loaded)
+        yield from self._load_producers(loaded)
         if self._removed:
             # What is gone must not come back beside the batches that will take its place.
             self._storage.fsync_directory(self._directory)
         return loaded
 
-    def _load_producers(self, loaded: Loaded) -> None:
+    def _load_producers(self, loaded: Loaded) -> Steps[None]:
         storage, directory, segments = self._storage, self._directory, loaded.segments
         trusted = [one for one in segments if self._checked_from is None or one.base_offset < self._checked_from]
-        loaded.producers, removed = load_producers(
+        loaded.producers, removed = yield from load_producers_in_steps(
             storage,
             directory,
             segments,
@@ -147,11 +155,11 @@ class LogLoader:
             has_transactions=self._has_checked_transactions,
         )
         self._removed |= removed
-        self._check_aborted(loaded, trusted)
+        yield from self._check_aborted(loaded, trusted)
         if loaded.aborted_checkpoint.is_kept:
-            recall_unreplicated(storage, directory, segments, loaded.producers, self._high_watermark)
+            yield from recall_unreplicated_in_steps(storage, directory, segments, loaded.producers, self._high_watermark)
 
-    def _check_aborted(self, loaded: Loaded, trusted: list[Segment]) -> None:
+    def _check_aborted(self, loaded: Loaded, trusted: list[Segment]) -> Steps[None]:
         """Index anew those segments that were not checked, and for whose aborted transactions the checkpoint does not vouch."""
         checkpoint = loaded.aborted_checkpoint
         has_index = any(segment.aborted is not None for segment in loaded.segments)
@@ -159,7 +167,7 @@ class LogLoader:
         doubtful = checkpoint.differing(trusted) if checkpoint.is_kept or self._may_be_unindexed else []
         if doubtful:
             log.info("%s: indexing the aborted transactions of %d segments", self._directory, len(doubtful))
-            checkpoint.is_kept |= rebuild_aborted(self._storage, self._directory, loaded.segments, doubtful)
+            checkpoint.is_kept |= yield from rebuild_aborted_in_steps(self._storage, self._directory, loaded.segments, doubtful)
             self._keep_aborted(checkpoint, doubtful)
         elif len(loaded.segments) > len(trusted):
             with contextlib.suppress(OSError):  # a full disk must not keep the log closed
@@ -223,25 +231,25 @@ class LogLoader:
             existing=existing,
         )
 
-    def _open(self, segment: Segment, loaded: Loaded, *, suspect: bool, last: bool) -> None:
+    def _open(self, segment: Segment, loaded: Loaded, *, suspect: bool, last: bool) -> Steps[None]:
         loaded.segments.append(segment)
         if suspect:
-            self._recover(segment, loaded)
+            yield from self._recover(segment, loaded)
             return
         if not segment.indexes_are_sound():
-            segment.rebuild_indexes()
+            yield from segment.rebuild_indexes_in_steps()
             segment.fsync_indexes()
         if not last:
             segment.load_sealed()
             return
         loaded.end_offset, garbage = segment.load()
         if garbage:
-            self._recover(segment, loaded)
+            yield from self._recover(segment, loaded)
 
-    def _recover(self, segment: Segment, loaded: Loaded) -> None:
+    def _recover(self, segment: Segment, loaded: Loaded) -> Steps[None]:
         if self._checked_from is None:
             self._checked_from = segment.base_offset
-        loaded.end_offset, cut = segment.recover(self._note_checked)
+        loaded.end_offset, cut = yield from segment.recover_in_steps(self._note_checked)
         loaded.cut_bytes += cut
 
     def _note_checked(self, header: BatchHeader) -> None:
@@ -254,7 +262,7 @@ class LogLoader:
             self._epochs_seen.append(EpochSeen(header.partition_leader_epoch, self._end_of_seen, header.base_offset))
         self._end_of_seen = header.next_offset
 
-    def _epochs(self, loaded: Loaded) -> LeaderEpochs:
+    def _epochs(self, loaded: Loaded) -> Steps[LeaderEpochs]:
         """From the checkpoint and, behind it, from the headers of the checked batches; from all headers without a checkpoint."""
         lines = read_lines(self._storage, f"{self._directory}/{LEADER_EPOCHS}")
         epochs = LeaderEpochs.parse(lines) if lines is not None else None
@@ -263,8 +271,10 @@ class LogLoader:
             self._epochs_seen.clear()
             self._end_of_seen = 0
             for segment in loaded.segments:
-                for _, header in scan_headers(segment.log, 0, segment.size):
+                for number, (_, header) in enumerate(scan_headers(segment.log, 0, segment.size), start=1):
                     self._note_epoch(header)
+                    if number % BATCHES_PER_STEP == 0:
+                        yield
         starts = dict(epochs.entries)
         # The checkpoint may be of a time before a truncation; what was checked says it by itself.
         epochs.truncate_from_end(loaded.end_offset if self._checked_from is None else self._checked_from)
@@ -321,4 +331,5 @@ def _indexed_offsets(name: str) -> set[int]:
 
 # Aliases for programs that import them from here.
 RECALLED_OFFSETS = producer_recovery.RECALLED_OFFSETS
+load_producers = producer_recovery.load_producers
 drop_snapshot, drop_snapshots_before = producer_recovery.drop_snapshot, producer_recovery.drop_snapshots_before

@@ -10,6 +10,8 @@ from tinykraft.storage.port import ReadError
 # Pieces in which a file is read: small where only headers are looked at, large where everything is.
 HEADER_WINDOW_BYTES = 16 << 10
 BATCH_WINDOW_BYTES = 1 << 20
+# How many batches one step of a long walk takes, or how many bytes if it checks them.
+BATCHES_PER_STEP, BYTES_PER_STEP = 100, 1 << 20
 
 
 def scan_headers(file: LogFile, position: int, end: int) -> Iterator[tuple[int, BatchHeader]]:

@@ -21,11 +21,12 @@ from tinykraft_wire.record.batch import (
     read_header,
 )
 
+from tinykraft.clock.slices import Steps, finish
 from tinykraft.log.aborted import AbortedIndex
 from tinykraft.log.file_names import INDEX_SUFFIXES, LOG, OFFSET_INDEX, TIME_INDEX, TXN_INDEX, segment_path
 from tinykraft.log.index import RELATIVE_OFFSET_MAX, OffsetIndex, TimeIndex
 from tinykraft.log.open_files import LogFile, OpenFiles
-from tinykraft.log.scan import scan_batches, scan_headers
+from tinykraft.log.scan import BATCHES_PER_STEP, BYTES_PER_STEP, scan_batches, scan_headers
 from tinykraft.log.transactions import AbortedTransaction
 
 NO_OFFSET = -1
@@ -301,10 +302,16 @@ class Segment:
     def rebuild_indexes(self) -> None:
         """Make both indexes anew from the headers of the batches; the log stays as it is."""
         with self._files.waiting():
-            self._reset_indexes()
-            for position, header in scan_headers(self.log, 0, self.log.size):
-                self._note(header, position)
-            self.seal()
+            finish(self.rebuild_indexes_in_steps())
+
+    def rebuild_indexes_in_steps(self) -> Steps[None]:
+        """As `rebuild_indexes`, for a segment that nobody else uses."""
+        self._reset_indexes()
+        for number, (position, header) in enumerate(scan_headers(self.log, 0, self.log.size), start=1):
+            self._note(header, position)
+            if number % BATCHES_PER_STEP == 0:
+                yield
+        self.seal()
 
     def _reset_indexes(self) -> None:
         self.offset_index.reset()
@@ -320,10 +327,14 @@ class Segment:
 
     def recover(self, on_batch: Callable[[BatchHeader], None] | None = None) -> tuple[int, int]:
         """Check every batch, cut the torn tail, rebuild the indexes: (offset after the last batch, bytes cut off)."""
+        return finish(self.recover_in_steps(on_batch))
+
+    def recover_in_steps(self, on_batch: Callable[[BatchHeader], None] | None = None) -> Steps[tuple[int, int]]:
+        """As `recover`."""
         self._reset_indexes()
         self.reset_aborted()
         end, next_offset = 0, self.base_offset
-        for position, header, batch in scan_batches(self.log, 0, self.log.size):
+        for number, (position, header, batch) in enumerate(scan_batches(self.log, 0, self.log.size), start=1):
             in_range = next_offset <= header.base_offset and header.last_offset - self.base_offset <= RELATIVE_OFFSET_MAX
             if not in_range or header.last_offset_delta < 0 or not crc_is_right(batch, header):
                 break
@@ -331,6 +342,8 @@ class Segment:
             if on_batch is not None:
                 on_batch(header)
             end, next_offset = position + header.size, header.next_offset
+            if number % BATCHES_PER_STEP == 0 or position // BYTES_PER_STEP != end // BYTES_PER_STEP:
+                yield
         cut = self.log.size - end
         if cut:
             self.log.truncate(end)

@@ -6,7 +6,7 @@ registration, the partitions, the groups; then it serves. Stop: the reverse, end
 """
 
 import logging
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -120,6 +120,7 @@ class Broker:
         self.metadata.subscribe(self.peers.follow)
         self._on_ready: Callable[[], None] = lambda: None
         self._incarnation_id = self.world.randomness.uuid4()
+        self._is_preloading = False
         self._begun = False
         self._served = False
         self._stopping = False
@@ -346,6 +347,17 @@ class Broker:
         """Everything up to this broker's own registration is in the image: follow it, and ask to be unfenced."""
         known = self.metadata.image.brokers.get(self.config.node_id)
         if self._begun or self.lifecycle.epoch < 0 or known is None or known.epoch != self.lifecycle.epoch:
+            return
+        if not self._is_preloading:
+            self._is_preloading = True
+            self._slices.add(self._open_logs())
+
+    def _open_logs(self) -> Iterator[None]:
+        """The broker stays fenced while its logs are recovered, and the node goes on voting and serving its metrics."""
+        steps = self.services.replicas.preload(self.metadata.image)
+        while not self._stopping and next(steps, steps) is None:
+            yield
+        if self._stopping:
             return
         self._begun = True
         self.metadata.begin()

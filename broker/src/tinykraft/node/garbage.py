@@ -13,6 +13,8 @@ from collections.abc import Callable
 from tinykraft.server.services import BrokerServices
 
 OLDEST_GENERATION = 2
+# A full collection comes after so many of the middle generation, and not Python's 10, so that it finds fewer new objects.
+OLDEST_THRESHOLD = 3
 # In blocks of Python's allocator.
 FREEZE_BLOCKS_MIN = 250_000
 THAW_BLOCKS_MIN = 2_500_000

@@ -21,7 +21,7 @@ from tinykraft.config import BrokerConfig
 from tinykraft.network.real import RealNetwork
 from tinykraft.node.broker import START_ERRORS, Broker, World
 from tinykraft.node.fault_handler import FaultHandler
-from tinykraft.node.garbage import Freezer, stored_blocks
+from tinykraft.node.garbage import OLDEST_THRESHOLD, Freezer, stored_blocks
 from tinykraft.storage.real import RealStorage, raise_descriptor_limit
 
 try:
@@ -148,7 +148,7 @@ def run(
 ) -> None:
     """Run a broker in this process until SIGTERM or SIGINT."""
     sys.setswitchinterval(SWITCH_INTERVAL_S)
-    freezer = Freezer()
+    freezer, thresholds = Freezer(), gc.get_threshold()
     gc.callbacks.append(freezer)
     # Before the world is made: logs and connections each take their share of it.
     log.info("this process can open %d files", raise_descriptor_limit())
@@ -158,6 +158,7 @@ def run(
     thread_hook = threading.excepthook
 
     def ready(broker: Broker) -> None:
+        gc.set_threshold(*thresholds[:2], OLDEST_THRESHOLD)
         freezer.stored_blocks = lambda: stored_blocks(broker.services)
         on_ready(broker)
 
@@ -185,4 +186,5 @@ def run(
     finally:
         failed.cancel()
         gc.callbacks.remove(freezer)
+        gc.set_threshold(*thresholds)
         threading.excepthook = thread_hook

@@ -7,19 +7,20 @@ Source: ``ReplicaManager``.
 """
 
 import uuid
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
 from tinykraft.clock.port import Clock, Timer
 from tinykraft.clock.slices import Slices
-from tinykraft.config import BrokerConfig
+from tinykraft.config import BrokerConfig, TopicConfig
 from tinykraft.log.file_slice import Batches
 from tinykraft.log.log_manager import LogManager
 from tinykraft.log.partition_log import AppendInfo
 from tinykraft.log.transactions import MARKER_BYTES, TxnMarker
 from tinykraft.log.verification import VerificationGuard
-from tinykraft.metadata.image import MetadataImage
+from tinykraft.metadata.image import TOPIC_RESOURCE, MetadataImage
+from tinykraft.metadata.topic_names import TRANSACTION_STATE
 from tinykraft.replication.fetchers import Fetchers, MakeFetcher
 from tinykraft.replication.figures import PartitionFigures
 from tinykraft.replication.flushing import Flusher
@@ -94,6 +95,19 @@ class ReplicaManager:
             partition.produces.fail(ErrorCode.NOT_LEADER_OR_FOLLOWER)
             partition.flushes.fail(ErrorCode.NOT_LEADER_OR_FOLLOWER)
             partition.deletions.fail(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+
+    def preload(self, image: MetadataImage) -> Iterator[None]:
+        """Before the first `apply`: recover this node's logs in steps, which after a crash can take minutes."""
+        node_id, dynamic = self._config.node_id, dynamic_broker_settings(image, self._config.node_id)
+
+        def wanted() -> Iterator[tuple[Key, uuid.UUID, TopicConfig]]:
+            for name, topic in image.topics.items():
+                config = TopicConfig.from_overrides(self._config, image.config(TOPIC_RESOURCE, name), dynamic)
+                yield from (
+                    ((name, index), topic.topic_id, config) for index, one in topic.partitions.items() if node_id in one.replicas
+                )
+
+        return self._logs.preload(wanted(), cluster_has_transactions=TRANSACTION_STATE in image.topics)
 
     def apply(self, before: MetadataImage, after: MetadataImage) -> None:
         """Follow a new image: logs for new partitions, none for deleted topics, roles and settings for all."""
