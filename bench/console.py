@@ -139,7 +139,7 @@ def quiet(board: EmbeddedBoard, seconds: int) -> Figures:
     """One round. Its spans are longer: by default that with viewers has the 20 seconds between two keep-alives of a stream."""
     many = percent(board, MANY, count(), 4 * seconds, QUIET_SECONDS)
     without = percent(board, 0, count(), 2 * seconds)
-    return {f"CPU for {MANY} viewers, quiet, %": many - without, "CPU without viewers, quiet, %": without}
+    return {f"CPU for {MANY} viewers, quiet, %": many - without}
 
 
 def new_leaders(board: EmbeddedBoard, page: Page, kills: int) -> Figures:

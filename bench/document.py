@@ -2,11 +2,13 @@
 
 import os
 import platform
+import re
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 PATH = Path(__file__).resolve().parents[1] / "docs" / "benchmarks.md"
+SEPARATELY = "Measured separately: "
 
 
 def circumstances() -> str:
@@ -23,15 +25,21 @@ def table(header: Sequence[str], rows: Sequence[Sequence[str]], numbers: int) ->
     return "\n".join([f"| {' | '.join(header)} |", f"|{'|'.join(aligned)}|", *(f"| {' | '.join(row)} |" for row in rows)])
 
 
-def update_rows(title: str, rows: Sequence[Sequence[str]], note: str) -> None:
-    """Replace these rows in the table of a section, or add them at its end. `note` follows the table, with those before."""
+def update_rows(title: str, rows: Sequence[Sequence[str]], runs: Mapping[str, str]) -> None:
+    """Replace these rows in the table of a section, or add them at its end.
+
+    `runs` says when and how each measurement was made. One paragraph at the end has that for all that were measured separately.
+    """
     section = PATH.read_text("utf-8").partition(f"\n## {title}\n")[2].partition("\n## ")[0]
     paragraphs = section.strip("\n").split("\n\n")
     place = next(number for number, paragraph in enumerate(paragraphs) if paragraph.startswith("|"))
     lines = {line.split("|")[1].strip(): line for line in paragraphs[place].splitlines()}
     lines |= {row[0]: f"| {' | '.join(row)} |" for row in rows}
     paragraphs[place] = "\n".join(lines.values())
-    write_section(title, *paragraphs, *([] if note in paragraphs else [note]))
+    earlier = "".join(paragraph for paragraph in paragraphs if paragraph.startswith(SEPARATELY))
+    merged = dict(re.findall(r"`([^`]+)` \(([^)]+)\)", earlier)) | dict(runs)
+    note = SEPARATELY + "; ".join(f"`{name}` ({how})" for name, how in merged.items()) + "."
+    write_section(title, *(paragraph for paragraph in paragraphs if paragraph != earlier), note)
 
 
 def write_section(title: str, *paragraphs: str) -> None:

@@ -35,7 +35,8 @@ TITLE = "Pages"
 HEADER = ("metric", "measured", "spread", "bound", "verdict")
 EXPLANATION = """What reading costs, measured by `./board bench pages` on a seeded board of its own. CPU time is that of the
 process that serves a page, as a multiple of what its own `/livez` costs in the same round; medians. Memory is the
-proportional set size."""
+proportional set size. The idle board is all of its processes, with the supervisor and Valkey, for 24 seconds that begin
+25 seconds after the last request."""
 ROUNDS, REQUESTS, STARTS = 5, 100, 3
 TIMEOUT_SECONDS = 60.0
 # Runs `./board up` without the services in the first arguments.

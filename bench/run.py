@@ -102,6 +102,11 @@ def circumstances(options: argparse.Namespace) -> str:
     )
 
 
+def separate_run(name: str, options: argparse.Namespace) -> str:
+    times = MEASUREMENTS[name].times(options, table.OURS)
+    return f"{document.circumstances()}, " + ("once" if times == 1 else f"{times} rounds of {options.megabytes} MB")
+
+
 def main() -> int:
     if sys.argv[1:2] == ["pages"]:
         return pages.main(sys.argv[2:])
@@ -129,8 +134,8 @@ def main() -> int:
     if not (options.no_write or options.ours_only or options.only):
         document.write_section(TITLES[options.brokers], circumstances(options), document.table(table.HEADER, made, numbers=3))
     elif options.update and not options.no_write:
-        names = ", ".join(f"`{name}`" for name in options.only)
-        document.update_rows(TITLES[options.brokers], made, f"Measured separately, {names}: {circumstances(options)}")
+        runs = {name: separate_run(name, options) for name in options.only}
+        document.update_rows(TITLES[options.brokers], made, runs)
     return 1 if any(row[-1] in {table.MISSED, table.FAILED} for row in made) else 0
 
 

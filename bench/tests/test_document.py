@@ -12,6 +12,7 @@ def test_rows_are_replaced_or_added(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     path = tmp_path / "benchmarks.md"
     path.write_text(TEXT, "utf-8")
     monkeypatch.setattr(document, "PATH", path)
-    for _ in range(2):
-        document.update_rows("One", [("a", "7"), ("c", "8")], "Again.")
-    assert path.read_text("utf-8") == TEXT.replace("| a | 1 |\n| b | 2 |\n", "| a | 7 |\n| b | 2 |\n| c | 8 |\n\nAgain.\n")
+    for runs in ({"a": "Monday", "c": "Monday"}, {"a": "Friday, once"}):
+        document.update_rows("One", [("a", "7"), ("c", "8")], runs)
+    rows, note = "| a | 7 |\n| b | 2 |\n| c | 8 |\n", "Measured separately: `a` (Friday, once); `c` (Monday)."
+    assert path.read_text("utf-8") == TEXT.replace("| a | 1 |\n| b | 2 |\n", f"{rows}\n{note}\n")
