@@ -134,6 +134,7 @@ def _partitions(page: Page, replicas: ReplicaManager, others: Iterable[int], now
 def _stable_offsets(page: Page, broker: Broker) -> None:
     """Of the partitions led here that have had a transaction."""
     led = {key: one for key, one in broker.services.replicas.partitions.items() if one.is_leader and one.log.has_transactions}
+    led = {key: one for key, one in led.items() if not one.log.is_rebuilding_producers}
     lags = {key: one.high_watermark - one.last_stable_offset for key, one in led.items()}
     page.gauge_by_partition("kafka_cluster_partition_laststableoffsetlag", "Offsets that open transactions hold back.", lags)
     late_ms = broker.world.clock.wall_ms() - broker.config.transaction_max_timeout_ms - LATE_TRANSACTION_BUFFER_MS

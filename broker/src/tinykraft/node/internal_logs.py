@@ -94,5 +94,5 @@ class InternalLogs:
     def flush_markers(self) -> None:
         """Called every `MARKER_FLUSH_MS`. A log that knows no producer has no markers."""
         for (topic, _), log in self._logs.logs.items():
-            if topic == CONSUMER_OFFSETS and len(log.producers) and log.persisted_end_offset < log.log_end_offset:
+            if topic == CONSUMER_OFFSETS and log.producer_count and log.persisted_end_offset < log.log_end_offset:
                 log.flush_soon(lambda error: None)
