@@ -8,7 +8,7 @@ import pytest
 from tinykraft.clock.simulated import WALL_START_MS
 from tinykraft.clock.slices import STEPS_PER_TURN
 from tinykraft.log import local_log, producer_recovery, producer_snapshot, producer_state
-from tinykraft.log.log_manager import SEGMENTS_PER_STEP
+from tinykraft.log.local_log import SEGMENTS_PER_STEP
 from tinykraft.log.producer_state import ProducerState
 from tinykraft.log.transactions import TxnMarker
 from tinykraft.storage.port import ReadError
@@ -213,15 +213,35 @@ def test_producers_expire_in_slices_and_one_that_writes_meanwhile_stays():
     assert list(partition.log.producers.producers) == [BATCHES - 1]
 
 
-def test_retention_drops_a_bounded_number_of_segments_in_one_step():
+def many_segments():
     node, partition = filled(0)
     elect(node)
-    node.set("retention.ms", "1")
     for number in range(3 * SEGMENTS_PER_STEP):
         node.replicas.append(partition, produced(0, number), 1)
         partition.log.roll(WALL_START_MS)
     node.settle()
+    return node, partition
+
+
+def test_retention_drops_a_bounded_number_of_segments_in_one_step():
+    node, partition = many_segments()
+    node.set("retention.ms", "1")
     node.replicas.apply_retention()
     assert partition.log.log_start_offset == SEGMENTS_PER_STEP
     node.turn()
     assert partition.log.log_start_offset == 3 * SEGMENTS_PER_STEP
+
+
+@pytest.mark.parametrize("is_interrupted", [False, True])
+def test_deleted_records_are_gone_at_once_and_their_segments_in_slices(is_interrupted):
+    node, partition = many_segments()
+    start = 3 * SEGMENTS_PER_STEP - 1
+    node.replicas.delete_before(partition, start)
+    assert (partition.log.log_start_offset, partition.log.segments[0].base_offset) == (start, SEGMENTS_PER_STEP)
+    if is_interrupted:
+        node.logs.close(clean=True)
+        node.start()
+        node.replicas.apply_retention()
+    node.turn()
+    log = node.replicas.find("t", 0).log
+    assert (log.log_start_offset, log.segments[0].base_offset) == (start, start)

@@ -11,7 +11,7 @@ Leaves out: appending (`partition_log`), what is visible (`replication`), which 
 import contextlib
 import logging
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.record.batch import BatchHeader, Buffer
@@ -38,6 +38,8 @@ log = logging.getLogger("tinykraft.log")
 SUSPECT_BYTES = 1 << 20
 # A roll writes the snapshot of more producers than this in slices.
 SNAPSHOT_AT_ONCE_MAX = 1000
+# How many old segments one step takes out of the log.
+SEGMENTS_PER_STEP = 10
 # Calls back after so many milliseconds.
 CallLater = Callable[[int, Callable[[], None]], object]
 
@@ -45,7 +47,7 @@ CallLater = Callable[[int, Callable[[], None]], object]
 class LocalLog:
     """See the module. `on_failure` hears of a directory that cannot be trusted, `on_refusal` of an error that concerns one
     operation, `on_cut` of less being durable, `on_torn` of a cut that was left half done: the log has to be opened again.
-    `high_watermark`, `may_be_unindexed`: see `LogLoader`. `in_slices` runs long work on the producers.
+    `high_watermark`, `may_be_unindexed`: see `LogLoader`. `in_slices` runs long work.
     `loaded`: what a `LogLoader` with the same arguments has found already.
     """
 
@@ -70,7 +72,7 @@ class LocalLog:
         loaded: Loaded | None = None,
     ) -> None:
         self._files, self._storage = files, files.storage
-        self.directory, self.call_later = directory, call_later
+        self.directory, self.call_later, self._in_slices = directory, call_later, in_slices
         self._on_failure, self._on_refusal, self._on_torn = on_failure, on_refusal, on_torn
         self.configure(config)
         loader = LogLoader(
@@ -353,12 +355,31 @@ class LocalLog:
         # A rebuild reads the segments that are about to go.
         self._producers.current()
         self.log_start_offset = offset = min(offset, self.log_end_offset)
-        gone = self._retention.count_before(offset)
-        for segment in self.segments[:gone]:
-            self.remove_later(segment)
-        del self.segments[:gone]
-        drop_snapshots_before(self._storage, self.directory, self.segments[0].base_offset)
+        has_more = self._drop_first_segments()
         self.begin_at(offset)
+        if has_more:
+            self._in_slices(self._drop_remaining_segments())
+
+    def _drop_first_segments(self) -> bool:
+        """Remove some of the segments that end before the start of the log; whether there are more. OSError."""
+        due = self._retention.count_before(self.log_start_offset)
+        for segment in self.segments[: min(due, SEGMENTS_PER_STEP)]:
+            self.remove_later(segment)
+            drop_snapshot(self._storage, self.directory, segment.base_offset)
+            del self.segments[0]
+        if due <= SEGMENTS_PER_STEP:
+            drop_snapshots_before(self._storage, self.directory, self.segments[0].base_offset)
+        self._reader.forget()
+        return due > SEGMENTS_PER_STEP
+
+    def _drop_remaining_segments(self) -> Iterator[None]:
+        """If this is interrupted, retention removes the rest."""
+        yield
+        try:
+            while not (self.durability.closed or self.is_rebuilding_producers) and self._drop_first_segments():
+                yield
+        except OSError as error:
+            self.fail(error)
 
     def _supersede(self, offset: int) -> None:
         """Move the start of a compacted log. What lay before it was written again behind it: that must be durable first.
@@ -390,7 +411,10 @@ class LocalLog:
             return 0
         dropped = 0
         try:
-            while dropped < most and self._retention.first_is_due(self.config, now_ms, high_watermark, self.log_end_offset):
+            while dropped < most and (
+                self._retention.count_before(self.log_start_offset)
+                or self._retention.first_is_due(self.config, now_ms, high_watermark, self.log_end_offset)
+            ):
                 if len(self.segments) == 1:
                     self.roll(now_ms)
                 self.remove_later(self.segments[0])

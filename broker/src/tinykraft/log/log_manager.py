@@ -29,6 +29,7 @@ from tinykraft.log.file_names import (
     partition_in_name,
     set_aside_name,
 )
+from tinykraft.log.local_log import SEGMENTS_PER_STEP
 from tinykraft.log.log_config import LogConfig, compacts
 from tinykraft.log.open_files import OpenFiles
 from tinykraft.log.partition_log import PartitionLog
@@ -50,9 +51,8 @@ Key = tuple[str, int]
 REFUSAL_SAID_EVERY_MS = 10_000
 # The files of the metadata log that are open at a time: its newest segment, and what a lagging follower reads.
 METADATA_FILES_MAX = 12
-# What one step of background work does: the segments that it deletes, or the logs that it finds nothing to do in.
-SEGMENTS_PER_STEP, LOGS_PER_STEP = 10, 100
-PRELOADED_PER_STEP = 5
+# How many logs one step of background work looks at, and how many it reads at the start.
+LOGS_PER_STEP, PRELOADED_PER_STEP = 100, 5
 
 log = logging.getLogger("tinykraft.log")
 
