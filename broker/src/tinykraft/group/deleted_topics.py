@@ -39,13 +39,13 @@ class DeletedTopics:
         """Find the deletions that no coordinator has completed, given the (name, id) of the topics of all loaded offsets.
 
         The image must be at least as new as this node's election. It then has every topic that an earlier coordinator knew.
+        An offset without a topic id proves no deletion, and is left to expire.
         """
         for name, topic_id in loaded:
             topic = image.topics.get(name)
-            if topic is None:
-                self.deletions[name] = Deletion()
-            elif topic_id not in (ZERO_UUID, topic.topic_id):
-                self.deletions[name] = Deletion(topic.topic_id)
+            successor_id = None if topic is None else topic.topic_id
+            if topic_id not in (ZERO_UUID, successor_id):
+                self.deletions[name] = Deletion(successor_id)
 
     def note_commit(self, group_id: str, key: TopicPartition) -> None:
         if (deletion := self.deletions.get(key[0])) is not None:
