@@ -51,6 +51,13 @@ class LocalLog:
     `loaded`: what a `LogLoader` with the same arguments has found already.
     """
 
+    # Corrects the checkpoints on disk when they say more than is true of this log. OSError refuses the append.
+    before_append: Callable[[], None] | None = None
+    # Segments are closed at this size if it is below segment.bytes.
+    roll_bytes: int | None = None
+    # Whether the start of a compacted log waits for an fsync.
+    _superseding = False
+
     def __init__(
         self,
         files: OpenFiles,
@@ -95,8 +102,7 @@ class LocalLog:
         self.cut_bytes, self._aborted_checkpoint = loaded.cut_bytes, loaded.aborted_checkpoint
         self.log_end_offset = max(loaded.end_offset, self.segments[-1].base_offset)
         self.log_start_offset = min(max(start_offset, self.segments[0].base_offset), self.log_end_offset)
-        # Compaction has seen all keys before it (`cleaning`).
-        self.first_dirty_offset = self.log_start_offset
+        self.first_dirty_offset = self.log_start_offset  # Compaction has seen all keys before it (`cleaning`).
         self.durability = Durability(
             files,
             directory,
@@ -108,15 +114,10 @@ class LocalLog:
             on_error=self.fail,
             on_cut=on_cut,
         )
-        # Corrects the checkpoints on disk when they say more than is true of this log. OSError refuses the append.
-        self.before_append: Callable[[], None] | None = None
-        # Segments are closed at this size if it is below segment.bytes. `on_rolled` hears when a closed one is durable.
-        self.roll_bytes: int | None = None
+        # Hears when a closed segment is durable.
         self.on_rolled: Callable[[], None] = lambda: None
         self._segments_removed = 0
         self._reader, self._retention = LogReader(self.segments, self.slice_failed), Retention(self.segments)
-        # Whether the start of a compacted log waits for an fsync.
-        self._superseding = False
 
     def configure(self, config: LogConfig) -> None:
         """Obey other settings from now on."""
