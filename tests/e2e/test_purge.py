@@ -187,7 +187,8 @@ def test_what_was_deleted_is_in_no_file_and_all_else_stays(tmp_path: Path) -> No
 @pytest.mark.soak
 def test_the_job_erases_a_reported_text_when_nothing_else_is_due(tmp_path: Path) -> None:
     with embedded_board(tmp_path, brokers=1) as board:
-        author, reporter = Member(board, "author"), Member(board, "reporter")
+        # The first person who signs up is staff.
+        staff, author, reporter = (Member(board, name) for name in ("olga", "minji", "jun"))
         post = author.send("/b/free/new", board="free", title="reported", content=REPORTED)
         board.made("comment", "POST", "comments", {"article_id": post.removeprefix("/a/"), "content": "a comment that stays"})
         reporter.send(post.replace("/a/", "/report/article/"), reason="privacy")
@@ -195,8 +196,6 @@ def test_the_job_erases_a_reported_text_when_nothing_else_is_due(tmp_path: Path)
         settle(board)
         board.must("purge")
 
-        staff = Member(board, "staff-member")
-        board.must("staff", "staff-member")
         assert REPORTED in staff.read("/mod") and places(REPORTED, board.layout.data) == {"web"}
         assert "a comment that stays" in board.page(post)
         staff.send(f"{post.replace('/a/', '/mod/article/')}/dismiss", form_at="/mod")
