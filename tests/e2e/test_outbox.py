@@ -6,9 +6,11 @@ The project has our wheel and what that needs, and none of the board's other pac
 import json
 import os
 import re
+import shutil
 import signal
 import sqlite3
 import subprocess
+import sys
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
@@ -17,9 +19,10 @@ from typing import Any
 import pytest
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient
+from peers.valkey import valkey
 from tinykraft.testing import BrokerProcess
 from waiting import wait_until
-from wheels import TIMEOUT_S, build, foreign_environment, install, must, run
+from wheels import ROOT, TIMEOUT_S, build, foreign_environment, install, must, run
 
 PAGE = Path(__file__).resolve().parents[2] / "docs/outbox.md"
 CHANGE = re.compile(r"`(\w+/\w+\.py)`:\n\n```diff\n(.*?)^```", re.DOTALL | re.MULTILINE)
@@ -45,6 +48,36 @@ views.place(RequestFactory().post("/orders", {{"item": "{item}"}}))
 """
 # The view fails when the event is written.
 FAILS = "views.JsonResponse = None"
+DJANGO_6 = "6.1.4"
+# A Celery app as Celery's own guide for Django makes it, and a task with a route.
+CELERY = {
+    "shop/celery.py": """
+import os
+from celery import Celery
+
+os.environ.setdefault("DJANGO_SETTINGS_MODULE", "shop.settings")
+app = Celery("shop", broker="{broker}", task_routes={{"orders.tasks.*": {{"queue": "wrapping"}}}})
+app.autodiscover_tasks()
+""",
+    "orders/tasks.py": """
+from celery import shared_task
+from orders.models import Parcel
+
+@shared_task
+def wrap(order, *, paper):
+    Parcel.objects.create(order=order, item=paper)
+""",
+}
+ENQUEUE = """
+from django.db import transaction
+from orders.tasks import wrap
+from servicekit.outbox.tasks import enqueue
+
+for paper in ("never", "red"):
+    with transaction.atomic():
+        enqueue(wrap, 1, paper=paper)
+        transaction.set_rollback(paper == "never")
+"""
 
 pytestmark = pytest.mark.timeout(2 * TIMEOUT_S)
 
@@ -82,10 +115,11 @@ class Shop:
         return run(self._directory, *self._manage, "shell", "-c", PLACE.format(item=item, before=before), **crash).returncode
 
     @contextmanager
-    def worker(self, **crash: str) -> Iterator["subprocess.Popen[bytes]"]:
+    def worker(self, *command: str | Path, **crash: str) -> Iterator["subprocess.Popen[bytes]"]:
+        """`manage.py worker`, or another command."""
         with (self._directory / "worker.log").open("ab") as log:
             environment = foreign_environment() | crash
-            process = subprocess.Popen([*self._manage, "worker"], cwd=self._directory, env=environment, stderr=log)
+            process = subprocess.Popen(command or [*self._manage, "worker"], cwd=self._directory, env=environment, stderr=log)
         try:
             yield process
         finally:
@@ -163,3 +197,52 @@ def test_the_lines_of_the_page_in_a_new_project(shop: Shop) -> None:
         ("order.placed", "2", "coffee"),
     ]
     assert events[0] == events[1]
+
+
+@pytest.fixture
+def newer_python() -> str:
+    """An interpreter that Django 6 runs on. `.ci/run` names one."""
+    named = os.environ.get("BOARD_NEWER_PYTHON")
+    for name in [named] if named else [sys.executable, "python3.14", "python3.13", "python3.12"]:
+        is_new = "import ensurepip, sys; sys.exit(sys.version_info < (3, 12))"
+        if (found := shutil.which(name)) and run(ROOT, found, "-c", is_new).returncode == 0:
+            return found
+    pytest.skip("Django 6 needs Python 3.12 or newer; install one, or name it in BOARD_NEWER_PYTHON")
+
+
+def test_the_page_beside_django_6_with_the_project_s_own_celery_app(newer_python: str, kafka: str, tmp_path: Path) -> None:
+    # With a pip of its own: that of an older Python may not run on this one.
+    must(tmp_path, newer_python, "-m", "venv", "venv")
+    python, project, pins = tmp_path / "venv/bin/python", tmp_path / "project", tmp_path / "constraints.txt"
+    pins.write_text(re.sub(r"(?m)^Django==.*", f"Django=={DJANGO_6}", (ROOT / "constraints.txt").read_text("utf-8")))
+    must(
+        tmp_path,
+        python,
+        "-m",
+        "pip",
+        "install",
+        "-q",
+        "--no-compile",
+        "-c",
+        pins,
+        "celery[redis]",
+        *build(tmp_path, "libs/servicekit"),
+    )
+    project.mkdir()
+    shop = Shop(project, python, kafka)
+    assert shop.manage("version").strip() == DJANGO_6
+    shop.apply(PAGE.read_text("utf-8"))
+    with valkey(tmp_path) as redis:
+        for name, text in CELERY.items():
+            (project / name).write_text(text.format(broker=redis.url))
+        shop.manage("makemigrations", "--check")
+        shop.manage("migrate")
+        assert (shop.place("never", FAILS), shop.place("tea")) == (1, 0)
+        shop.manage("shell", "-c", ENQUEUE)
+        celery = (python, "-m", "celery", "-A", "shop", "worker", "-P", "solo", "-Q", "wrapping", "--without-mingle")
+        with shop.worker() as worker, shop.worker(*celery):
+            wait_until(lambda: len(shop.parcels()) >= 2, "the parcels of the event and of the task", TIMEOUT_S)
+            worker.send_signal(signal.SIGTERM)
+            assert worker.wait(TIMEOUT_S) == 0
+    assert sorted(shop.parcels()) == ["red", "tea"]
+    assert [event["data"] for event in shop.events()] == [{"item": "tea"}]
