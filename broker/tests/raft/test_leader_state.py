@@ -80,3 +80,14 @@ def test_silent_observers_are_forgotten_and_there_is_a_bound() -> None:
     for number in range(OBSERVERS_MAX + 5):
         state.observe_fetch(100 + number, 5, 50, OBSERVER_SESSION_MS + 1)
     assert len(state.observers) == OBSERVERS_MAX
+
+
+def test_what_a_voter_had_on_a_lost_disk_commits_nothing() -> None:
+    state = leader((1, 2, 3, 4, 5), start=0)
+    state.observe_persisted(9)
+    state.observe_fetch(2, 9, 9, 0)
+    state.forget_log_of(2)
+    state.observe_fetch(3, 9, 9, 0)
+    assert state.committed(0) == 0
+    state.observe_fetch(2, 9, 9, 0)
+    assert state.committed(0) == 9

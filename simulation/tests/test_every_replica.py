@@ -1,0 +1,26 @@
+"""The final checks notice a replica that differs from the others, also one that never leads."""
+
+from dataclasses import replace
+
+import pytest
+from simulation.ledger import InvariantBroken
+from simulation.scripted.cluster_scenario import ScriptedCluster
+from simulation.world import DATA
+
+pytestmark = [pytest.mark.usefixtures("as_in_a_worker"), pytest.mark.full]
+
+
+def test_other_metadata_and_other_committed_offsets_are_noticed() -> None:
+    run = ScriptedCluster(lambda run: None, "cluster", 0)
+    run.run()
+    key = run.offsets_partition("mail")
+    follower = run.followers(key)[0]
+    directory = f"{DATA}/__consumer_offsets-{key[1]}"
+    for name in [name for name in follower.storage.inside(directory) if name.endswith(".log")]:
+        follower.storage.remove(f"{directory}/{name}")
+    with pytest.raises(InvariantBroken, match="would load different values"):
+        run.house.ledger.finish()
+    metadata = follower.broker.metadata
+    metadata.image = replace(metadata.image, topics={})
+    with pytest.raises(InvariantBroken, match="have different metadata at offset"):
+        run.audit.compare_images()
