@@ -405,7 +405,7 @@ class GroupManager:
             done(error.code)
             return 0
         shard = coordinator.shard
-        if len(shard.partitions_of(group_id)) > DELETED_AT_ONCE_MAX:
+        if len(shard.offsets.get(group_id, ())) + len(shard.pending.of(group_id)) > DELETED_AT_ONCE_MAX:
             coordinator.deleting.add(group_id)
             code = yield from remove_offsets_of(shard, group_id)
             coordinator.deleting.remove(group_id)
