@@ -21,20 +21,14 @@ from wheels import foreign_environment, install_into, must
 README = Path(__file__).resolve().parents[1] / "README.md"
 PACKAGES = ("psutil", "pydantic", "pytest-rerunfailures", "sqlalchemy")
 PLUGINS = ("celery.contrib.pytest", "pytest_rerunfailures", "pytest_timeout")
-# These name hosts or ports that are not ours, such as amqp://foobar:1234, and send nothing through the transport.
-LEFT_OUT = (
+# These need Azure, or name hosts or ports that are not ours, such as amqp://foobar:1234. None uses the transport.
+FILES_LEFT_OUT = ("test_backend.py", "test_request_backend_down.py")
+TESTS_LEFT_OUT = (
     "test_worker.py::test_run_worker",
-    "test_request_backend_down.py",
     "test_inspect.py::test_Inspect::test_report_with_multiserver_result_backend",
 )
-# pytest's arguments for each run. The Django tests of test_worker.py build a solo worker, after which Celery refuses
-# `result.get()` unless the suite's own worker starts later, so that file has a process to itself. test_backend.py needs Azure.
-RUNS = {
-    "worker": ("t/integration/test_worker.py",),
-    "others": ("t/integration", "--ignore=t/integration/test_worker.py", "--ignore=t/integration/test_backend.py"),
-}
 # A run in which far fewer tests pass has skipped them or has not found them.
-PASSED_MIN = 340
+PASSED_MIN = 370
 TIMEOUT_S = 3600
 
 
@@ -57,11 +51,11 @@ def unpack_suite(directory):
     return directory / release
 
 
-def run_suite(source, environment, run):
+def run_file(source, environment, file):
     """The outcome of each test, by its name without parameters: a list of (name, "passed" | "skipped" | "failed")."""
-    command = [sys.executable, "-m", "pytest", *RUNS[run], "-v", "--timeout=300", f"--junit-xml={run}.xml"]
-    command += [f"-p{plugin}" for plugin in PLUGINS] + [f"--deselect=t/integration/{test}" for test in LEFT_OUT]
-    with (source / f"{run}.log").open("w") as log:
+    command = [sys.executable, "-m", "pytest", f"t/integration/{file}", "-v", "--timeout=300", f"--junit-xml={file}.xml"]
+    command += [f"-p{plugin}" for plugin in PLUGINS] + [f"--deselect=t/integration/{test}" for test in TESTS_LEFT_OUT]
+    with (source / f"{file}.log").open("w") as log:
         suite = subprocess.Popen(command, cwd=source, env=environment, stdout=log, stderr=log, start_new_session=True)
     try:
         assert suite.wait(TIMEOUT_S) in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED), f"see {log.name}"
@@ -70,7 +64,7 @@ def run_suite(source, environment, run):
             os.killpg(suite.pid, signal.SIGKILL)
         suite.wait()
     outcomes = []
-    for case in ElementTree.parse(source / f"{run}.xml").iter("testcase"):
+    for case in ElementTree.parse(source / f"{file}.xml").iter("testcase"):
         name = f"{case.get('classname')}.{case.get('name')}".removeprefix("t.integration.").partition("[")[0]
         tags = {child.tag for child in case}
         outcomes.append((name, "failed" if tags & {"failure", "error"} else "skipped" if "skipped" in tags else "passed"))
@@ -94,7 +88,9 @@ def test_only_what_the_readme_calls_unsupported_fails(ours, tmp_path):
             "REDIS_HOST": "127.0.0.1",
             "REDIS_PORT": str(results.port),
         }
-        outcomes = [outcome for run in RUNS for outcome in run_suite(source, environment, run)]
+        # A process for each file, because some leave state behind that fails others, such as subscriptions to results.
+        files = sorted(path.name for path in source.glob("t/integration/test_*.py") if path.name not in FILES_LEFT_OUT)
+        outcomes = [outcome for file in files for outcome in run_file(source, environment, file)]
     failed = {name for name, outcome in outcomes if outcome == "failed"}
     assert failed - allowed == set(), f"see the logs in {source}"
     assert allowed - failed == set(), "the README calls tests unsupported that do not fail"
