@@ -248,12 +248,15 @@ class Custody:
         threats = []
         for partition, (start, end, unfinished) in enumerate(progress_of(self._cluster, placement) if held else []):
             finished = end - start - unfinished
-            older = [one for one in held if one.position.partition == partition and one.position.offset < start + window // 2]
-            if finished >= window // 2:
+            here = [one for one in held if one.position.partition == partition]
+            older = [one for one in here if one.position.offset < start + window // 2]
+            # The start that Apache Kafka reports can lie before records that are finished, though its window has moved on.
+            next_older = [one for one in here if one.position.offset < start + finished + window // 2]
+            if older and finished >= window // 2:
                 threats += older
-            elif older and end - start > window and finished + self._held_by_all(lane.queue) >= FULL * window:
+            elif next_older and end - start > window and finished + self._held_by_all(lane.queue) >= FULL * window:
                 self._warn_of_full_window(lane)
-                threats += older
+                threats += next_older
         return threats
 
     def _warn_of_full_window(self, lane: Lane) -> None:
