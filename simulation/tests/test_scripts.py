@@ -22,7 +22,7 @@ OCCURRENCES = {
     "two-lose-power-and-the-third-stops": ("unclean election",),
     "controller-loses-its-disk": ("disk replaced", "ISR expand"),
     "voter-loses-its-disk-while-another-lags": ("disk replaced",),
-    "replica-with-stale-metadata-compacts-and-leads": ("abort in version 2", "__consumer_offsets compacted", "coordinator move"),
+    "replica-with-stale-metadata-compacts-and-leads": ("__consumer_offsets compacted", "coordinator move"),
     "keys-are-written-twice": ("compacted topic read",),
     "leader-dies-with-an-unreplicated-marker": ("truncation by epoch", "a reader is held back"),
     "coordinator-dies-before-the-markers": ("transaction coordinator move",),

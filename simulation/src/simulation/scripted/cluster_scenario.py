@@ -129,6 +129,15 @@ class ScriptedCluster(ScriptedScenario):
                 transport.cut()
         self._count("backlog-full")
 
+    def turn_clients_away(self, host: Host) -> None:
+        """Nobody reaches its listener for clients and followers until `resume_replication`. Its own fetches go on."""
+        address = (host.name, PORT)
+        self.wires.full.add(address)
+        for transport in list(self.wires.transports.values()):
+            if transport.remote == address:
+                transport.cut()
+        self._count("backlog-full")
+
     def resume_replication(self, leader: Host) -> None:
         self.wires.full.discard((leader.name, PORT))
 

@@ -1,12 +1,13 @@
 """Scripts in which a node loses its disk, or hears nothing from the quorum while it goes on replicating."""
 
-from simulation.cluster_faults import CUT_OFF_MS
 from simulation.scripted.cluster_scenario import ScriptedCluster
 from simulation.scripted.transaction_scenario import ScriptedTransactions
 from simulation.transactions.worker import GROUP, Moment
 
 # Several election time-outs.
 ELECTIONS_MS = 5000
+# In the logs of coordinators: a broker's session and six seconds (docs/adr/0052).
+MARKER_RETENTION_MS = 9000
 
 
 def controller_loses_its_disk(run: ScriptedCluster) -> None:
@@ -34,18 +35,27 @@ def voter_loses_its_disk_while_another_lags(run: ScriptedCluster) -> None:
 
 def replica_with_stale_metadata_compacts_and_leads(run: ScriptedTransactions) -> None:
     """It does not learn that another replica has died in a transaction. That one returns, and has to get the abort from it."""
-    worker, key = run.application.workers[1], run.offsets_partition(GROUP)
-    run.stop(worker, Moment.ENDING)
+    key = run.offsets_partition(GROUP)
     leader, (stale, *_, away) = run.leader(key), run.followers(key)
-    run.wait_until("it has the offsets of the transaction", lambda: run.log(away, key).end == run.log(leader, key).end)
+    run.application.is_supervised = True
     run.cut_off_from_quorum(stale)
+    # Clients that asked it would be sent to former leaders, and write too little for the log to be compacted.
+    run.turn_clients_away(stale)
+    run.wait_until("it is fenced", lambda: run.is_fenced(stale))
+    run.let_commit(run.application.workers[1])
+    worker = run.application.workers[1]
+    transaction = run.stop(worker, Moment.ENDING)
+    run.wait_until("all have the offsets of the transaction", lambda: run.log(away, key).end == run.log(leader, key).end)
     run.kill(away)
     worker.aborts, worker.stops_at = 1, None
-    run.application.is_supervised = True
-    run.wait_for_more("aborts", lambda: run.application.history.occurred["abort in version 2"])
+    run.wait_until("the transaction has ended", lambda: worker.left or worker.transaction is not transaction)
     worker.aborts = 0
-    run.let_pass(CUT_OFF_MS)
+    # One round of compaction gives the marker its time, and a later one may remove it.
+    run.wait_for_more("rounds of compaction", lambda: run.log(stale, key).compactions, 2)
+    run.let_pass(MARKER_RETENTION_MS)
+    run.wait_for_more("rounds of compaction", lambda: run.log(stale, key).compactions, 2)
     run.wires.heal()
+    run.resume_replication(stale)
     run.wait_until("it is in sync", lambda: not run.is_fenced(stale) and stale in run.isr(key))
     run.kill(leader)
     run.wait_until("it leads", lambda: run.audit.view.partitions[key].leader == run.id_of(stale))

@@ -19,6 +19,8 @@ SETTINGS = {
     "replica.high.watermark.checkpoint.interval.ms": "1000",
 }
 FLUSHED = cluster.FLUSHED["cluster-flushed"]
+# On five nodes the workers must be able to go on while one replica is dead and another is cut off from the quorum.
+KIND_SETTINGS = {"transactions-flushed": FLUSHED, "transactions-five": {"default.replication.factor": "4"}}
 CLUSTER_KINDS = {
     "transactions": cluster.KINDS["cluster"],
     "transactions-disk": cluster.KINDS["cluster-disk"],
@@ -44,7 +46,7 @@ class TransactionsCluster(Cluster):
     run_ms = 0
 
     def __init__(self, simulation: Simulation, kind: str) -> None:
-        super().__init__(simulation, kind, SETTINGS | (FLUSHED if kind == "transactions-flushed" else {}))
+        super().__init__(simulation, kind, SETTINGS | KIND_SETTINGS.get(kind, {}))
         if kind.endswith(cluster.FIVE):
             self.faults_until_ms = FIVE_FAULTS_UNTIL_MS
 
