@@ -187,8 +187,8 @@ def test_what_was_deleted_is_in_no_file_and_all_else_stays(tmp_path: Path) -> No
 @pytest.mark.soak
 def test_the_job_erases_a_reported_text_when_nothing_else_is_due(tmp_path: Path) -> None:
     with embedded_board(tmp_path, brokers=1) as board:
-        # The first person who signs up is staff.
         staff, author, reporter = (Member(board, name) for name in ("olga", "minji", "jun"))
+        board.must("staff", "olga")
         post = author.send("/b/free/new", board="free", title="reported", content=REPORTED)
         board.made("comment", "POST", "comments", {"article_id": post.removeprefix("/a/"), "content": "a comment that stays"})
         reporter.send(post.replace("/a/", "/report/article/"), reason="privacy")
