@@ -21,7 +21,8 @@ from servicekit import jobs, pruning
 from servicekit.decisions.models import Decision
 from servicekit.outbox import databases, ledger, looking, relays, tasks
 from servicekit.outbox import relay as module
-from servicekit.outbox.models import OutboxEvent
+from servicekit.outbox.idempotency import claim
+from servicekit.outbox.models import IdempotencyKey, OutboxEvent
 from servicekit.outbox.publishing import NewEvent, publish, unit_of_work
 from servicekit.outbox.relay import Relay
 from waiting import wait_until
@@ -141,12 +142,34 @@ def test_what_cannot_be_atomic_is_refused(copy: Copy, settings: Any) -> None:
                 write(using="other")
             with pytest.raises(ImproperlyConfigured, match="a name in DATABASES"):
                 write(using="typo")
-            with transaction.atomic("other"), pytest.raises(TransactionManagementError, match="several are open"):
-                write()
     assert keys("default") == keys("other") == []
     for settings.OUTBOX_DATABASES in ("default", [], ["typo"]):
         with pytest.raises(ImproperlyConfigured, match="OUTBOX_DATABASES must be a list"):
             module.make_relay()
+
+
+@pytest.mark.parametrize("outboxes", [["default"], ["default", "other"]], ids=len)
+def test_of_several_open_transactions_that_of_default_is_meant(outboxes: list[str], copy: Copy, settings: Any) -> None:
+    """As with ATOMIC_REQUESTS on two databases."""
+    copy("other")
+    settings.OUTBOX_DATABASES = outboxes
+    with transaction.atomic(), transaction.atomic("other"):
+        publish(placed("a"))
+        task_id = tasks.enqueue("b")
+        claim("c", caller_id=1, new_id=2, given=(), find=lambda _: None)
+    assert (keys("default"), keys("other")) == (["a", str(task_id)], [])
+    assert [IdempotencyKey.objects.using(alias).count() for alias in ("default", "other")] == [1, 0]
+
+
+def test_several_open_transactions_without_the_main_one_need_a_name(copy: Copy, settings: Any) -> None:
+    copy("other")
+    copy("third")
+    settings.OUTBOX_DATABASES = ["default", "other", "third"]
+    with transaction.atomic("other"), transaction.atomic("third"):
+        with pytest.raises(TransactionManagementError, match="several are open"):
+            publish(placed("a"))
+        publish(placed("b"), using="third")
+    assert [keys(alias) for alias in settings.OUTBOX_DATABASES] == [[], [], ["b"]]
 
 
 def test_a_database_that_only_a_request_routes_to_is_refused(copy: Copy, settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:

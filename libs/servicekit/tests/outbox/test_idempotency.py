@@ -38,6 +38,11 @@ def test_the_same_request_finds_what_the_first_has_created() -> None:
     assert [ask(1), ask(2), ask(3)] == [1, 1, 1]
 
 
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_on_sqlite_a_key_is_also_claimed_outside_of_a_transaction() -> None:
+    assert [claim("k", caller_id=7, new_id=new_id, given=(), find=str) for new_id in (1, 2)] == [None, "1"]
+
+
 def test_another_key_another_caller_or_none_creates_anew() -> None:
     assert [ask(1), ask(2, key="other"), ask(3, caller_id=8), ask(4, key=None), ask(5, key=None)] == [1, 2, 3, 4, 5]
 

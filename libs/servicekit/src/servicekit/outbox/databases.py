@@ -42,15 +42,16 @@ def main() -> str:
     return aliases()[0]
 
 
-def of_transaction(using: str | None, what: str) -> str:
-    """The database of the caller's transaction: `using`, or the only one that has a transaction open.
+def of_transaction(using: str | None, what: str, *, is_needed: bool = True) -> str:
+    """The database of the caller's transaction: `using`, or one that has a transaction open, by preference the main one.
 
-    `what` begins the message of an error: "an event is published". TransactionManagementError, ImproperlyConfigured.
+    `what` begins the message of an error: "an event is published". Unless `is_needed`, there may be no transaction.
+    TransactionManagementError, ImproperlyConfigured.
     """
     if using is not None and using not in list(connections):
         raise ImproperlyConfigured(f"using must be a name in DATABASES ({', '.join(connections)}), found {using!r}")
     alias = _in_transaction(what) if using is None else using
-    if not connections[alias].in_atomic_block:
+    if is_needed and not connections[alias].in_atomic_block:
         named = "" if alias == DEFAULT_DB_ALIAS else f"using={alias!r}"
         raise TransactionManagementError(
             f"{what} in the transaction that changes the rows: inside of transaction.atomic({named}) or unit_of_work({named})"
@@ -75,21 +76,23 @@ def migrated() -> list[str]:
 
 
 def _in_transaction(what: str) -> str:
-    """The alias of the only open transaction that the caller can mean, or the main one if there is none."""
-    found = [one.alias for one in connections.all(initialized_only=True) if _is_callers(one)]
+    """The alias of the open transaction that the caller means, or the main one if there is none."""
+    opened = [one for one in connections.all(initialized_only=True) if one.in_atomic_block]
+    # One on a database without an outbox counts only if there is no other, so that it is refused by name.
+    usable = [one for one in opened if one.alias in aliases()] or opened
+    found = [one.alias for one in usable if _is_callers(one)] or [one.alias for one in usable]
+    if not found or main() in found:
+        return main()
     if len(found) > 1:
         raise TransactionManagementError(
             f"{what} in one transaction, and several are open ({', '.join(found)}): name the database of the rows with using="
         )
-    return found[0] if found else main()
+    return found[0]
 
 
 def _is_callers(connection: BaseDatabaseWrapper) -> bool:
-    """Django opens transactions by itself: TestCase on all databases, and ATOMIC_REQUESTS also on a replica."""
-    depth = sum(not getattr(block, "_from_testcase", False) for block in connection.atomic_blocks)
-    is_only_wrapped = depth == 1 and connection.settings_dict["ATOMIC_REQUESTS"] and connection.alias not in aliases()
-    # Without another transaction this one counts after all, so that it is refused by name.
-    return depth > 0 and not (is_only_wrapped and any(connections[alias].in_atomic_block for alias in aliases()))
+    """Django's TestCase opens a transaction on each database, which says nothing about the code under test."""
+    return any(not getattr(block, "_from_testcase", False) for block in connection.atomic_blocks)
 
 
 def _routed() -> list[str]:

@@ -53,7 +53,7 @@ def claim(
         return None
     digest = hashlib.sha256(repr(given).encode()).hexdigest()
     row = IdempotencyKey(caller_id=caller_id, key=key, digest=digest, created_id=new_id)
-    keys = IdempotencyKey.objects.using(databases.of_transaction(using, "a key is claimed"))
+    keys = IdempotencyKey.objects.using(databases.of_transaction(using, "a key is claimed", is_needed=False))
     keys.bulk_create([row], ignore_conflicts=True)
     known = keys.select_for_update().get(caller_id=caller_id, key=key)
     if known.created_id == new_id:

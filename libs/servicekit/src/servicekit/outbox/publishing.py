@@ -68,7 +68,7 @@ def publish(event: NewEvent | str, *after_topic: NewEvent, time: datetime | None
     """Write the event, as of now unless `time` says more. It is sent once the transaction has committed, never after a rollback.
 
     `publish(topic, event)` is the same as an event with that `topic`. The event is written to the database that has a transaction
-    open; if several have, `using` must name one.
+    open. If several have, it is the main one (`default` unless a router says otherwise), or the one that `using` names.
     TransactionManagementError outside of a transaction; ImproperlyConfigured on a database that no relay reads; ValueError;
     BadEvent, also for an event that is too large to be sent.
     """

@@ -34,7 +34,7 @@ def enqueue(task: Any, *arguments: Any, using: str | None = None, **keywords: An
     """Write a task into the outbox, and return its id. It is sent once the transaction has committed, never after a rollback.
 
     `task`: a Celery task, its name, or a signature, which can carry options such as `countdown`. The other arguments are those of
-    `delay()`, except `using`: the database of the transaction, if several have one open.
+    `delay()`, except `using`: the database of the transaction, as for `publish`.
     TransactionManagementError outside of a transaction; ImproperlyConfigured without a Celery app; TypeError, ValueError.
     """
     alias = databases.of_transaction(using, "a task is enqueued")
