@@ -154,6 +154,12 @@ def test_a_subject_of_any_length_is_the_key_of_its_record(subject: str) -> None:
     assert [json.loads(value)["data"]["number"] for value in broker.values(subject)] == [0, 1, 2]
 
 
+def test_an_event_without_a_subject_is_written_with_a_warning(caplog: pytest.LogCaptureFixture) -> None:
+    with transaction.atomic():
+        publish(NewEvent("cache.flushed", None, {}, topic="caches"))
+    assert OutboxEvent.objects.get().key == "None" and "save the row before" in caplog.text
+
+
 def containing_itself() -> dict[str, Any]:
     data: dict[str, Any] = {}
     data["again"] = data
@@ -170,9 +176,8 @@ def containing_itself() -> dict[str, Any]:
         (7, {(1, 2): "a key that is no text"}, "data: "),
         (7, containing_itself(), "data.again.again"),
         ("\ud800", {}, "subject: "),
-        (None, {}, "subject: "),
     ],
-    ids=range(8),
+    ids=range(7),
 )
 def test_what_json_cannot_hold_is_refused_with_its_place(subject: Any, data: dict[str, Any], place: str) -> None:
     with transaction.atomic():

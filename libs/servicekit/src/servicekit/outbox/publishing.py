@@ -1,5 +1,6 @@
 """The one way to write: rows and their events in one transaction."""
 
+import logging
 import re
 import uuid
 from collections.abc import Iterator
@@ -23,6 +24,7 @@ from servicekit.outbox.waking import wake_relay
 from servicekit.project import kafka_options, service_name
 from servicekit.sqlite_turns import turn
 
+log = logging.getLogger(__name__)
 # librdkafka's default of message.max.bytes, and what a record needs of it besides its key and value.
 MESSAGE_MAX_BYTES = 1_000_000
 RECORD_OVERHEAD_BYTES = 200
@@ -87,7 +89,7 @@ def outbox_row(event: NewEvent, time: datetime, *, republished: datetime | None 
     """The event in its envelope, not saved yet. ValueError, BadEvent."""
     subject: object = event.subject
     if subject is None:
-        raise BadEvent("subject", "an id is needed, found None; save the row before you publish its event")
+        log.warning('an event of type %s gets the subject "None"; save the row before you publish its event', event.type)
     aggregate, version = event.aggregate if isinstance(event.aggregate, tuple) else (event.aggregate, event.aggregateversion)
     envelope = Envelope(
         id=str(uuid.uuid4()),
