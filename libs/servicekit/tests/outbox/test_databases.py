@@ -208,6 +208,14 @@ def test_a_routed_database_without_the_tables_is_no_problem(copy: Copy, settings
     assert (relay._turn(threading.Event()), relay.problem(), databases.migrated()) == (0, None, ["default"])
 
 
+def test_a_service_that_republishes_may_route_models_elsewhere(copy: Copy, settings: Any) -> None:
+    copy("other")
+    settings.DATABASE_ROUTERS, settings.REPUBLISH = [AppRouter()], "keeps a ledger"
+    with transaction.atomic():
+        publish(placed("a"))
+    assert keys("default") == ["a"] and relays.make_other_relays() is None
+
+
 def test_the_command_covers_all_databases(copy: Copy, settings: Any) -> None:
     later = timezone.now() + timedelta(hours=1)
     row = OutboxEvent.objects.create(topic="orders", key="a", value=b"event", refusal="INVALID_RECORD", retry_at=later)

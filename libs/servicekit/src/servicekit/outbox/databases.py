@@ -26,13 +26,13 @@ SETTING = "OUTBOX_DATABASES"
 @cache
 def aliases() -> tuple[str, ...]:
     """The databases with an outbox: OUTBOX_DATABASES, or those that the routers write to. ImproperlyConfigured."""
-    named = getattr(settings, SETTING, None)
+    named, republishes = getattr(settings, SETTING, None), getattr(settings, "REPUBLISH", None)
     if named is None:
-        named = _routed()
+        named = [DEFAULT_DB_ALIAS] if republishes else _routed()
     elif not isinstance(named, list | tuple) or not named or not all(alias in list(connections) for alias in named):
         raise ImproperlyConfigured(f"{SETTING} must be a list of names in DATABASES ({', '.join(connections)}), found {named!r}")
     found = tuple(dict.fromkeys(named))
-    if getattr(settings, "REPUBLISH", None) and found != (DEFAULT_DB_ALIAS,):
+    if republishes and found != (DEFAULT_DB_ALIAS,):
         raise ImproperlyConfigured(f'REPUBLISH compares the log with the default database alone; set {SETTING} = ["default"]')
     return found
 
