@@ -7,11 +7,12 @@ from contextlib import closing
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management import CommandError
-from django.db import connection, connections, transaction
+from django.db import OperationalError, connection, connections, transaction
 from django.db.transaction import TransactionManagementError
 from django.test import TestCase as DjangoCase
 from django.utils import timezone
@@ -206,6 +207,22 @@ def test_a_routed_database_without_the_tables_is_no_problem(copy: Copy, settings
         cursor.execute("DROP TABLE outbox_event")
     relay = Relay(FakeBroker().make_producer, "other")
     assert (relay._turn(threading.Event()), relay.problem(), databases.migrated()) == (0, None, ["default"])
+
+
+@pytest.mark.parametrize("error", [OperationalError("no route to host"), NotImplementedError("no SQL")], ids=repr)
+def test_a_routed_database_that_cannot_be_searched_is_only_a_warning(
+    error: Exception, copy: Copy, settings: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    copy("other")
+    settings.DATABASE_ROUTERS = [AppRouter()]
+    with transaction.atomic("other"):
+        publish(placed("a"))
+    broker = FakeBroker()
+    relay = Relay(broker.make_producer, "other")
+    with monkeypatch.context() as patch:
+        patch.setattr(connections["other"].introspection, "table_names", Mock(side_effect=error))
+        assert (relay._turn(threading.Event()), relay.problem()) == (0, None) and "OUTBOX_DATABASES" in str(relay.warning())
+    assert (relay._turn(threading.Event()), relay.warning(), [sent.key for sent in broker.log]) == (1, None, ["a"])
 
 
 def test_a_service_that_republishes_may_route_models_elsewhere(copy: Copy, settings: Any) -> None:

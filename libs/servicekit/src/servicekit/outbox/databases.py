@@ -42,6 +42,11 @@ def main() -> str:
     return aliases()[0]
 
 
+def is_presumed(alias: str) -> bool:
+    """Whether only the routers suggest an outbox in this further database. It may be a legacy one, or not even speak SQL."""
+    return alias != main() and getattr(settings, SETTING, None) is None
+
+
 def of_transaction(using: str | None, what: str, *, is_needed: bool = True) -> str:
     """The database of the caller's transaction: `using`, or one that has a transaction open, by preference the main one.
 

@@ -105,6 +105,8 @@ class Relay:
         self._connection_checked_at = time.monotonic()
         # A project need not migrate the outbox's tables into each database that its routers write to.
         self._has_table = len(databases.aliases()) == 1
+        # Why it is unknown whether this one has them.
+        self._doubt: str | None = None
         self._pruning = Pruning(KEEP, {OutboxEvent: "sent_at", IdempotencyKey: "created_at"}, self._alias)
         self._stop = threading.Event()
 
@@ -113,8 +115,8 @@ class Relay:
         return self._problem or _describe([one for one in self._refused if one.error in refusals.OF_TOPIC])
 
     def warning(self) -> str | None:
-        """Single events that are refused, while all others are sent."""
-        return _describe([one for one in self._refused if one.error not in refusals.OF_TOPIC])
+        """Single events that are refused while all others are sent, or a database that may have an outbox and does not answer."""
+        return self._doubt or _describe([one for one in self._refused if one.error not in refusals.OF_TOPIC])
 
     def run(self, stop: threading.Event) -> None:
         self._stop = stop
@@ -138,9 +140,7 @@ class Relay:
         """Send one batch; the number of rows read. Errors are reported, and retried after a pause."""
         idle_since, self._idle_since = min(self._idle_since, time.monotonic()), math.inf
         try:
-            self._prepare_connection()
-            self._has_table = self._has_table or databases.has_table(self._alias)
-            if not self._has_table or not self._hold():
+            if not self._finds_table() or not self._hold():
                 # Another relay sends, or nothing can be published here; this one has nothing to do and no problem.
                 self._sender.cancel()
                 self._problem, self._refused, self._failures = None, [], 0
@@ -160,6 +160,22 @@ class Relay:
         if not count and not self._refused and not self._sender.is_busy:
             self._idle_since = idle_since
         return count
+
+    def _finds_table(self) -> bool:
+        """A database that may never have had an outbox must not end the worker or make it unready, whatever it raises."""
+        try:
+            self._prepare_connection()
+            self._has_table = self._has_table or databases.has_table(self._alias)
+        except Exception as error:
+            if self._has_table or not databases.is_presumed(self._alias):
+                raise
+            if self._doubt is None:
+                log.warning("the database %s cannot be searched for an outbox: %r", self._alias, error)
+            self._doubt = f"{type(error).__name__} in the search for an outbox; if it has none, set {databases.SETTING}"
+            connections[self._alias].close()
+        else:
+            self._doubt = None
+        return self._has_table
 
     def _hold(self) -> bool:
         return hold(self._holder) if self._alias == databases.main() else hold(self._holder, self._alias)
