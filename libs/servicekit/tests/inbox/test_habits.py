@@ -238,6 +238,16 @@ def test_a_handler_gets_only_its_topic_and_each_event_once(shop):
 
 
 @on_sqlite
+@pytest.mark.parametrize(
+    ("named", "topic"), [("people", "made-up"), ("^people|staff$", "old-staff"), (r"^people\.[a-z[:digit:]]+", "people.7")]
+)
+def test_an_event_is_not_dropped_because_its_topic_matches_no_name(shop, named, topic):
+    shop.on(add, named)
+    shop.deliver(joined("ada"), topic)
+    assert customers() == ["ada"]
+
+
+@on_sqlite
 def test_an_event_that_was_recorded_without_its_topic_is_not_handled_again(shop):
     """As by an earlier release, which called the handlers of all topics."""
     shop.on(add, "people")

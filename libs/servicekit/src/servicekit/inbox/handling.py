@@ -73,7 +73,7 @@ def handles(event_type: str, *, topic: str | None = None) -> Callable[[H], H]:
 
 def _matches(named: str | None, topic: str) -> bool:
     """librdkafka subscribes to a name that begins with ^ as a regular expression."""
-    return named is None or named == topic or (named.startswith("^") and re.match(named, topic) is not None)
+    return named is None or named == topic or (named.startswith("^") and re.search(named, topic) is not None)
 
 
 class Inbox:
@@ -90,16 +90,16 @@ class Inbox:
         return any(_matches(named, topic) for named in self.topics)
 
     def subscriptions(self, event_type: str, topic: str | None = None) -> list[Subscription]:
-        """Those that get this type on this topic; without a topic, on any."""
+        """Those that get this type on this topic; without a topic, on any.
+
+        A topic that no name matches counts as none, so that its events are not dropped. A project's tests make such topics up,
+        and librdkafka reads some regular expressions differently than Python.
+        """
         found = [one if isinstance(one, Subscription) else Subscription(one) for one in self._handlers[event_type]]
-        return [one for one in found if topic is None or _matches(one.topic, topic)]
+        return [one for one in found if topic is None or _matches(one.topic, topic) or not self.reads(topic)]
 
     def apply(self, step: Step, envelope: Envelope) -> None:
-        if not step.is_repeated:
-            self._transact([step], [replace(envelope, topic=step.topic)], nullcontext())
-        else:
-            # A project's tests hand events in this way, with a made-up topic. All handlers of the type get those.
-            self._transact([], [replace(envelope, topic=step.topic if self.reads(step.topic) else None)], nullcontext())
+        self._transact([] if step.is_repeated else [step], [replace(envelope, topic=step.topic)], nullcontext())
 
     def _transact(self, steps: Sequence[Step], envelopes: Sequence[Envelope], lock: AbstractContextManager[None]) -> None:
         """Take the steps and handle the events in one transaction. It is committed unless this raises an exception."""
