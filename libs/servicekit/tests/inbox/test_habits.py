@@ -248,6 +248,15 @@ def test_an_event_is_not_dropped_because_its_topic_matches_no_name(shop, named, 
 
 
 @on_sqlite
+def test_a_handler_that_is_registered_twice_is_called_once(shop):
+    calls = []
+    for named in ("people", "people", "^peo.*"):
+        shop.on(calls.append, named)
+    shop.deliver(joined("ada"))
+    assert [event.subject for event in calls] == ["ada"]
+
+
+@on_sqlite
 def test_an_event_that_was_recorded_without_its_topic_is_not_handled_again(shop):
     """As by an earlier release, which called the handlers of all topics."""
     shop.on(add, "people")

@@ -139,7 +139,9 @@ class Inbox:
                     served = [one.handler for one in everywhere if one.topic in done]
                     due = [one for one in here if one.topic and one.handler not in served]
                 keys += [deduplication.note_topic(envelope, named) for named in {one.topic for one in due} - done if named]
-            work += [(envelope, one.handler) for one in due]
+            # A handler may be registered twice, or with two names that both match this topic.
+            handlers = [one.handler for one in due]
+            work += [(envelope, handler) for at, handler in enumerate(handlers) if handler not in handlers[:at]]
         return work, keys
 
 
