@@ -13,6 +13,7 @@ import pytest
 from asgiref.sync import sync_to_async
 from django.core.exceptions import ImproperlyConfigured
 from django.db import DatabaseError, IntegrityError, close_old_connections, connection, connections, transaction
+from django.test import TestCase as DjangoCase
 from django.utils import timezone
 from servicekit import pruning
 from servicekit.consuming.positions import DependencyDown, Step
@@ -151,6 +152,14 @@ def test_a_failed_on_commit_callback_is_logged_and_the_event_is_done(shop, caplo
     shop.deliver(joined("ada"))
     assert (customers(), shop.position()) == (["ada"], 1)
     assert "an on_commit callback failed" in caplog.text
+
+
+@on_sqlite
+def test_a_test_captures_only_the_callbacks_of_its_handlers(shop):
+    shop.on(lambda event: transaction.on_commit(print))
+    with transaction.atomic(), DjangoCase.captureOnCommitCallbacks() as callbacks:
+        shop.deliver(joined("ada"))
+    assert callbacks == [print]
 
 
 async def add_async(event, suffix=""):

@@ -105,10 +105,13 @@ class Inbox:
         """Take the steps and handle the events in one transaction. It is committed unless this raises an exception."""
         close_broken_connections()
         is_in_handler, committed = False, list[bool]()
+        # Inside a test's transaction nothing is committed, and the test may count the callbacks of its handlers.
+        commits = not connections[database()].in_atomic_block
         with guarded(is_in_handler=lambda: is_in_handler), lock:
             try:
                 with transaction.atomic(using=database()):
-                    transaction.on_commit(lambda: committed.append(True), using=database())
+                    if commits:
+                        transaction.on_commit(lambda: committed.append(True), using=database())
                     self.store.take_all(steps)
                     work, keys = self._claim(envelopes)
                     is_in_handler = True
