@@ -6,6 +6,7 @@ more than Python.
 
 import gc
 import os
+from pathlib import Path
 
 import pytest
 from hypothesis import settings
@@ -32,6 +33,13 @@ def pytest_configure(config: pytest.Config) -> None:
     settings.load_profile("board")
 
 
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """The quick tier does not import the files of a later tier's suite that have no mark `quick`: imports are slow."""
+    if config.option.tier == QUICK and collection_path.match("test_*.py") and tier_of_suite(collection_path, config) != QUICK:
+        return "mark.quick" not in collection_path.read_text("utf-8") or None
+    return None
+
+
 @pytest.hookimpl(tryfirst=True)  # before `-m` selects
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     wanted = TIERS[: TIERS.index(config.option.tier) + 1]
@@ -49,9 +57,12 @@ def pytest_collection_finish() -> None:
 def tier_of(item: pytest.Item) -> str:
     # From the module to the function, and last the mark of a parameter.
     marked = [mark.name for node in item.listchain() for mark in node.own_markers if mark.name in TIERS]
-    of_suite = (suite.tier for suite in SUITES if item.path.is_relative_to(item.config.rootpath / suite.path))
-    tier = marked[-1] if marked else next(of_suite, QUICK)
+    tier = marked[-1] if marked else tier_of_suite(item.path, item.config)
     return FULL if tier == QUICK and needs_more_than_python(item) else tier
+
+
+def tier_of_suite(path: Path, config: pytest.Config) -> str:
+    return next((suite.tier for suite in SUITES if path.is_relative_to(config.rootpath / suite.path)), QUICK)
 
 
 def needs_more_than_python(item: pytest.Item) -> bool:

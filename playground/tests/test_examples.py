@@ -26,6 +26,7 @@ def test_both_languages_have_the_same_examples() -> None:
     assert len(examples("examples.md")) >= 4
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("code", "said"),
     [

@@ -55,6 +55,7 @@ def test_a_killed_leader_is_replaced_and_the_page_hears_when(live: Live) -> None
     until_whole(live)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("deed", ["pause", "fill", "kill"])
 def test_each_thing_one_can_do_to_a_broker_can_be_undone(live: Live, deed: str) -> None:
     for node_id in (1, 2, 3):
@@ -84,6 +85,7 @@ def test_a_record_is_followed_to_everybody(live: Live) -> None:
     assert journey["offset"] >= 0
 
 
+@pytest.mark.full
 def test_a_record_that_is_sent_to_a_dead_leader_arrives(live: Live) -> None:
     for index in range(PARTITIONS):
         live.do("kill", live.cluster.leader(TOPIC, index) or 1)

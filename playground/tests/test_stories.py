@@ -49,6 +49,7 @@ def test_what_happens_is_measured(live: Live, name: str) -> None:
         assert live.is_whole(), "everything was put back"
 
 
+@pytest.mark.full
 def test_the_answer_comes_from_what_was_measured(live: Live, monkeypatch: pytest.MonkeyPatch) -> None:
     """With another idea of what a moment is, the same silence gets another answer."""
     monkeypatch.setattr("playground.stories.MOMENT_MS", 10)

@@ -18,10 +18,10 @@ SEEDS = {
     "cluster-wiped": 20,
     "cluster-five": 20,
 }
-# The quick tier has no time for these, and the full tier for one run of each.
+# The full tier has time for only one run of each of these.
 SLOW = ("cluster-wiped", "cluster-five")
 RUNS = [
-    one for kind, count in SEEDS.items() for one in seeds(kind, kind, quick=int(kind not in SLOW), full=1, soak=count, fresh=8)
+    one for kind, count in SEEDS.items() for one in seeds(kind, kind, quick=int(kind == "cluster"), full=1, soak=count, fresh=8)
 ]
 # Records with acks=all. Most runs have thousands; one whose ISRs were too small for most of the time goes on until it has enough.
 ACKNOWLEDGED_MIN, ACKNOWLEDGED_MEDIAN_MIN = 500, 1500

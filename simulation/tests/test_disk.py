@@ -125,6 +125,7 @@ def test_a_partition_without_room_is_made_when_there_is_some() -> None:
     assert (lab.host.lives, lab.host.fatal) == (1, [])
 
 
+@pytest.mark.full
 def test_producers_do_not_wait_for_a_slow_fsync_and_administrators_do() -> None:
     lab = Lab()
     lab.host.storage.fsync_delay_ms = 3 * SECOND_MS

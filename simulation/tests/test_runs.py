@@ -8,7 +8,11 @@ from .seeds import seeds
 
 pytestmark = pytest.mark.usefixtures("as_in_a_worker")
 SEEDS = {"process": 8, "pipelined": 6, "machine": 10, "disk": 8, "everything": 12}
-RUNS = [one for kind, count in SEEDS.items() for one in seeds(kind, kind, quick=1, full=1, soak=count, fresh=4)]
+RUNS = [
+    one
+    for kind, count in SEEDS.items()
+    for one in seeds(kind, kind, quick=int(kind == "everything"), full=1, soak=count, fresh=4)
+]
 
 
 @pytest.mark.parametrize(("kind", "seed"), RUNS)

@@ -82,6 +82,7 @@ def test_a_planted_bug_gives_seed_command_and_trace(
     assert "no violation; digest " in capsys.readouterr().out
 
 
+@pytest.mark.full
 @pytest.mark.usefixtures("brief")
 def test_sums_are_kept_and_seeds_go_on(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     arguments = ["--kind", "process", "machine", "--data", str(tmp_path)]
@@ -117,6 +118,7 @@ def test_other_versions_are_counted_apart(
     assert kept(tmp_path).seeds["process"].next == 9
 
 
+@pytest.mark.full
 @pytest.mark.usefixtures("brief")
 def test_one_failure_does_not_end_it_and_many_do(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert simulate.main(["--kind", "disk", "--runs", "8", "--data", str(tmp_path)]) == 1
@@ -128,6 +130,7 @@ def test_one_failure_does_not_end_it_and_many_do(tmp_path: Path, capsys: pytest.
     assert kept(tmp_path).version.total.runs == 8, "a seed that was asked for is not kept"
 
 
+@pytest.mark.full
 @pytest.mark.usefixtures("brief")
 def test_without_a_kind_it_is_all_of_them(tmp_path: Path) -> None:
     assert simulate.main(["--runs", str(len(KINDS) * 2), "--data", str(tmp_path)]) == 0

@@ -11,7 +11,7 @@ from .seeds import seeds
 
 pytestmark = pytest.mark.usefixtures("as_in_a_worker")
 SEEDS = 50
-RUNS = [one for kind in KINDS for one in seeds(kind, kind, quick=int(kind != "transactions-five"), full=1, soak=SEEDS, fresh=8)]
+RUNS = [one for kind in KINDS for one in seeds(kind, kind, quick=int(kind == "transactions"), full=1, soak=SEEDS, fresh=8)]
 # What a few runs have for certain, and what many have.
 USUAL = (
     *(f"{end} in {protocol}" for end in ("commit", "abort") for protocol in ("the older protocol", "version 2")),

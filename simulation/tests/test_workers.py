@@ -129,6 +129,7 @@ def test_a_trace_without_room_fails_nothing_else(tmp_path: Path, monkeypatch: py
     assert (report.failure, report.trace) == ("it does not fit", None)
 
 
+@pytest.mark.full
 def test_workers_do_not_outlive_the_process_of_their_crew() -> None:
     """It is killed, and can say nothing to them."""
     code = (

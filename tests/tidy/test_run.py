@@ -78,6 +78,7 @@ def test_the_last_line_is_the_count_and_times_are_kept(runner: types.ModuleType,
     assert 'name="test_waits" time="' in (runner.ROOT / "dist/tests/good.xml").read_text()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("suite", "tier", "names"),
     [

@@ -81,6 +81,7 @@ def test_the_walk_finds_the_sources() -> None:
     assert len(sources()) > 60
 
 
+@pytest.mark.full
 def test_no_function_is_longer_than_a_screen() -> None:
     long_functions = set()
     for path in sources():
@@ -91,6 +92,7 @@ def test_no_function_is_longer_than_a_screen() -> None:
     assert long_functions == LONG_FUNCTIONS
 
 
+@pytest.mark.full
 def test_every_module_says_what_it_owns() -> None:
     silent = []
     for path in sources():
@@ -101,6 +103,7 @@ def test_every_module_says_what_it_owns() -> None:
     assert silent == []
 
 
+@pytest.mark.full
 def test_no_files_import_each_other() -> None:
     imports = import_graph(sources(), ROOT)
     # Imports are followed within a member, between members, and in a Django project.
@@ -180,6 +183,7 @@ def imports_of(tree: ast.AST, package: tuple[str, ...]) -> Iterator[tuple[str, s
             yield from imports_of(node, package)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("path", broker_sources(), ids=relative)
 def test_only_the_seam_touches_the_outside_world(path: Path) -> None:
     name = within_package(path)
@@ -194,6 +198,7 @@ def test_only_the_seam_touches_the_outside_world(path: Path) -> None:
     assert opened == [], f"{name} opens files at lines {opened}: use tinykraft.storage"
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("path", broker_sources(), ids=relative)
 def test_the_broker_is_written_in_plain_functions(path: Path) -> None:
     """No coroutine, task or future outside the real twins: the hot path pays for none, and the simulation stays in charge."""
@@ -247,6 +252,7 @@ def test_the_rules_bite(tmp_path: Path) -> None:
     assert any(isinstance(node, ast.Call) and is_builtin_open(node) for node in ast.walk(tree))
 
 
+@pytest.mark.full
 def test_no_registry_host_or_foreign_path_is_committed() -> None:
     """Lock files and notes must not record where a package came from."""
     hosts = ("pypi" + ".org", "pythonhosted" + ".org", "registry.npmjs" + ".org", "deb.debian" + ".org", "repo1.maven" + ".org")

@@ -37,6 +37,7 @@ def test_there_are_walks(page: str) -> None:
     assert len(WALKS[page]) >= 20
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("path", "name"), REFERENCES, ids=lambda value: value)
 def test_a_walk_names_what_exists(path: str, name: str) -> None:
     file = find(path)

@@ -57,6 +57,7 @@ def plainly(acls: list[Acl], who: Who, operation: AclOperation, name: str, *, de
     return bool(given[ALLOW] & {operation.name, "ALL", *implying}) if named else default
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("default", [False, True])
 def test_it_agrees_with_a_plain_reading_while_acls_come_and_go(default: bool) -> None:
     chance = random.Random(1)

@@ -105,6 +105,7 @@ def test_topic_names_are_kafkas() -> None:
     assert {name: TOPIC_SETTINGS[name].name for name in TOPIC_NAMES} == TOPIC_NAMES
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("setting", BROKER_SETTINGS, ids=lambda setting: setting.name)
 def test_every_setting_is_sound(setting: object) -> None:
     """Its default is allowed, comes back from its text, and somebody wrote what it means."""

@@ -90,6 +90,7 @@ def test_the_committed_image_equals_the_one_that_decides(controller: Controller)
     assert controller.manager._image == controller.metadata.image
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("mode", ["process", "torn"])
 def test_what_was_answered_is_there_after_a_crash(mode: str) -> None:
     for seed in range(20):
@@ -122,6 +123,7 @@ def test_a_full_disk_is_said_and_changes_nothing(controller: Controller) -> None
     assert codes(controller.responses[1].topics) == [("t", "NONE")]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("left", range(0, 700, 50))
 def test_a_full_disk_at_the_very_start_leaves_a_controller_that_refuses(left: int) -> None:
     """Until there is room for what a cluster begins with: nobody may register before it is agreed on."""
@@ -328,6 +330,7 @@ def test_an_unclean_election_that_is_allowed_later_is_held_at_once() -> None:
     assert (made.partition("t").leader, made.partition("t").isr, made.partition("t").leader_recovery_state) == (1, (1,), 1)
 
 
+@pytest.mark.full
 def test_an_election_for_which_there_was_no_room_comes_again() -> None:
     """What allows it was written, and then the disk was full."""
     waited = 0
@@ -366,6 +369,7 @@ def test_the_next_controller_goes_on_where_the_former_ended() -> None:
             assert codes(follower.ask(create(topic("v"))).topics) == [("v", "NOT_CONTROLLER")]
 
 
+@pytest.mark.full
 def test_a_controller_that_lost_its_office_forgets_what_was_not_committed() -> None:
     for seed in range(5):
         quorum = Controllers(seed=seed)
@@ -391,6 +395,7 @@ def test_a_controller_that_lost_its_office_forgets_what_was_not_committed() -> N
         assert first.manager._image.topics.keys() == {"kept"} or not first.manager.active
 
 
+@pytest.mark.full
 def test_a_former_controller_judges_no_sessions() -> None:
     """Only the active one has heard the brokers."""
     quorum = Controllers()
@@ -406,6 +411,7 @@ def test_a_former_controller_judges_no_sessions() -> None:
     assert second.fenced() == first.fenced() == []
 
 
+@pytest.mark.full
 def test_a_controller_that_leads_again_begins_with_what_is_committed() -> None:
     quorum = Controllers()
     quorum.start()

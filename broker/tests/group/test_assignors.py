@@ -35,6 +35,7 @@ def flat(assignment):
     return {(topic, partition) for topic, partitions in assignment.items() for partition in partitions}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("name", ASSIGNORS)
 @given(groups())
 def test_every_subscribed_partition_goes_to_one_of_its_subscribers(name, group):
@@ -48,6 +49,7 @@ def test_every_subscribed_partition_goes_to_one_of_its_subscribers(name, group):
     assert all(result[one].keys() <= members[one].topics and all(result[one].values()) for one in members)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("name", ASSIGNORS)
 @given(groups())
 def test_the_order_of_the_input_does_not_matter_and_a_second_run_changes_nothing(name, group):
@@ -61,6 +63,7 @@ def test_the_order_of_the_input_does_not_matter_and_a_second_run_changes_nothing
     assert all(again[one] is result[one] for one in members)
 
 
+@pytest.mark.full
 @given(groups())
 def test_uniform_leaves_no_partition_that_could_go_to_a_member_with_two_fewer(group):
     members, counts = group
@@ -71,6 +74,7 @@ def test_uniform_leaves_no_partition_that_could_go_to_a_member_with_two_fewer(gr
             assert loads[giver] - loads[taker] <= 1 or not result[giver].keys() & members[taker].topics
 
 
+@pytest.mark.full
 @given(groups(alike=True))
 def test_uniform_moves_as_few_as_possible_between_equal_subscriptions(group):
     members, counts = group

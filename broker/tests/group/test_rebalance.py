@@ -204,6 +204,7 @@ class Walk:
         assert self.clock.next_ms() is None
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(60))
 def test_walk(seed: int) -> None:
     walk = Walk(seed)

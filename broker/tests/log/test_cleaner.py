@@ -99,6 +99,7 @@ def test_the_newest_value_of_each_key_stays_where_it_was() -> None:
     assert node.failures == []
 
 
+@pytest.mark.full
 def test_each_round_cleans_what_is_new() -> None:
     node = Node()
     for seed in range(5):
@@ -136,6 +137,7 @@ def test_a_tombstone_stays_until_every_replica_is_back() -> None:
         node.clock.run_until(node.clock.now_ms + DAY_MS)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(60))
 def test_a_crash_at_any_moment_costs_nothing(seed: int) -> None:
     node = Node()

@@ -71,6 +71,7 @@ def test_looking_up_times() -> None:
     assert [index.lookup(timestamp) for timestamp in (0, 9, 10, 15, 20, 30, 99)] == [100, 100, 110, 110, 120, 130, 130]
 
 
+@pytest.mark.full
 @given(st.lists(st.integers(1, 50), max_size=200), st.integers(0, 200), st.data())
 def test_entries_in_memory_and_on_disk_are_one_list(steps: list[int], flushed: int, data: st.DataObject) -> None:
     """Flushed in between, looked up, cut: like a list that is searched from its start."""

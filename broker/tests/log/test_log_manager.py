@@ -429,6 +429,7 @@ def test_high_watermarks_come_back() -> None:
     assert node.start().high_watermarks == {("t", 0): 17}
 
 
+@pytest.mark.full
 def test_a_thousand_partitions_need_few_files() -> None:
     node = Node()
     logs = node.start()

@@ -2,6 +2,7 @@
 
 import contextlib
 
+import pytest
 from tinykraft.log.log_manager import METADATA_TOPIC
 from tinykraft.log.open_files import FLUSHES_AT_ONCE
 
@@ -12,6 +13,7 @@ from .disk import append
 DESCRIPTORS_OF_FLUSHES = 5 * FLUSHES_AT_ONCE + 1
 
 
+@pytest.mark.full
 def test_a_thousand_logs_that_have_grown_need_few_descriptors_to_be_flushed() -> None:
     """As many as the process has room for, whether they are opened or duplicated."""
     node = Node()

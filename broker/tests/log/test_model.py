@@ -167,6 +167,7 @@ class Model:
         assert self.disk.failures == []
 
 
+@pytest.mark.full
 @settings(max_examples=150)
 @given(st.lists(STEPS, max_size=25))
 def test_a_log_is_a_list(steps: list[Step]) -> None:
@@ -196,6 +197,7 @@ def test_what_a_recovery_removed_does_not_come_back() -> None:
         model.check()
 
 
+@pytest.mark.full
 def test_a_snapshot_of_another_history_is_not_believed() -> None:
     """Its offset is reached again by other batches."""
     for seed in range(300):

@@ -170,6 +170,7 @@ def test_a_cut_alone_asks_for_an_fsync() -> None:
     assert not log.needs_flush
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("goes_on", [False, True])
 @pytest.mark.parametrize("how", ["flush", "clean stop"])
 @pytest.mark.parametrize("seed", range(8))

@@ -143,6 +143,7 @@ def test_the_first_record_that_is_not_older() -> None:
     assert finish(search([segment], 2041, range(2**62))) is None
 
 
+@pytest.mark.full
 @given(st.lists(st.tuples(st.integers(1, 4), st.integers(0, 60)), min_size=1, max_size=30), st.integers(0, 70))
 def test_finding_times_in_any_order(batches: list[tuple[int, int]], wanted: int) -> None:
     segment = make(Disk())
@@ -154,6 +155,7 @@ def test_finding_times_in_any_order(batches: list[tuple[int, int]], wanted: int)
     assert finish(search([segment], wanted, range(2**62))) == expected
 
 
+@pytest.mark.full
 @given(st.lists(st.tuples(st.integers(1, 4), st.integers(0, 300)), max_size=30))
 def test_a_rebuilt_index_equals_the_one_that_grew(batches: list[tuple[int, int]]) -> None:
     disk = Disk()

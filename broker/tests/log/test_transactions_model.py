@@ -158,6 +158,7 @@ def play(seed: int) -> None:
     assert run.node.failures == []
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(12))
 def test_a_consumer_sees_what_a_scan_finds(seed: int) -> None:
     play(seed)

@@ -81,6 +81,7 @@ def test_corrected_checkpoints_call_nothing_committed_that_a_power_cut_may_chang
     assert read_offsets(node.storage, f"{ROOT}/{HIGH_WATERMARKS}") == {("grown", 0): 6, ("cut", 0): 0}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(20))
 def test_a_power_cut_after_a_truncation_leaves_nothing_unchecked(seed: int) -> None:
     """What was durable once must not vouch for the segments that stand there now."""

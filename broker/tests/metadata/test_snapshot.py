@@ -3,6 +3,7 @@
 import uuid
 from dataclasses import replace
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from tinykraft.metadata.image import (
@@ -116,6 +117,7 @@ def without_places(image: MetadataImage) -> MetadataImage:
     return replace(image, brokers={one: replace(broker, registered_at=-1) for one, broker in image.brokers.items()})
 
 
+@pytest.mark.full
 @given(images())
 def test_an_image_survives(image: MetadataImage) -> None:
     again = rebuilt(image)

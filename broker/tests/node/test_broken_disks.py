@@ -109,6 +109,7 @@ def test_votes_and_metadata_do_not_wait_for_the_fsyncs_of_partitions(machines: M
     assert machines.time.now_ms - began < 1000
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("spare", [0, 1, 3])
 def test_without_descriptors_files_of_logs_give_theirs_back(machines: Machines, spare: int) -> None:
     """Connections have taken what the process may open, up to a few."""

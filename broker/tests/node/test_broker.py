@@ -246,6 +246,7 @@ def test_several_nodes_do_not_choose_a_cluster_id_each() -> None:
         machine.node().start(machine.on_ready)
 
 
+@pytest.mark.full
 def test_without_a_majority_nobody_serves() -> None:
     machine = Machine(1, 3)
     node = machine.node(CLUSTER_ID)
@@ -255,6 +256,7 @@ def test_without_a_majority_nobody_serves() -> None:
     machine.stop(node)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("controller", [False, True], ids=["a broker", "the active controller"])
 def test_a_node_that_dies_is_replaced_long_before_its_session_ends(three: Three, controller: bool) -> None:
     """Its connections have ended, and its door is closed."""
@@ -272,6 +274,7 @@ def test_a_node_that_dies_is_replaced_long_before_its_session_ends(three: Three,
     assert three.machines[victim].fatal == []
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("number", [1, 2, 3])
 def test_leaders_move_away_before_a_node_stops(three: Three, number: int) -> None:
     others = [one for one in three.nodes if one != number]

@@ -24,6 +24,7 @@ DYNAMIC_DEFAULT_BROKER_CONFIG = 3
 REPLICA_FETCH_WAIT_MS = 500
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(5))
 def test_a_cluster_starts_at_once(seed: int) -> None:
     made = Machines(seed)
@@ -35,6 +36,7 @@ def test_a_cluster_starts_at_once(seed: int) -> None:
     assert made.partition().isr == IDS
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("victim", IDS)
 def test_a_leader_that_dies_is_replaced_at_once(machines: Machines, victim: int) -> None:
     """The active controller among them: then a new one has to be elected first."""
@@ -48,6 +50,7 @@ def test_a_leader_that_dies_is_replaced_at_once(machines: Machines, victim: int)
     assert machines[victim].node_id == victim
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("victim", IDS)
 def test_a_broker_that_comes_back_is_let_in_at_once_and_catches_up(machines: Machines, victim: int) -> None:
     machines[victim].kill()
@@ -59,6 +62,7 @@ def test_a_broker_that_comes_back_is_let_in_at_once_and_catches_up(machines: Mac
     assert machines.time.now_ms - began <= 2000
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("victim", IDS)
 def test_a_broker_that_is_back_before_anybody_knocked(machines: Machines, victim: int) -> None:
     """Its session has not ended, and its door is open: it must not wait for nine seconds because of its former life."""
@@ -69,6 +73,7 @@ def test_a_broker_that_is_back_before_anybody_knocked(machines: Machines, victim
     machines.wait_until_in_sync()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("order", list(permutations(IDS)))
 def test_all_die_and_come_back_in_any_order(machines: Machines, order: tuple[int, ...]) -> None:
     """Without an orderly stop nobody is eligible any more: the last known leader leads, with all that its disk has kept."""
@@ -99,6 +104,7 @@ def test_an_orderly_stop_moves_the_leaders_first(machines: Machines) -> None:
     assert machines.produce() is ErrorCode.NONE
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("victim", IDS)
 def test_a_restart_in_order_is_short(machines: Machines, victim: int) -> None:
     machines[victim].stop()

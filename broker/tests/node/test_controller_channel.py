@@ -89,6 +89,7 @@ def test_a_request_outlives_the_move_of_the_controller(machines: Machines, gone:
     machines.until(lambda: "second" in machines[asking].broker.metadata.image.topics)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "request_",
     [

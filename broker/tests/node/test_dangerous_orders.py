@@ -31,6 +31,7 @@ def cut_off(machines: Machines, one: int, *others: int) -> None:
 # Two of three at once.
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("mode", ["process", "torn"])
 @pytest.mark.parametrize(("survivor", "first", "last"), list(permutations(IDS)))
 def test_two_of_three_die_in_the_same_moment_and_one_comes_back(
@@ -67,6 +68,7 @@ def test_two_of_three_die_in_the_same_moment_and_one_comes_back(
     assert {end(machines, one) for one in IDS} == {written}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("survivor", IDS)
 def test_what_was_asked_of_the_survivor_is_answered_when_another_one_is_back(machines: Machines, survivor: int) -> None:
     """A commit of which it has not heard keeps nobody waiting for ever."""
@@ -104,6 +106,7 @@ def test_it_comes_back_while_it_is_being_fenced(machines: Machines) -> None:
     assert machines.produce() is ErrorCode.NONE
 
 
+@pytest.mark.full
 def test_a_door_that_only_the_controller_cannot_reach(machines: Machines) -> None:
     """It is fenced, for who is not heard cannot be relied on; clients are served, and it is back when the way is."""
     controller = machines.controller
@@ -123,6 +126,7 @@ def test_a_door_that_only_the_controller_cannot_reach(machines: Machines) -> Non
     assert logs == [3, 3, 3]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("again", [False, True], ids=["stays dead", "is back at once"])
 def test_the_dead_one_is_the_controller(machines: Machines, *, again: bool) -> None:
     """Who fences has to be elected first; it leads the partition as well, and may be back before it is fenced."""
@@ -151,6 +155,7 @@ def test_the_dead_one_is_the_controller(machines: Machines, *, again: bool) -> N
 # Stopped before anything was opened.
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("mode", ["process", "torn"])
 def test_a_stop_without_a_quorum_says_nothing_about_logs_that_nobody_has_opened(machines: Machines, mode: str) -> None:
     """The next start must check them as if this one had not been."""
@@ -170,6 +175,7 @@ def test_a_stop_without_a_quorum_says_nothing_about_logs_that_nobody_has_opened(
     assert checkpoints(alone) == before
 
 
+@pytest.mark.full
 def test_a_stop_without_a_quorum_leaves_a_clean_stop_as_clean(machines: Machines) -> None:
     for one in IDS:
         machines[one].broker.logs.flush_soon()
@@ -192,6 +198,7 @@ def checkpoints(machine: Machine) -> dict[str, bytes]:
     return {name: machine.storage.read(f"/data/{name}") for name in (RECOVERY_POINTS, HIGH_WATERMARKS)}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("intact", IDS)
 @pytest.mark.parametrize("away", ["cut off", "stopped"])
 def test_the_only_intact_replica_is_away_while_the_others_restart(machines: Machines, intact: int, away: str) -> None:

@@ -67,6 +67,7 @@ def test_another_leader_means_asking_again(three: Machines) -> None:
     assert told == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("others", ["asked", "idle"])
 def test_what_was_deleted_is_gone_after_all_have_died(three: Machines, others: str) -> None:
     """The leader notes the start at once, its followers with their next flush."""

@@ -78,6 +78,7 @@ def test_the_expiration_of_producers(machines: Machines, monkeypatch: pytest.Mon
     assert ages == [1234]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("settings", "code"),
     [

@@ -55,6 +55,7 @@ def codes(answers: list[Outcome]) -> list[int]:
     return [one.responses[0].partition_responses[0].error_code for one in answers if isinstance(one, ProduceResponse)]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("slow", "acks", "waits"), [(LEADER, -1, True), (LEADER, 1, True), (FOLLOWER, -1, True), (FOLLOWER, 1, False)]
 )
@@ -81,6 +82,7 @@ def test_a_power_cut_of_all_loses_nothing_with_the_setting_of_the_broker() -> No
     assert [log_of(machines, one).log_end_offset for one in IDS] == [20, 20, 20]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("acks", [-1, 1])
 def test_one_fsync_serves_many_requests(machines: Machines, acks: int) -> None:
     configure(machines, "flush.messages", "1")

@@ -13,6 +13,7 @@ def fenced(machines: Machines) -> set[int]:
     return {node_id for image in images for node_id, known in image.brokers.items() if known.fenced}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("connections", ["hang", "end"])
 @pytest.mark.parametrize("apart_ms", [1200, 4000, 5300, 6600, 8000])
 def test_nobody_is_fenced_after_all_were_cut_off(machines: Machines, apart_ms: int, connections: str) -> None:

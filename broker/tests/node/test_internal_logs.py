@@ -71,6 +71,7 @@ def started(machine: Machine, **settings: str) -> Broker:
     return broker
 
 
+@pytest.mark.full
 def test_plain_commits_are_compacted_without_waiting_for_the_cleaners_turn(machine: Machine) -> None:
     broker = started(machine, log_cleaner_backoff_ms="3600000")
     commit(broker, 1, 5)
@@ -84,6 +85,7 @@ def test_plain_commits_are_compacted_without_waiting_for_the_cleaners_turn(machi
     assert offsets(started(machine)) == {0: COMMITS - 1, 1: 5}
 
 
+@pytest.mark.full
 def test_markers_and_aborted_offsets_go_too(machine: Machine) -> None:
     broker = started(machine)
     for number in range(COMMITS):
@@ -94,6 +96,7 @@ def test_markers_and_aborted_offsets_go_too(machine: Machine) -> None:
     assert offsets(started(machine)) == {0: COMMITS - 2}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("committed", [True, False])
 def test_an_open_transaction_outlives_any_number_of_commits(machine: Machine, *, committed: bool) -> None:
     broker = started(machine)
@@ -139,6 +142,7 @@ def test_so_does_one_that_nobody_commits_to(machine: Machine) -> None:
     assert offsets(started(machine)) == {0: COMMITS - 1}
 
 
+@pytest.mark.full
 def test_markers_that_were_cleaned_with_a_retention_of_a_day_go_as_soon(machine: Machine) -> None:
     """As Apache Kafka leaves them."""
     broker = started(machine, broker_session_timeout_ms=str(24 * 3600_000))

@@ -35,6 +35,7 @@ def monitors() -> Monitors:
     return Monitors()
 
 
+@pytest.mark.full
 def test_a_quiet_cluster(monitors: Monitors) -> None:
     monitors.machines.create()
     assert monitors.machines.produce() is ErrorCode.NONE
@@ -88,6 +89,7 @@ def test_another_leader_is_counted(monitors: Monitors) -> None:
     assert sorted(monitors.all("tinykraft_leader_elections_total")) == [0, 1]
 
 
+@pytest.mark.full
 def test_a_loop_that_was_held_up(monitors: Monitors) -> None:
     machine = monitors.machines[1]
     machine.clock.pause()
@@ -100,6 +102,7 @@ def test_a_loop_that_was_held_up(monitors: Monitors) -> None:
     assert monitors.figures(1)[name] == 0
 
 
+@pytest.mark.full
 def test_a_slow_disk(monitors: Monitors) -> None:
     machines = monitors.machines
     name = "kafka_log_logflushstats_logflushrateandtimems{lane=quorum,quantile=0.99}"

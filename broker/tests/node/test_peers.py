@@ -145,6 +145,7 @@ def test_nobody_waits_for_a_silent_broker_once_it_is_fenced(three: Machines, hel
         assert [str(one) for one in refused] == [f"broker {node_id} is not alive"]
 
 
+@pytest.mark.full
 def test_a_request_without_an_answer_times_out(three: Machines, held: Held) -> None:
     outcomes = send(three, 2, 1)
     three.until(lambda: bool(outcomes))

@@ -55,6 +55,7 @@ def assert_nobody_is_fenced(machines: Machines, caplog: pytest.LogCaptureFixture
     assert machines.partition().isr == IDS
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("ports", [PORTS, PORTS[:1], PORTS[1:]], ids=["both", "clients", "controller"])
 def test_a_broker_full_of_clients(ports: tuple[int, ...], caplog: pytest.LogCaptureFixture) -> None:
     """One more client than max.connections on every listener; the oldest makes room, and nodes always have some."""
@@ -72,6 +73,7 @@ def test_a_broker_full_of_clients(ports: tuple[int, ...], caplog: pytest.LogCapt
     assert_nobody_is_fenced(machines, caplog)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("lookup_ms", [100, 1000, 30_000])
 def test_slow_names(machines: Machines, lookup_ms: int, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.WARNING)
@@ -80,6 +82,7 @@ def test_slow_names(machines: Machines, lookup_ms: int, caplog: pytest.LogCaptur
     assert_nobody_is_fenced(machines, caplog)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("error", [AGAIN, UNKNOWN], ids=["again", "unknown"])
 @pytest.mark.parametrize("lookup_ms", [0, 5000])
 def test_names_that_cannot_be_looked_up(

@@ -72,6 +72,7 @@ def counted(machines: Machines, event: str) -> int:
     return sum(listener.counts[event] for one in machines.up for listener in one.broker.acceptor.sasl.values())
 
 
+@pytest.mark.full
 def test_nodes_log_in_renew_their_sessions_and_survive_a_death() -> None:
     machines = cluster(connections_max_reauth_ms="5000")
     machines.create()
@@ -103,6 +104,7 @@ def test_a_changed_password_holds_on_every_node_and_after_a_restart_of_all() -> 
         assert isinstance(machines.ask(one, MetadataRequest()), MetadataResponse)
 
 
+@pytest.mark.full
 def test_a_node_with_a_wrong_password_stays_out_and_says_why(caplog: pytest.LogCaptureFixture) -> None:
     machines = cluster()
     machines[3].kill()
@@ -232,6 +234,7 @@ def test_a_client_that_does_not_renew_its_session_is_cut_off(machine: Machine) -
     assert broker.acceptor.sasl["PLAINTEXT"].counts["expired_connections_killed"] == 1
 
 
+@pytest.mark.full
 def test_a_crowd_logs_in_a_few_at_a_time(machine: Machine) -> None:
     """However many tokens arrive together, a turn of the loop checks few, and then reads the requests of others."""
     broker = machine.start(**ALONE)

@@ -88,6 +88,7 @@ def test_a_write_outlives_the_death_of_its_coordinator() -> None:
     assert scene.read().batches == [(1, 1, 2, 1), (3, 3, 2, 1)]
 
 
+@pytest.mark.full
 def test_without_a_coordinator_every_call_ends() -> None:
     scene, ended = Scene(), []
     for one in set(IDS) - {scene.asker}:
@@ -110,6 +111,7 @@ def test_requests_that_come_late_take_nothing_back() -> None:
     assert (scene.read().start_offset, scene.read().batches) == (10, [(10, 11, 0, 1), (12, 12, 2, 1)])
 
 
+@pytest.mark.full
 def test_a_busy_log_stays_short_and_loses_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(state_shard, "SPARE_RECORDS_MAX", 20)
     scene = Scene(share_coordinator_snapshot_update_records_per_snapshot="7", offsets_load_buffer_size="5000")

@@ -90,6 +90,7 @@ def after_a_cut(*accepted: int, restarts: int = 0) -> Queue:
     return queue
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("restarts", [0, 1])
 def test_records_written_before_the_first_fetch_are_delivered_and_only_once(restarts: int) -> None:
     queue = after_a_cut(0, 1, 2, 3, 4, 5, restarts=restarts)
@@ -99,6 +100,7 @@ def test_records_written_before_the_first_fetch_are_delivered_and_only_once(rest
     assert queue.work() == [5]
 
 
+@pytest.mark.full
 def test_records_written_after_the_first_fetch_are_delivered() -> None:
     queue = after_a_cut(0, 1, 2, 3, 4, 5)
     assert queue.work() == []
@@ -106,12 +108,14 @@ def test_records_written_after_the_first_fetch_are_delivered() -> None:
     assert queue.work() == [3]
 
 
+@pytest.mark.full
 def test_what_was_accepted_before_the_cut_stays_so() -> None:
     queue = after_a_cut(1, 2, 3, 5)
     queue.produce(3)
     assert queue.work() == [0, 3, 4, 5]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("restarts", "written"), [(0, 2), (1, 4)])
 def test_the_cut_is_found_behind_later_leaders(restarts: int, written: int) -> None:
     queue = after_a_cut(0, 1, 2, 3, 4, 5, restarts=restarts)
@@ -120,6 +124,7 @@ def test_the_cut_is_found_behind_later_leaders(restarts: int, written: int) -> N
     assert queue.work() == list(range(3, 3 + written))
 
 
+@pytest.mark.full
 def test_a_leader_that_dies_before_it_has_mended_the_state_hides_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     queue = after_a_cut(0, 1, 2, 3, 4, 5, restarts=1)
     queue.produce(4)
@@ -130,6 +135,7 @@ def test_a_leader_that_dies_before_it_has_mended_the_state_hides_nothing(monkeyp
     assert queue.work() == [3, 4, 5, 6]
 
 
+@pytest.mark.full
 def test_a_group_that_was_moved_is_not_taken_for_a_cut() -> None:
     queue = Queue(restarts=0)
     queue.produce(2)

@@ -37,6 +37,7 @@ def test_a_broker_alone_starts_and_stays(machine: Machine, caplog: pytest.LogCap
     assert not broker.metadata.image.brokers[1].fenced
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("slow", IDS)
 def test_one_slow_disk_holds_nobody_up(machines: Machines, slow: int, caplog: pytest.LogCaptureFixture) -> None:
     """The active controller's among them: the others are a majority."""
@@ -55,6 +56,7 @@ def test_one_slow_disk_holds_nobody_up(machines: Machines, slow: int, caplog: py
     assert machines.partition().isr == IDS
 
 
+@pytest.mark.full
 def test_slow_disks_of_a_majority_with_the_controller(machines: Machines, caplog: pytest.LogCaptureFixture) -> None:
     """Metadata waits for the second of two slow disks; records are acknowledged, and nobody is fenced."""
     caplog.set_level(logging.WARNING)
@@ -69,6 +71,7 @@ def test_slow_disks_of_a_majority_with_the_controller(machines: Machines, caplog
     assert (machines.controller, fencings(caplog)) == (controller, [])
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("quick", IDS)
 def test_when_disks_are_quick_again_all_is_served(machines: Machines, quick: int) -> None:
     """Without a majority that follows nobody leads for long; what was there is there afterwards."""
@@ -84,6 +87,7 @@ def test_when_disks_are_quick_again_all_is_served(machines: Machines, quick: int
     assert machines.produce() is ErrorCode.NONE
 
 
+@pytest.mark.full
 def test_a_disk_that_hangs_for_good_ends_its_broker(machines: Machines) -> None:
     slow = machines.partition().leader
     machines[slow].storage.fsync_delay_ms = FOREVER_MS

@@ -101,6 +101,7 @@ def cluster(tmp_path: Path) -> Secured:
     return made
 
 
+@pytest.mark.full
 def test_nothing_is_carried_in_clear_text(tmp_path: Path) -> None:
     cluster, carried = Secured(tmp_path), bytearray()
     cluster.wires.tap = lambda transport, parts: carried.extend(b"".join(parts))
@@ -121,6 +122,7 @@ def test_nothing_is_carried_in_clear_text(tmp_path: Path) -> None:
     assert {endpoint.security_protocol for node in nodes for endpoint in node.endpoints} == {1}
 
 
+@pytest.mark.full
 def test_a_killed_leader_is_replaced_long_before_its_session_ends(cluster: Secured) -> None:
     cluster.create()
     assert cluster.produce() is ErrorCode.NONE
@@ -132,6 +134,7 @@ def test_a_killed_leader_is_replaced_long_before_its_session_ends(cluster: Secur
     cluster.wait_until_in_sync()
 
 
+@pytest.mark.full
 def test_a_node_with_a_certificate_for_another_host_is_not_taken_for_dead(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -154,6 +157,7 @@ def test_a_node_with_a_certificate_for_another_host_is_not_taken_for_dead(
     assert not cluster[1].broker.doors.in_doubt(3)
 
 
+@pytest.mark.full
 def test_clients_that_do_not_get_in_are_logged_once(cluster: Secured, caplog: pytest.LogCaptureFixture) -> None:
     trusting = {TRUST_STORE: str(cluster.authority.path)}
     refused = {
@@ -167,6 +171,7 @@ def test_clients_that_do_not_get_in_are_logged_once(cluster: Secured, caplog: py
         assert caplog.text.count(said) == 1
 
 
+@pytest.mark.full
 def test_principals(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     rules = {f"{PREFIX}ssl.principal.mapping.rules": "RULE:CN=(.*),OU=shop/$1/L", f"{PREFIX}ssl.client.auth": "requested"}
     cluster = Secured(tmp_path, rules)
@@ -180,6 +185,7 @@ def test_principals(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     assert {one.principal.name for machine in cluster.up for one in machine.broker.acceptor.connections} & {"CN=b1", "CN=b2"}
 
 
+@pytest.mark.full
 def test_handshakes_count_in_the_limit_of_connections(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     cluster = Secured(tmp_path, {"max.connections": "2"})
     cluster.start()
@@ -198,6 +204,7 @@ def test_a_node_that_brokers_would_not_trust_does_not_start(tmp_path: Path) -> N
         cluster[1].start()
 
 
+@pytest.mark.full
 def test_a_node_whose_certificate_has_expired_starts_and_takes_a_new_one(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -219,6 +226,7 @@ def test_with_sasl_certificates_are_asked_for_only_by_the_listeners_own_setting(
     assert [one["ssl.client.auth"] for one in asked] == ["none", "required", "requested", "required"]
 
 
+@pytest.mark.full
 def test_files_that_change_are_taken_and_open_connections_go_on(cluster: Secured) -> None:
     before = cluster.certificate()
     open_before = [one for one in cluster[1].broker.acceptor.connections if one.client_host == "client"]
@@ -228,6 +236,7 @@ def test_files_that_change_are_taken_and_open_connections_go_on(cluster: Secured
     assert open_before[0] in cluster[1].broker.acceptor.connections
 
 
+@pytest.mark.full
 def test_a_bad_renewal_keeps_the_certificate_from_before(cluster: Secured, caplog: pytest.LogCaptureFixture) -> None:
     issue, before = cluster.authority.issue, cluster.certificate()
     bad = {
@@ -251,6 +260,7 @@ def test_a_bad_renewal_keeps_the_certificate_from_before(cluster: Secured, caplo
     assert cluster.certificate() != before
 
 
+@pytest.mark.full
 def test_stores_are_changed_as_kafka_configs_does_it(cluster: Secured, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.DEBUG)
     before = cluster.certificate()
@@ -276,6 +286,7 @@ def test_stores_are_changed_as_kafka_configs_does_it(cluster: Secured, caplog: p
     assert "s3cret" not in f"{caplog.text}{refusals}"
 
 
+@pytest.mark.full
 def test_sockets_without_a_handshake_displace_nobody_who_has_shown_a_certificate(tmp_path: Path) -> None:
     cluster = Secured(tmp_path, {"max.connections": "2"})
     cluster.start()
@@ -288,6 +299,7 @@ def test_sockets_without_a_handshake_displace_nobody_who_has_shown_a_certificate
     assert sum(one.is_stranger for one in cluster[1].broker.acceptor.connections) == NEWCOMERS_MAX
 
 
+@pytest.mark.full
 def test_the_time_for_a_login_begins_with_the_end_of_the_handshake(tmp_path: Path) -> None:
     protocols = "PLAINTEXT:SASL_SSL,CONTROLLER:SSL"
     jaas = "org.apache.kafka.common.security.plain.PlainLoginModule required username=n password=p user_n=p;"

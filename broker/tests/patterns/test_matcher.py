@@ -46,6 +46,7 @@ def random_pattern(rng: random.Random, depth: int) -> str:
     return rng.choice([left + right, f"{left}|{right}", f"({left}|{right})", f"(?:{left}){repetition}{right}"])
 
 
+@pytest.mark.full
 def test_it_agrees_with_re_where_their_syntax_is_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(matcher, "REMEMBERED_MAX", 50)
     rng = random.Random(1)

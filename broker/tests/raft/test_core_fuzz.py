@@ -3,6 +3,7 @@ one vote is given in an epoch."""
 
 from typing import Any
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from tinykraft.raft.core import RaftError
@@ -48,6 +49,7 @@ answers: dict[type, st.SearchStrategy[Any]] = {
 }
 
 
+@pytest.mark.full
 @given(st.data(), st.sampled_from([1, 4]))
 def test_no_message_breaks_the_core(data: st.DataObject, node_id: int) -> None:
     disk = Disk(entries=[Entry(1, "a"), Entry(3, "b")])

@@ -1,5 +1,6 @@
 """Where two logs part: checked against logs written out record by record."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from tinykraft.log.leader_epochs import LeaderEpochs
@@ -34,6 +35,7 @@ def agreeing(one: list[int], other: list[int]) -> int:
     return count
 
 
+@pytest.mark.full
 @given(two_logs())
 def test_a_follower_ends_up_with_a_beginning_of_the_leaders_log(both: tuple[list[int], list[int]]) -> None:
     leader, follower = both

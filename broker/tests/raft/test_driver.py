@@ -132,6 +132,7 @@ def test_a_read_waits_for_what_it_saw() -> None:
     assert answered == ["at once", "later"]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("mode", ["process", "torn"])
 def test_what_was_answered_is_there_again(mode: str) -> None:
     for seed in range(60):

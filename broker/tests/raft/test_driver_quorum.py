@@ -34,6 +34,7 @@ def ask(quorum: Quorum, target: Voter, request: Request) -> Outcome:
     return outcome
 
 
+@pytest.mark.full
 def test_three_voters_agree_soon_on_a_leader() -> None:
     for seed in range(20):
         quorum = Quorum(3, seed)
@@ -105,6 +106,7 @@ def test_without_a_majority_nothing_is_answered_and_the_leader_gives_up() -> Non
     assert leader.listener.heard[-1].startswith("nobody leads")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(10))
 def test_a_dead_leader_is_replaced_and_nothing_answered_is_lost(seed: int) -> None:
     quorum = Quorum(3, seed)
@@ -128,6 +130,7 @@ def test_a_dead_leader_is_replaced_and_nothing_answered_is_lost(seed: int) -> No
         assert node.listener.values[0] == b"a" and node.listener.values[-1] == b"c"
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(20))
 def test_a_closed_door_makes_it_quick(seed: int) -> None:
     quorum = Quorum(3, seed)
@@ -270,6 +273,7 @@ def test_old_metadata_that_cannot_be_dropped_now_is_dropped_later(monkeypatch: p
     assert node.failures == []
 
 
+@pytest.mark.full
 def test_a_follower_that_is_far_behind_begins_with_a_snapshot() -> None:
     quorum = Quorum(3, settings=SMALL)
     quorum.start()
@@ -354,6 +358,7 @@ def test_a_snapshot_that_is_not_there_is_not_given() -> None:
     assert foreign.error_code == ErrorCode.INCONSISTENT_CLUSTER_ID  # type: ignore[union-attr]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(6))
 def test_whatever_dies_in_whatever_order_everything_answered_is_kept(seed: int) -> None:
     """At most one machine at a time loses what was not fsynced; any number of processes die."""
@@ -434,6 +439,7 @@ def test_what_a_listener_sets_off_is_done_in_the_same_turn() -> None:
     assert quorum.leader is leader
 
 
+@pytest.mark.full
 def test_a_leader_whose_disk_is_full_leaves_it_to_another() -> None:
     """What the cluster needs decided, it decides elsewhere; the full one follows again when there is room."""
     for seed in range(10):

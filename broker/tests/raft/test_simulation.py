@@ -28,6 +28,7 @@ def test_the_quorum_keeps_its_promises(size: int, seeds: int) -> None:
     assert min(seen["leader"], seen["crash"], seen["committed"]) > seeds, seen
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("bug", Simulation.BUGS)
 @pytest.mark.timeout(300)
 def test_it_bites(bug: str) -> None:

@@ -60,6 +60,7 @@ def test_what_is_written_is_read_in_batches_and_pieces() -> None:
     assert store.read(SNAPSHOT, len(data) - 5, 100) == data[-5:]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("settle", range(6))
 def test_one_that_has_its_name_is_whole(settle: int) -> None:
     for seed in range(20):

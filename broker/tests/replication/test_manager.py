@@ -409,6 +409,7 @@ def test_a_leader_of_before_leads_in_a_new_epoch() -> None:
     assert partition.log.epochs.entries == [(0, 0), (1, 2)]
 
 
+@pytest.mark.full
 def test_a_thousand_leader_changes_touch_no_file() -> None:
     """What they begin is written with the next flush; after a crash before that the batch headers say it."""
     count = 330

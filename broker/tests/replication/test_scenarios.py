@@ -9,6 +9,7 @@ from .cluster_stage import ClusterStage
 from .stage import ReplicationStage
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("path", scenario_files(__file__), ids=lambda path: path.stem)
 def test_scenario(path: Path, rewrite: bool) -> None:
     stage = ClusterStage() if path.stem.startswith("replicas_") else ReplicationStage()

@@ -273,6 +273,7 @@ sys.exit(start.main(sys.argv[1:]))
 """
 
 
+@pytest.mark.full
 def test_what_broker_start_imports(tmp_path: Path) -> None:
     """Start time and memory are what is loaded (DESIGN section 4, hot path 5); who adds to it adds to these lists."""
     listeners = "PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0"

@@ -294,6 +294,7 @@ def test_a_controllers_listener_serves_its_own_apis(node: Node) -> None:
     assert client.transport.aborted
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("listener", "api"),
     [("PLAINTEXT", api) for api in TABLE if api.listeners == NODES]
@@ -370,6 +371,7 @@ def slots_alive() -> int:
     return sum(isinstance(one, Slot) for one in gc.get_objects())
 
 
+@pytest.mark.full
 def test_no_answer_leaves_work_for_the_garbage_collector(node: Node, client: Client) -> None:
     gc.collect()
     gc.disable()

@@ -27,6 +27,7 @@ def stored(node: Node, topic: str = "t") -> list[bytes]:
     return [bytes(one) for _, one in iter_batches(data)]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("target", range(len(TYPES)), ids=TYPES)
 def test_only_the_codec_changes(node: Node, target: int) -> None:
     node.topic("t", compression_type=TYPES[target])
@@ -41,6 +42,7 @@ def test_only_the_codec_changes(node: Node, target: int) -> None:
         assert codec != target or kept[HEADER_SIZE:] == sent[HEADER_SIZE:]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("codec", "fast", "small"), [("gzip", "1", "9"), ("lz4", "1", "12"), ("zstd", "-5", "22")])
 def test_a_higher_level_gives_a_smaller_batch(node: Node, codec: str, fast: str, small: str) -> None:
     for level in (fast, small):

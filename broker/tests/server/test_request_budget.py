@@ -60,6 +60,7 @@ def test_who_goes_while_it_waits_is_forgotten() -> None:
     assert (gone.granted, last.granted, budget.used_bytes) == (0, 1, 20)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(50))
 def test_whatever_the_order_all_are_finished_within_the_bound(seed: int) -> None:
     """Half of them hold what others wait for; some go before they are whole."""

@@ -23,6 +23,7 @@ def test_one_read_with_many_requests_takes_turns(node: Node) -> None:
     node.until(lambda: node.partition("t").log.log_end_offset == 2 * REQUESTS_PER_TURN)
 
 
+@pytest.mark.full
 def test_many_partitions_are_written_and_read_in_turns(node: Node) -> None:
     node.topic("t", MANY)
     node.pass_time(10)
@@ -39,6 +40,7 @@ def test_many_partitions_are_written_and_read_in_turns(node: Node) -> None:
     assert sum(1 for one in asked.answers[0].responses[0].partitions if one.records) == MANY
 
 
+@pytest.mark.full
 def test_many_topics_are_created_in_parts_and_answered_together(node: Node) -> None:
     names = [f"t{number}" for number in range(MANY)]
     client = Client(node)

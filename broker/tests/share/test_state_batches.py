@@ -2,6 +2,7 @@
 
 from itertools import pairwise
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from tinykraft.share.ports import StoredBatch
@@ -16,6 +17,7 @@ def by_offset(batches: list[StoredBatch], start: int) -> dict[int, tuple[int, in
     return {offset: one[2:] for one in ranked for offset in range(max(one.first_offset, start), one.last_offset + 1)}
 
 
+@pytest.mark.full
 @given(BATCHES, st.integers(-1, 30))
 def test_each_offset_has_its_highest_count_and_state_in_the_fewest_batches(batches: list[StoredBatch], start: int) -> None:
     merged = merge(batches, start)

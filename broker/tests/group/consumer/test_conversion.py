@@ -323,6 +323,7 @@ class Modern:
         self.scene.beat(self.member_id, -1)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(10))
 def test_however_members_come_and_go_each_partition_has_one_reader_at_most_and_in_the_end(seed: int) -> None:
     scene, chance = new_scene(), random.Random(seed)

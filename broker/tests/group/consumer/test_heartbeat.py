@@ -224,6 +224,7 @@ def test_a_static_member_that_stays_away_loses_its_place(scene: Scene) -> None:
     assert (scene.group.members, scene.group.static_members) == ({}, {})
 
 
+@pytest.mark.full
 def test_a_large_assignment_goes_on_in_the_background_while_members_change(scene: Scene) -> None:
     scene.topic("t", T, 100_000)
     assert partitions(scene.join("a", instance_id="i")) == set()
@@ -235,6 +236,7 @@ def test_a_large_assignment_goes_on_in_the_background_while_members_change(scene
     assert scene.group.assignment_epoch == scene.group.epoch == 2
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(10))
 def test_no_partition_has_two_owners_whatever_is_lost(scene: Scene, seed: int) -> None:
     chance = random.Random(seed)

@@ -3,6 +3,7 @@
 from collections import Counter
 from uuid import UUID
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from tinykraft.clock.slices import finish
@@ -20,6 +21,7 @@ def assign(members: dict[str, frozenset[UUID]], sizes: dict[UUID, int], old: dic
     return finish(assign_simply({name: Subscriber(topics, old.get(name, {})) for name, topics in members.items()}, sizes))
 
 
+@pytest.mark.full
 @given(st.lists(st.tuples(MEMBERS, SIZES), max_size=4))
 def test_partitions_have_as_few_members_as_leave_none_idle(history: list[tuple[dict, dict]]) -> None:
     targets: dict[str, Assignment] = {}

@@ -56,6 +56,7 @@ def test_what_is_there_is_given_at_once(node: Node) -> None:
     assert (values(found["t", 1]), found["t", 1].high_watermark) == ([], 0)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("version", range(4, 19))
 def test_every_version(node: Node, version: int) -> None:
     node.topic("t")

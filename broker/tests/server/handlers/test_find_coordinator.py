@@ -28,6 +28,7 @@ def test_the_first_question_makes_the_topic(node: Node) -> None:
     assert node.services.replicas.topic_configs[TOPIC].cleanup_policy == "compact"
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("version", range(7))
 def test_every_version(ready: Node, version: int) -> None:
     if version >= 4:

@@ -112,6 +112,7 @@ def test_a_partition_that_is_named_twice_loses_no_acknowledgement(coordinator: C
     assert (codes(partitions(holder.ask(request, 2))), coordinator.written[-1].start_offset) == (["NONE"], 3)
 
 
+@pytest.mark.full
 def test_a_batch_of_any_size_can_be_acknowledged_record_by_record(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     """With the real share coordinator, which refuses a write of too many ranges."""
     monkeypatch.setattr(transfer, "COPIED_BYTES_MAX", transfer.PIECE_BYTES)
