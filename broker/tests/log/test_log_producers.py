@@ -14,6 +14,7 @@ from tinykraft.log.transactions import TxnMarker
 from tinykraft.storage.port import ReadError
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.metadata_records import PartitionChangeRecord
+from tinykraft_wire.record.batch import patch
 from tinykraft_wire.record.builder import build_batch
 
 from ..replication.node import NODE, Node, topic_id
@@ -119,6 +120,21 @@ def test_a_caller_that_does_not_wait_gets_the_whole_state():
     partition.truncate_to(BATCHES - 3)
     assert partition.log.is_rebuilding_producers
     assert facts(partition.log.producers) == facts(filled(BATCHES - 3)[1].log.producers)
+
+
+def test_an_append_that_does_not_wait_is_not_replayed_as_well():
+    """The rebuild has not reached the active segment yet. If it met the marker, the abort would never be indexed."""
+    _, partition = filled()
+    log = partition.log
+    log.append_as_leader(produced(PRODUCERS, 0, transactional=True), 0, WALL_START_MS)
+    log.roll(WALL_START_MS)
+    log.append_as_leader(produced(0, BATCHES // PRODUCERS), 0, WALL_START_MS)
+    log.roll(WALL_START_MS)
+    partition.truncate_to(BATCHES + 1)
+    assert log.is_rebuilding_producers
+    marker = TxnMarker(PRODUCERS, 0, 0, committed=False).batch(WALL_START_MS)
+    log.append_as_follower(b"".join(patch(marker, BATCHES + 1, 0)))
+    assert [one.first_offset for one in log.aborted_among(range(BATCHES + 2))] == [BATCHES]
 
 
 def test_a_clean_stop_does_not_wait_for_the_rebuild_and_leaves_no_wrong_snapshot(replayed):

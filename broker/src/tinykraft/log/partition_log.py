@@ -186,6 +186,9 @@ class PartitionLog(LocalLog):
 
     def _append(self, headers: Sequence[BatchHeader], buffers: Sequence[Buffer]) -> None:
         """The only place that appends."""
+        if self.is_rebuilding_producers:
+            # The rebuild would replay these batches too, and they would be applied twice.
+            self._producers.current()
         try:
             if self.before_append is not None:
                 self.before_append()
