@@ -377,12 +377,13 @@ class Broker:
     def _follow_coordinators(self, before: MetadataImage, after: MetadataImage) -> None:
         """Coordinate the partitions of internal topics that this node leads; forget the offsets of deleted topics."""
         groups = self.services.groups
+        # Before any election: a shard that is loaded now may already have offsets of a new topic with the same name.
+        if deleted := [name for name, topic in before.topics.items() if topic.topic_id not in after.names_by_id]:
+            groups.forget_topic(*deleted)
         groups.runtime.follow(before, after, may_lead=not self._stopping)
         self.services.transactions.follow(before, after, may_lead=not self._stopping)
         if SHARE_GROUP_STATE in after.topics or SHARE_GROUP_STATE in before.topics:
             self.services.persister.coordinator.follow(before, after, may_lead=not self._stopping)
-        if deleted := [name for name, topic in before.topics.items() if topic.topic_id not in after.names_by_id]:
-            groups.forget_topic(*deleted)
 
     def _follow_leaders(self, before: MetadataImage, after: MetadataImage) -> None:
         if has_lost_a_leader(before, after):
