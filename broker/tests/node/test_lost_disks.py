@@ -1,6 +1,7 @@
 """Voters that lose their disks: one heals by itself and elects nobody who lacks metadata; beyond that, a node stops."""
 
 import posixpath
+import random
 
 import pytest
 from tinykraft.storage.simulated import SimulatedStorage
@@ -68,6 +69,21 @@ def test_a_new_cluster_does_not_wait_for_all_voters() -> None:
     machines.create("t", (1, 2))
     machines.start(3)
     assert who_knows(machines, "t") == [1, 2, 3]
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_a_power_cut_right_after_the_first_vote_does_not_leave_an_empty_voter(seed: int) -> None:
+    """Node 3 is never started, so a voter that had lost its vote would wait for it for ever."""
+    machines = Machines()
+    for one in (1, 2):
+        machines[one].start()
+    machines.until(lambda: any(one.broker.driver.is_leader for one in machines.up))
+    voter = next(one for one in machines.up if not one.broker.driver.is_leader)
+    for one in machines.up:
+        one.kill()
+    voter.storage.crash(random.Random(seed), "torn")
+    assert voter.storage.exists(f"{METADATA}/quorum-state")
+    machines.start(1, 2)
 
 
 @pytest.mark.parametrize("restarts", [False, True])

@@ -153,6 +153,9 @@ class Broker:
         partition = self.logs.get_or_create(CLUSTER_METADATA, 0, METADATA_TOPIC_ID, MetadataLogConfig.of(config))
         voters = {voter.node_id: (voter.host, voter.port) for voter in config.voters} or {config.node_id: ("", 0)}
         peers = {node_id: address for node_id, address in voters.items() if node_id != config.node_id}
+        if peers and not partition.log_end_offset:
+            # The first vote is written into this new directory before any fsync of the log has made the directory's name durable.
+            world.storage.fsync_directory(config.log_directory)
         self.doors = Doors(world.network, world.clock, peers, self._door_closed)
         self.driver = RaftDriver(
             config,
