@@ -181,3 +181,24 @@ def test_a_damaged_note_of_the_committed_offset_is_ignored(machines: Machines, c
     machines[1].storage.write_atomically(f"{METADATA}/committed-offset", content)
     machines.start(1)
     assert machines[1].fatal == []
+
+
+@pytest.mark.parametrize("restarts", [pytest.param(0, id="in-the-same-epoch"), pytest.param(2, id="in-a-later-epoch")])
+def test_a_node_that_was_configured_as_a_quorum_of_its_own_stops_nobody(caplog: pytest.LogCaptureFixture, restarts: int) -> None:
+    """It has the id of the cluster and another history, but it says that it does not belong to this quorum."""
+    alone = {"controller.quorum.voters": "3@b3:9093"}
+    machines = Machines()
+    machines.settings = alone
+    for _ in range(restarts):
+        machines.start(3)
+        machines[3].kill()
+    machines.settings = {}
+    machines.start(1, 2)
+    machines.create("t", (1, 2))
+    machines.settings = alone
+    machines.start(3)
+    machines.run(ELECTIONS_MS)
+    assert [one.fatal for one in machines.up] == [[], [], []]
+    assert machines[1].broker.driver.leader_id in (1, 2)
+    assert machines.produce() is ErrorCode.NONE
+    assert "node 3 at b3:9093 responded with INCONSISTENT_VOTER_SET" in caplog.text

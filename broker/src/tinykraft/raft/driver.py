@@ -509,6 +509,9 @@ class RaftDriver(Requests):
             self._misfits.answered(peer, error.code)
             return None
         self._misfits.answered(peer, answer.error)
+        if answer.error is ErrorCode.INCONSISTENT_VOTER_SET:
+            # Its epoch and its leader are those of another quorum, so they neither replace nor contradict this node's.
+            return None
         if answer.epoch == self.core.epoch:
             leads = self.core.role in (Role.LEADER, Role.RESIGNED)
             self._misfits.told_of_leader(peer, answer.leader_id, leads=leads, now_ms=self.now)
