@@ -188,7 +188,7 @@ def test_a_long_suspect_does_not_block_its_consumer_but_has_its_last_delivery_ap
 
 
 def test_unread_results_are_kept_up_to_a_size_and_then_dropped_with_a_warning(caplog):
-    mailbox = Mailbox("results")
+    mailbox = Mailbox(name="results")
     for number in range(20_000):
         mailbox.put(b"%600d" % number)
     assert (int(mailbox.take()), caplog.text) == (0, "")

@@ -31,12 +31,12 @@ _ADVICE = "If they are results of rpc://, read them sooner, set ignore_result, o
 class Mailbox:
     """One such queue."""
 
-    name: str
     # (exchange, binding key) -> whether a routing key matches.
     bindings: dict[tuple[str, str], Callable[[str], bool]] = field(default_factory=dict)
     messages: deque[bytes] = field(default_factory=deque)
     # Set while it is consumed.
     on_ready: Callable[[], None] | None = None
+    name: str = ""
     _bytes: int = 0
     _dropped: int = 0
     _warn_at: float = 0
@@ -91,7 +91,7 @@ class Broadcasts:
                 if oldest:
                     log.warning("Dropping queue %s, since this process has %d temporary queues. %s", oldest, QUEUES_MAX, _ADVICE)
                     self.delete(oldest)
-            return self.mailboxes.get(queue) or self.mailboxes.setdefault(queue, Mailbox(queue))
+            return self.mailboxes.get(queue) or self.mailboxes.setdefault(queue, Mailbox(name=queue))
 
     def bind(self, queue: str, exchange: str, key: str, matches: Callable[[str], bool]) -> None:
         """What is published after this has returned reaches the queue."""

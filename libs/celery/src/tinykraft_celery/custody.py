@@ -67,6 +67,8 @@ class Delivery:
     since: float = field(default_factory=time.monotonic)
     # Its key in the delayed topic, from the moment when a copy may be there.
     parked: bytes | None = None
+    # Unused; it is kept for callers that pass it.
+    renew_at: float = 0
 
 
 @dataclass(eq=False)
@@ -97,7 +99,7 @@ class Custody:
     `held_by_all` says how many tasks of a queue all workers have noted as held.
     """
 
-    def __init__(self, producer: Producer, mutex: threading.Condition, held_by_all: Callable[[str], int]) -> None:
+    def __init__(self, producer: Producer, mutex: threading.Condition, held_by_all: Callable[[str], int] = lambda _: 0) -> None:
         self._producer, self._cluster, self._mutex, self._held_by_all = producer, producer.cluster, mutex, held_by_all
         self.deliveries: dict[Delivery, None] = {}
         self.moves: list[_Move] = []

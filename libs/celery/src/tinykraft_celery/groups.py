@@ -20,6 +20,7 @@ from tinykraft_celery.options import Address
 from tinykraft_celery.reader import EARLIEST, LATEST, offset_of
 from tinykraft_celery.topics import Topic
 
+GROUP_RESOURCE = configs.RESOURCE_TYPES["group"]
 RESET, DELIVERIES, WINDOW = "share.auto.offset.reset", "share.delivery.count.limit", "share.partition.max.record.locks"
 # A broker drops a record silently at this limit. It allows 10 unless told otherwise, and never more than 25.
 DELIVERY_LIMITS = (25, 10)

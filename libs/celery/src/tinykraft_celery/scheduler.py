@@ -119,7 +119,11 @@ class Scheduler:
     """See the module. `on_level` is called, in its thread, with each level of priority that is in use."""
 
     def __init__(
-        self, producer: Producer, topics: QueueTopics, on_level: Callable[[int], None], has_backlog: Callable[[], bool]
+        self,
+        producer: Producer,
+        topics: QueueTopics,
+        on_level: Callable[[int], None],
+        has_backlog: Callable[[], bool] = lambda: False,
     ) -> None:
         self._producer, self._topics, self._on_level, self._has_backlog = producer, topics, on_level, has_backlog
         self._open_due_level_at = 0.0
