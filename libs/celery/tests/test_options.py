@@ -51,16 +51,33 @@ def test_a_mistake_is_named_and_no_password_is(url, words):
     [
         ({"global_keyprefix": "secret"}, r"global_keyprefix \(give each application a namespace"),
         ({"priority_steps": [0, 1], "visibility_timeout": 5}, "priority_steps .*opposite of Redis.*visibility_timeout"),
-        ({"region": "eu", "predefined_queues": {}}, "region .*predefined_queues"),
+        ({"region": "eu", "queue_name_prefix": "staging-"}, "region .*queue_name_prefix"),
         ({"kafka_common_config": {"sasl.password": "secret"}}, r"kafka_common_config \(use security.protocol"),
-        ({"idle_wiat": 1}, "idle_wiat"),
         ({"queue_order_strategy": "random"}, "none of round_robin, priority, sorted"),
     ],
 )
-def test_an_option_of_another_transport_is_refused_by_name(options, words):
+def test_a_harmful_option_of_another_transport_is_refused_by_name(options, words):
     with pytest.raises(BadOption, match=words) as raised:
         Options.parse("tinykraft://host", options)
     assert "secret" not in str(raised.value)
+
+
+@pytest.mark.parametrize(
+    ("url", "name", "value"),
+    [
+        ("tinykraft://host", "visibility_timeout", 3600),
+        ("tinykraft://host", "idle_wiat", 1),
+        ("tinykraft://host", "queue_name_prefix", ""),
+        ("tinykraft://host/staging", "global_keyprefix", "secret"),
+        ("tinykraft://host?priorities=false", "priority_steps", [0, 1]),
+        ("tinykraft://host?security.protocol=SSL", "kafka_common_config", {"sasl.password": "secret"}),
+    ],
+)
+def test_a_harmless_option_of_another_transport_is_named_in_one_warning(url, name, value, caplog):
+    for _ in range(2):
+        assert Options.parse(url, {name: value}) == Options.parse(url)
+    assert caplog.text.count(f"does not have: {name} (") == 1
+    assert "secret" not in caplog.text
 
 
 def test_the_options_of_kombu_itself_are_accepted():

@@ -5,9 +5,11 @@
 An option with a dot in its name is a security setting of Kafka's clients, in Java's spelling or in librdkafka's.
 """
 
+import logging
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from functools import lru_cache
 from typing import Any
 from urllib.parse import unquote
 
@@ -49,6 +51,13 @@ _ADVICE = {
     r"bootstrap.servers|master_name|sentinel.*|region|port": "name the brokers in the URL",
     r"num_partitions|topic_config": "change the topics with kafka-topics or kafka-configs",
 }
+# Options that would do harm if they were ignored, by a pattern for their name, with the setting that makes them needless.
+# Without its prefix production would run the tasks of staging, priorities would be reversed, and a connection would be plain.
+_HARMFUL_WITHOUT = {
+    r"global_keyprefix|queue_name_prefix": "namespace",
+    r"priority_steps": "priorities=false",
+    r"kafka_.*_config|security_protocol|sasl_.*|ssl.*": "security.protocol",
+}
 _TRUTH = {"true": True, "yes": True, "on": True, "1": True, "false": False, "no": False, "off": False, "0": False}
 
 
@@ -79,13 +88,12 @@ class Options:
 
     @classmethod
     def parse(cls, url: str, transport_options: Mapping[str, Any] | None = None) -> "Options":
-        """The URL's options go before `transport_options`. BadOption, also for an option of another transport."""
+        """The URL's options go before `transport_options`. BadOption, also for a harmful option of another transport."""
         parts = _URL.fullmatch(url.strip())
         if parts is None:
             raise BadOption("the broker URL must look like tinykraft://host:9092")
         query = _query(parts["query"] or "")
         given = {name: value for name, value in (transport_options or {}).items() if value is not None} | query
-        _refuse_foreign(given)
         file = _client_file(given.get("client_file"))
         security = {name: str(value) for name, value in {**file.properties, **given}.items() if is_security_setting(name)}
         if parts["login"]:
@@ -96,7 +104,14 @@ class Options:
             raise BadOption("the URL's path is a namespace of up to 64 letters, digits, '.', '_' and '-'")
         servers = _servers(parts["servers"] or file.bootstrap_servers or "localhost")
         values = {name: _value(name, given[name]) for name in _OWN if name in given}
-        return cls(servers, namespace, tuple(sorted(security.items())), **values)
+        options = cls(servers, namespace, tuple(sorted(security.items())), **values)
+        settings = {
+            "namespace": namespace != cls.namespace,
+            "priorities=false": not options.priorities,
+            "security.protocol": "security.protocol" in security,
+        }
+        _check_foreign(given, settings)
+        return options
 
 
 def without_secrets(url: str, mask: str = "**") -> str:
@@ -116,15 +131,23 @@ def _query(text: str) -> dict[str, str]:
     return found
 
 
-def _refuse_foreign(given: Mapping[str, Any]) -> None:
-    """An option that is ignored can do harm: without its `global_keyprefix`, production would run the tasks of staging."""
-    problems = []
-    for name in given:
-        if name not in ("client_file", *_OWN, *_KOMBUS) and not is_security_setting(name):
-            advice = (text for pattern, text in _ADVICE.items() if re.fullmatch(pattern, name))
-            problems.append(f"{name} ({next(advice, 'remove it')})")
-    if problems:
-        raise BadOption(f"broker_transport_options has options that tinykraft:// does not have: {', '.join(problems)}")
+def _check_foreign(given: Mapping[str, Any], settings: Mapping[str, bool]) -> None:
+    """Refuse the options of other transports if ignoring one of them would do harm, and warn of them otherwise."""
+    foreign = [name for name in given if name not in ("client_file", *_OWN, *_KOMBUS) and not is_security_setting(name)]
+    advice = {name: next((text for key, text in _ADVICE.items() if re.fullmatch(key, name)), "remove it") for name in foreign}
+    listed = ", ".join(f"{name} ({text})" for name, text in advice.items())
+    problem = f"broker_transport_options has options that tinykraft:// does not have: {listed}"
+    for pattern, setting in _HARMFUL_WITHOUT.items():
+        if not settings[setting] and any(given[name] and re.fullmatch(pattern, name) for name in foreign):
+            raise BadOption(problem)
+    if foreign:
+        _warn_once(f"{problem}. They are ignored")
+
+
+@lru_cache
+def _warn_once(text: str) -> None:
+    """Every connection parses the options anew."""
+    logging.getLogger("tinykraft_celery").warning("%s", text)
 
 
 def _client_file(given: Any) -> ClientFile:
