@@ -28,21 +28,37 @@ def test_a_revoked_task_does_not_run_on_a_worker_that_starts_later(project):
     assert project.names("began") == ["wanted"]
 
 
+def test_an_expired_revocation_stops_the_task_that_was_sent_before_it_but_not_a_new_one_with_its_id(project, monkeypatch):
+    monkeypatch.setenv("CELERY_WORKER_REVOKE_EXPIRES", "0.5")
+    project.send("work", "sent before", task_id="stored", countdown=1.5)
+    project.app.control.revoke("stored")
+    time.sleep(0.6)
+    project.send("work", "sent later", task_id="stored")
+    project.workers(1, "--pool=solo")
+    project.wait_for_counts()
+    assert project.app.control.revoke("heard", reply=True, limit=1, timeout=120)
+    time.sleep(0.6)
+    for task_id in ("stored", "heard"):
+        project.send("work", task_id, task_id=task_id)
+    project.wait_for_counts()
+    assert project.names("began") == ["sent later", "stored", "heard"]
+
+
 def test_the_last_revocations_are_read_whatever_the_serializer(project):
     project.app.conf.task_serializer = "pickle"
-    assert revocations.stored(project.cluster, "celery.pidbox", 10) == []
+    assert revocations.stored(project.cluster, "celery.pidbox", 10) == {}
     project.app.control.revoke([str(number) for number in range(1000)])
     project.app.control.rate_limit("work", "1/s")
-    assert revocations.stored(project.cluster, "celery.pidbox", 3) == ["997", "998", "999"]
+    assert list(revocations.stored(project.cluster, "celery.pidbox", 3)) == ["997", "998", "999"]
     assert len(revocations.stored(project.cluster, "celery.pidbox", 50_000)) == 1000
-    assert revocations.stored(project.cluster, "other.pidbox", 10) == []
+    assert revocations.stored(project.cluster, "other.pidbox", 10) == {}
 
 
 def test_a_sender_that_may_create_no_topic_stores_revocations_after_the_command_create(make_project, ours):
     project = make_project(ours.bootstrap_servers, create="false")
     assert main([project.url.replace("create=false", "create=true"), "create"]) == 0
     project.app.control.revoke("revoked")
-    assert revocations.stored(project.cluster, "celery.pidbox", 10) == ["revoked"]
+    assert list(revocations.stored(project.cluster, "celery.pidbox", 10)) == ["revoked"]
 
 
 def test_a_revocation_that_cannot_be_stored_is_broadcast_with_a_warning(make_project, ours, caplog):

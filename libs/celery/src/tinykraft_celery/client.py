@@ -9,6 +9,7 @@ from tinykraft_celery.cluster import Cluster
 from tinykraft_celery.link import Link
 from tinykraft_celery.options import Options
 from tinykraft_celery.producer import Producer
+from tinykraft_celery.revocations import History
 from tinykraft_celery.sender import Sender
 
 
@@ -21,6 +22,7 @@ class Client:
         self.sender = Sender(self.producer)
         self.bindings = Bindings(self.producer)
         self.broadcasts = Broadcasts(self.cluster)
+        self.revocations = History()
         self.users: WeakSet[object] = WeakSet()
         # The users on which a Celery worker takes tasks.
         self.workers: WeakSet[object] = WeakSet()

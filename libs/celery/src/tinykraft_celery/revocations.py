@@ -2,10 +2,14 @@
 
 Celery's `revoke` is a broadcast to the workers that listen at that moment. The sender stores the ids before it broadcasts, and
 a worker reads them after it has begun to listen, so every worker learns of each revocation in at least one of the two ways.
+
+A revocation counts for every task that was sent before it or within Celery's REVOKE_EXPIRES after it, however late that task
+arrives. A task that is sent later with the same id runs. To tell them apart, each task carries the time when it was sent.
 """
 
 import re
-from collections.abc import Mapping
+import time
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -21,6 +25,8 @@ from tinykraft_celery.topics import Topic, exchange_topic
 
 CONTROL_EXCHANGE = re.compile(r"(?!reply\.).*\.pidbox")
 DAY_MS = 86_400_000
+# The property of a task's message that says when it was sent, in seconds since 1970. Earlier releases do not set it.
+SENT_AT = "sent_at"
 
 
 def revocations_topic(options: Options, exchange: str) -> Topic:
@@ -49,21 +55,67 @@ def _revoked_by(message: Mapping[str, Any]) -> list[str]:
     return [str(task_id) for task_id in (task_ids if isinstance(task_ids, list | tuple | set) else [task_ids])]
 
 
-def stored(cluster: Cluster, exchange: str, limit: int) -> list[str]:
-    """The last `limit` ids, oldest first. Unavailable."""
+def stored(cluster: Cluster, exchange: str, limit: int) -> dict[str, float]:
+    """The last `limit` ids, each with the time of its latest revocation. Unavailable."""
     try:
         return cluster.persist(lambda: _read(cluster, revocations_topic(cluster.options, exchange), limit))
     except Refused as error:
         log.warning("This worker does not know which tasks were revoked before it started: %s", error)
-        return []
+        return {}
 
 
-def _read(cluster: Cluster, topic: Topic, limit: int) -> list[str]:
+def _read(cluster: Cluster, topic: Topic, limit: int) -> dict[str, float]:
     if cluster.find(topic) is None:
-        return []
-    reader, task_ids = Reader(cluster, topic), []
+        return {}
+    reader, times = Reader(cluster, topic), {}
     reader.skip_to_end()
     reader.position = max(0, reader.position - limit)
     while not reader.at_end:
-        task_ids += [record.key.decode(errors="replace") for record in reader.read() if record.key]
-    return task_ids
+        times |= {record.key.decode(errors="replace"): record.timestamp / 1000 for record in reader.read() if record.key}
+    return times
+
+
+class History:
+    """When ids were revoked, for the thread in which a worker receives tasks. `revoked` is Celery's LimitedSet of ids."""
+
+    def __init__(self) -> None:
+        self._times: dict[str, float] = {}
+
+    def recall(self, revoked: Any, times: dict[str, float]) -> None:
+        """Celery's set gets the revocations that have not expired, with their true age."""
+        self._times = times
+        for task_id, revoked_at in times.items():
+            if task_id not in revoked:
+                _add_unless_expired(revoked, task_id, revoked_at)
+
+    def deliver(self, revoked: Any, receive: Callable[[Any], None], message: Any) -> None:
+        """Celery looks a task up in its set while it receives it, so an expired id is there only for that moment, if at all."""
+        task_id = str(message.headers.get("id"))
+        revoked_at = self._times.get(task_id, 0)
+        # Celery's set has no public way to ask for the age of one item.
+        if entry := revoked._data.get(task_id):
+            revoked_at = max(revoked_at, entry[0] - time.monotonic() + time.time())
+        if not revoked_at:
+            return receive(message)
+        sent_at = message.properties.get(SENT_AT)
+        if isinstance(sent_at, int | float) and _has_expired(revoked, revoked_at, sent_at):
+            revoked.discard(task_id)
+        else:
+            revoked.add(task_id)
+        self._times[task_id] = revoked_at
+        if len(self._times) > revoked.maxlen > 0:
+            del self._times[next(iter(self._times))]
+        try:
+            return receive(message)
+        finally:
+            revoked.discard(task_id)
+            _add_unless_expired(revoked, task_id, revoked_at)
+
+
+def _add_unless_expired(revoked: Any, task_id: str, revoked_at: float) -> None:
+    if not _has_expired(revoked, revoked_at, time.time()):
+        revoked.add(task_id, revoked_at - time.time() + time.monotonic())
+
+
+def _has_expired(revoked: Any, revoked_at: float, at: float) -> bool:
+    return bool(revoked.expires and at > revoked_at + revoked.expires)

@@ -7,7 +7,10 @@ and so must not wait for a broker that is down.
 
 import os
 import sys
+import time
+from collections.abc import Callable
 from copy import deepcopy
+from functools import partial
 from typing import Any
 
 from celery import current_app  # type: ignore[import-untyped]
@@ -24,12 +27,12 @@ HURRIED_CLOSE_S = 0.5
 
 
 class WorkerChannel(Channel):
-    """The channel of every connection. Outside a Celery worker it only stores revocations."""
+    """The channel of every connection. Outside a Celery worker it only stores revocations and notes when a task was sent."""
 
     _buffer: SendBuffer | None = None
     _takes_tasks = False
 
-    def basic_consume(self, queue: str, *args: Any, **kwargs: Any) -> None:
+    def basic_consume(self, queue: str, no_ack: bool, callback: Callable[[Any], None], *args: Any, **kwargs: Any) -> None:
         # Only a worker imports this module.
         if "celery.worker.consumer" in sys.modules:
             takes_tasks, is_control = self._mailbox(queue) is None, revocations.CONTROL_EXCHANGE.fullmatch(queue)
@@ -39,15 +42,18 @@ class WorkerChannel(Channel):
             if takes_tasks:
                 self._takes_tasks = True
                 self._client.workers.add(self.connection)
-        super().basic_consume(queue, *args, **kwargs)
+                callback = partial(self._client.revocations.deliver, sys.modules["celery.worker.state"].revoked, callback)
+        super().basic_consume(queue, no_ack, callback, *args, **kwargs)
 
     def _recall_revocations(self) -> None:
         if current_app.conf.worker_enable_remote_control:
             state, exchange = sys.modules["celery.worker.state"], current_app.control.mailbox.exchange.name
-            state.revoked.update(revocations.stored(self._client.cluster, exchange, state.REVOKES_MAX))
+            self._client.revocations.recall(state.revoked, revocations.stored(self._client.cluster, exchange, state.REVOKES_MAX))
 
     def basic_publish(self, message: dict[str, Any], exchange: str, routing_key: str, **kwargs: Any) -> Any:
         publish = super().basic_publish
+        if "task" in (message.get("headers") or {}):
+            message["properties"][revocations.SENT_AT] = round(time.time(), 3)
         if self._client.workers and self._process == os.getpid() and self._is_buffered(message, exchange or ""):
             self._buffer = self._buffer or SendBuffer(self._client.cluster)
             # Publishing encodes the message in place, so each attempt gets a copy.
