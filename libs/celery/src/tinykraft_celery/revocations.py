@@ -67,7 +67,7 @@ def stored(cluster: Cluster, exchange: str, limit: int) -> dict[str, float]:
 def _read(cluster: Cluster, topic: Topic, limit: int) -> dict[str, float]:
     if cluster.find(topic) is None:
         return {}
-    reader, times = Reader(cluster, topic), {}
+    reader, times = Reader(cluster, topic), dict[str, float]()
     reader.skip_to_end()
     reader.position = max(0, reader.position - limit)
     while not reader.at_end:
