@@ -17,6 +17,7 @@ from tinykraft_celery import groups
 from tinykraft_celery.command import main
 from tinykraft_celery.errors import NoShareGroups, NotAllowed, Refused
 from tinykraft_celery.member import LEAVE
+from tinykraft_celery.topics import DUE
 from tinykraft_wire.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest, CreateTopicsResponse
 from waiting import wait_until
 
@@ -95,6 +96,34 @@ def test_a_member_that_the_cluster_has_forgotten_sets_its_group_up_again(ours, m
     lane.member._heartbeat(LEAVE)
     group, broker = lane.member.topic.name, project.cluster.options.servers[0]
     wait_until(lambda: groups._settings(project.cluster, broker, group)[groups.RESET] == "earliest", "the setting")
+
+
+def test_rights_that_name_only_the_required_topics_are_enough(start_brokers, make_project, caplog):
+    exchanges = [f"exchange.{name}" for name in ("celery.pidbox", "reply.celery.pidbox", "celeryev", "amq.default")]
+    topics = ",".join(f"shop.{name}" for name in ("queue.celery", "delayed.celery", "dead.celery", *exchanges))
+    levels = ",".join(f"shop.queue{level}.celery" for level in (3, 6, 9))
+    users = {
+        "creator": f"create, describe topic {topics},shop.due.celery; describe-configs, alter-configs group shop.queue.celery",
+        "worker": f"read, write topic {topics},{levels}; read group shop.queue.celery",
+    }
+    brokers = start_brokers(1, security=Security("SASL_PLAINTEXT", "PLAIN", users=users))
+
+    def project_of(user, **options):
+        return make_project("", namespace="shop", client_file=brokers.client(user).properties_file, **options)
+
+    creator, project = project_of("creator", max_task_bytes=5_000_000), project_of("worker", create=False)
+    assert main([creator.url, "create"]) == 0
+    assert "Bindings will not be shared" in caplog.text and "size limit" not in caplog.text
+    assert creator.cluster.find(creator.queue.topics.waiting[DUE]) is None
+    assert main([creator.url, "create"]) == 0
+    assert "The size limit of topic shop.queue.celery stays as it is" in caplog.text
+
+    project.send("work", "later", countdown=1.2)
+    project.send("work", "now")
+    project.app.control.revoke("unknown")
+    project.start_worker("--pool=solo")
+    assert {note.name for note in project.wait_for("ended", 2)} == {"now", "later"}
+    project.wait_for_counts()
 
 
 @pytest.mark.soak

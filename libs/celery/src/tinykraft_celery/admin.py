@@ -20,9 +20,9 @@ from tinykraft_wire.record.records import Record
 
 from tinykraft_celery import records
 from tinykraft_celery.cluster import Cluster, Placement
-from tinykraft_celery.configs import raise_size_limit
+from tinykraft_celery.configs import describe, raise_size_limit
 from tinykraft_celery.errors import NotAllowed, Refused, check
-from tinykraft_celery.groups import prepare_group, progress_of, require_share_groups
+from tinykraft_celery.groups import RESET, prepare_group, progress_of, require_share_groups
 from tinykraft_celery.link import REQUEST_TIMEOUT_S
 from tinykraft_celery.loop import log
 from tinykraft_celery.options import Options
@@ -73,14 +73,14 @@ def can_create(options: Options, name: str) -> bool:
 
 
 def create_topic(cluster: Cluster, topic: Topic) -> None:
-    """Create it, or raise the size limit of the existing one to that of the options."""
-    try:
-        cluster.persist(lambda: raise_size_limit(cluster, cluster.place(topic), size_limit(cluster.options)))
-    except NotAllowed as error:
-        if size_limit(cluster.options) > size_limit(Options(())) or cluster.options.max_task_bytes > Options.max_task_bytes:
-            raise
-        cluster.persist(partial(cluster.place, topic))
-        log.warning("The size limit of topic %s stays as it is: %s", topic.name, error)
+    """Create it, or raise the size limit of the existing one to that of the options. A user who may not raise it is warned."""
+    is_new = cluster.persist(partial(cluster.find, topic)) is None
+    cluster.persist(partial(cluster.place, topic))
+    if cluster.options.create and not is_new:
+        try:
+            cluster.persist(lambda: raise_size_limit(cluster, cluster.place(topic), size_limit(cluster.options)))
+        except Refused as error:
+            log.warning("The size limit of topic %s stays as it is: %s", topic.name, error)
 
 
 class Queue:
@@ -95,12 +95,18 @@ class Queue:
 
     def create(self, *, priorities: bool = False) -> None:
         """The topics, their size limits and the groups' settings, for senders and workers that may not make them."""
-        self._create_required()
-        for level, topic in self.topics.waiting.items():
-            if level and (priorities or level == DUE or self._cluster.persist(partial(self._find, topic))):
-                self._create_level(topic, is_optional=level == DUE)
+        self._cluster.persist(partial(require_share_groups, self._cluster))
         for topic in self.topics.always:
             create_topic(self._cluster, topic)
+        for level, topic in self.topics.waiting.items():
+            if level == 0:
+                self._cluster.persist(partial(prepare_group, self._cluster, topic))
+            elif priorities or level == DUE:
+                self._create_level(topic, is_optional=level == DUE)
+            else:
+                with suppress(NotAllowed):  # a user who creates no priorities need not be allowed to see them
+                    if self._cluster.persist(partial(self._cluster.find, topic)):
+                        create_topic(self._cluster, topic)
 
     def _create_required(self) -> None:
         self._cluster.persist(partial(require_share_groups, self._cluster))
@@ -110,13 +116,18 @@ class Queue:
 
     def _create_level(self, topic: Topic, is_optional: bool) -> None:
         try:
+            # The rights on the group come first: workers would use a topic that exists, and its group would skip tasks.
+            self._cluster.persist(partial(self._describe_group, topic))
+            create_topic(self._cluster, topic)
             self._cluster.persist(partial(prepare_group, self._cluster, topic))
         except Refused as error:
             if not is_optional:
                 raise
             log.warning("Delayed tasks of queue %s will go to its end when they are due: %s", self.name, error)
-        else:
-            create_topic(self._cluster, topic)
+
+    def _describe_group(self, topic: Topic) -> None:
+        if self._cluster.options.create:
+            describe(self._cluster, self._cluster.place(self.topics.waiting[0]).leader(), "group", topic.name, [RESET])
 
     def exists(self) -> bool:
         return bool(self._cluster.persist(self._placements))

@@ -8,9 +8,10 @@ from typing import Any
 from tinykraft_celery.admin import Counts, Queue, create_topic
 from tinykraft_celery.cluster import Cluster
 from tinykraft_celery.errors import Refused, TransportError
+from tinykraft_celery.loop import log
 from tinykraft_celery.options import Options
 from tinykraft_celery.revocations import revocations_topic
-from tinykraft_celery.topics import bindings_topic, exchange_topic
+from tinykraft_celery.topics import Topic, bindings_topic, exchange_topic
 
 # Of remote control, its replies, events, and the results of `rpc://`.
 CELERY_EXCHANGES = ("celery.pidbox", "reply.celery.pidbox", "celeryev", "")
@@ -52,13 +53,22 @@ def main(arguments: Sequence[str] | None = None, transport_options: Mapping[str,
     return 0
 
 
+def _create_optional(cluster: Cluster, topic: Topic, consequence: str) -> None:
+    """Queues work without this topic, and ACLs that name each topic may leave it out."""
+    try:
+        create_topic(cluster, topic)
+    except Refused as error:
+        log.warning("%s: %s", consequence, error)
+
+
 def _run(cluster: Cluster, given: argparse.Namespace) -> None:
     if given.command == "create":
         for exchange in CELERY_EXCHANGES:
             create_topic(cluster, exchange_topic(cluster.options, exchange))
         if cluster.options.bindings:
-            create_topic(cluster, bindings_topic(cluster.options))
-        create_topic(cluster, revocations_topic(cluster.options, "celery.pidbox"))
+            _create_optional(cluster, bindings_topic(cluster.options), "Bindings will not be shared")
+        revoked = revocations_topic(cluster.options, "celery.pidbox")
+        _create_optional(cluster, revoked, "Revocations will reach only the workers that are running")
     for queue in (Queue(cluster, name) for name in given.queues):
         if given.command == "create":
             queue.create(priorities=given.priorities)

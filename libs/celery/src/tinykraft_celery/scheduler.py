@@ -149,7 +149,9 @@ class Scheduler:
         return WAIT_MAX_S
 
     def _new_levels(self) -> list[int]:
-        return [level for level in self._topics.waiting.keys() - self._levels if records.level_key(level) in self._entries.rows]
+        """In rising order, so that a worker that may not use the topic of due tasks still joins every priority."""
+        unknown = sorted(self._topics.waiting.keys() - self._levels)
+        return [level for level in unknown if records.level_key(level) in self._entries.rows]
 
     def _step(self) -> float:
         if self._sent:
