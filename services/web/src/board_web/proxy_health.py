@@ -5,6 +5,7 @@ The process stays ready, because a restart would not help.
 """
 
 import json
+import re
 import time
 from collections.abc import Callable
 from http import HTTPStatus
@@ -12,8 +13,12 @@ from http import HTTPStatus
 from django.conf import settings
 from django.http import HttpRequest, HttpResponse
 
-PROXY_HEADERS = ("X-Forwarded-For", "X-Forwarded-Proto", "Forwarded")
-# Scanners send wrong host names all day. So a refusal counts only when no request was accepted for this long before it.
+from board_web.pages.proxy_problems import PROTO, PROXY_HEADERS, ProxyRefusal
+
+HEALTH_CHECKS = ("/livez", "/readyz")
+# The Host of a scanner that tries IP addresses. A proxy that puts in the board's own address adds the board's port.
+BARE_IP_ADDRESS = re.compile(r"([0-9.]+|\[.*\])(:80|:443)?")
+# Scanners send wrong host names all day. So a wrong name counts only when no request was accepted for this long before it.
 QUIET_SECONDS = 600.0
 HOST_SHOWN_MAX = 100
 
@@ -28,24 +33,31 @@ class ProxyHealthMiddleware:
 
     def __call__(self, request: HttpRequest) -> HttpResponse:
         response = self._get_response(request)
-        if any(name in request.headers for name in PROXY_HEADERS):
-            self._observe(request, response)
+        if isinstance(response, ProxyRefusal):
+            self._warning = f"requests come through a proxy and are told, with status 400: {response.advice}"
+        elif request.path not in HEALTH_CHECKS:
+            if any(name in request.headers for name in (PROTO, *PROXY_HEADERS)):
+                self._observe(request, response)
         elif request.path == "/readyz" and response.status_code == HTTPStatus.OK and (warning := self._warning):
             response.content = json.dumps(json.loads(response.content) | {"warnings": {"proxy": warning}})
             response["Content-Length"] = len(response.content)
         return response
 
     def _observe(self, request: HttpRequest, response: HttpResponse) -> None:
+        host = request.META.get("HTTP_HOST", "")[:HOST_SHOWN_MAX]
         # Django finds the view only after the middleware has accepted the request.
         if request.resolver_match is not None:
-            self._accepted_at, self._warning = time.monotonic(), ""
-        elif response.status_code == HTTPStatus.BAD_REQUEST and self._is_quiet():
-            host = request.META.get("HTTP_HOST", "")[:HOST_SHOWN_MAX]
+            # The REST API also answers without HTTPS, while every page is refused.
+            if request.is_secure() or not settings.SECURE_SSL_REDIRECT:
+                self._accepted_at, self._warning = time.monotonic(), ""
+        elif response.status_code == HTTPStatus.BAD_REQUEST and not self._may_be_scanner(host):
             address = f"is {settings.PUBLIC_URL}" if settings.PUBLIC_URL else "is not set"
             self._warning = (
                 f"requests for {host!a} come through a proxy and get status 400, and BOARD_PUBLIC_URL {address}; "
                 "start the board with the address that visitors use, or open that address to see what the proxy lacks"
             )
 
-    def _is_quiet(self) -> bool:
-        return self._accepted_at is None or time.monotonic() - self._accepted_at > QUIET_SECONDS
+    def _may_be_scanner(self, host: str) -> bool:
+        if settings.PUBLIC_URL.startswith("https://") and BARE_IP_ADDRESS.fullmatch(host):
+            return True
+        return self._accepted_at is not None and time.monotonic() - self._accepted_at <= QUIET_SECONDS

@@ -33,6 +33,14 @@ NO_HTTPS = (
 REDIRECTED = "A request from {address} was redirected to HTTPS. If that is a proxy, make it set the header X-Forwarded-Proto."
 
 
+class ProxyRefusal(HttpResponse):
+    """Status 400 because of how the proxy is set up. `advice` is the English line of the message."""
+
+    def __init__(self, korean: str, english: str) -> None:
+        super().__init__(f"{korean}\n{english}\n", status=HTTPStatus.BAD_REQUEST, content_type="text/plain; charset=utf-8")
+        self.advice = english
+
+
 class ProxyProblemsMiddleware:
     """It has to stand before SecurityMiddleware, whose redirects it examines."""
 
@@ -59,8 +67,7 @@ class ProxyProblemsMiddleware:
 
     def _refuse(self, problem: tuple[str, str], address: str) -> HttpResponse:
         self._warn(problem[1], address)
-        text = "".join(f"{line.format(address=address)}\n" for line in problem)
-        return HttpResponse(text, status=HTTPStatus.BAD_REQUEST, content_type="text/plain; charset=utf-8")
+        return ProxyRefusal(*(line.format(address=address) for line in problem))
 
     def _warn(self, text: str, address: str) -> None:
         if time.monotonic() - self._logged_at.get(text, -math.inf) >= LOG_SECONDS:
