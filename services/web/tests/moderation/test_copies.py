@@ -157,6 +157,22 @@ def test_further_reports_reach_staff(
     assert [one.text.content for one in Report.objects.filter(is_open=True)] == ["third wording"]
 
 
+def test_a_decision_that_is_tried_again_leaves_a_later_report_open(
+    staff: Visitor, member: Visitor, services: BoardServices
+) -> None:
+    post = services.article(content="first wording")
+    report(member, post)
+    path = f"/mod/article/{post['id']}"
+    up_to = hidden(staff.get(path).html, "up_to")
+    services.down.add("article")
+    again = staff.post(path, form_at="/", action="lock", up_to=up_to)
+    services.down.clear()
+    post["content"] = INSULT
+    report(member, post)
+    assert staff.post(path, form_at="/", action="lock", up_to=hidden(again.html, "up_to")).status == 303
+    assert [one.text.content for one in Report.objects.filter(is_open=True)] == [INSULT]
+
+
 def test_a_long_copy_has_a_page_of_its_own(staff: Visitor, author: Visitor, member: Visitor, services: BoardServices) -> None:
     report(member, services.article(writer_id=author.id, content="word " * 1000 + INSULT))
     (path,) = re.findall(r'href="(/mod/copy/\d+)"', staff.get("/mod").html)
