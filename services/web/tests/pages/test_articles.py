@@ -110,6 +110,21 @@ def test_the_comments_of_others_outlast_a_post(join: Join, guest: Any, services:
     assert minji.post(f"{path}/delete").location == "/b/free?deleted=1" and guest.get(path).status == 410
 
 
+@pytest.mark.parametrize("is_answered", [False, True])
+def test_all_pages_of_a_thread_decide_whether_a_post_is_kept(
+    join: Join, guest: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch, is_answered: bool
+) -> None:
+    monkeypatch.setattr("board_web.pages.views.articles.COMMENTS", 2)
+    minji = join("minji")
+    article = services.article(writer_id=minji.id)
+    for _ in range(5):
+        services.comment(article["id"], writer_id=minji.id)
+    if is_answered:
+        services.comment(article["id"])
+    assert minji.post(f"/a/{article['id']}/delete").status == 303
+    assert guest.get(f"/a/{article['id']}").status == (200 if is_answered else 410)
+
+
 def test_a_post_is_only_emptied_while_its_comments_are_unknown(join: Join, services: BoardServices) -> None:
     minji = join("minji")
     article = services.article(writer_id=minji.id)

@@ -27,6 +27,8 @@ from board_web.pictures.attaching import attach, note_posted
 from board_web.saved.posts import saved_and_blocked
 
 COMMENTS = 100
+# Before a post is deleted, so many pages of its thread are searched for a comment of another member.
+PAGES_SEARCHED_MAX = 10
 # The name of the button that sends a text only to look at it.
 PREVIEW = "preview"
 
@@ -171,12 +173,18 @@ def delete(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
 
 
 def _may_have_comments_of_others(article_id: int, user: User) -> bool:
-    """Hidden ones count. In doubt it has some: when the thread has several pages, or the comment service is down."""
-    try:
-        page = board.comments(article_id, page_size=COMMENTS, cursor=None, user=user)
-    except Unavailable:
-        return True
-    return page["next_cursor"] is not None or any(one["writer_id"] != str(user.id) for one in page["items"] if not one["deleted"])
+    """Hidden ones count. In doubt it has some: when the thread is very long, or the comment service is down."""
+    cursor = None
+    for _page_number in range(PAGES_SEARCHED_MAX):
+        try:
+            page = board.comments(article_id, page_size=COMMENTS, cursor=cursor, user=user)
+        except Unavailable:
+            return True
+        if any(one["writer_id"] != str(user.id) for one in page["items"] if not one["deleted"]):
+            return True
+        if (cursor := page["next_cursor"]) is None:
+            return False
+    return True
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
