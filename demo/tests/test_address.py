@@ -51,6 +51,23 @@ def test_a_moved_board_keeps_it_and_a_copy_beside_the_original_does_not(tmp_path
     assert (address.remembered(moved, 8000), address.remembered(moved, 18000)) == (URL, "")
 
 
+@pytest.mark.parametrize(
+    ("port_base", "variable", "is_told"), [(8000, None, False), (8000, URL, False), (8000, "", True), (18000, None, True)]
+)
+def test_a_public_board_that_starts_as_a_local_one_says_so(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Any, port_base: int, variable: str | None, is_told: bool
+) -> None:
+    monkeypatch.setattr("demo.commands.up.Supervisor.run", lambda self, on_ready: None)
+    monkeypatch.delenv(address.VARIABLE, raising=False)
+    if variable is not None:
+        monkeypatch.setenv(address.VARIABLE, variable)
+    (tmp_path / "first").mkdir()
+    address.remember(tmp_path / "first", 8000, URL)
+    moved = (tmp_path / "first").rename(tmp_path / "second")
+    assert main(["up", "--data", str(moved), "--port-base", str(port_base)]) == 0
+    assert ("starts as a local one" in " ".join(capsys.readouterr().out.split())) == is_told
+
+
 @pytest.mark.parametrize("damage", ["", "[]", "{}", "\0\0"])
 def test_a_damaged_file_does_not_make_a_public_board_local(tmp_path: Path, damage: str) -> None:
     address.remember(tmp_path, 8000, URL)

@@ -66,6 +66,17 @@ def remember(data: Path, port_base: int, url: str) -> None:
     temporary.replace(path)
 
 
+def warning_if_forgotten(data: Path, url: str) -> str:
+    """What to tell the operator when a board that was public starts with no address; otherwise empty."""
+    if url or not os.path.exists(data / FILE):
+        return ""
+    reason = f"{VARIABLE} is empty" if VARIABLE in os.environ else "it has another directory and other ports, as a trial copy has"
+    return (
+        f"warning: this board was public and starts as a local one, because {reason}; "
+        f"if it is to stay public, stop it and start it with {VARIABLE} set to its address"
+    )
+
+
 def announcement(url: str) -> list[str]:
     """What the operator of a public board is told at its start."""
     lines = [f"public at {url}, through your proxy; to become staff, sign up there and run {PROGRAM} staff NAME"]

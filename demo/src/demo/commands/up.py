@@ -49,6 +49,8 @@ def run(arguments: argparse.Namespace) -> int:
         return _detach(layout, terminal, wish)
     if ignored := [name for name in ("DATABASE_URL", "VALKEY_URL") if os.environ.get(name)]:
         terminal.say(f"board: ignoring {' and '.join(ignored)}: only a service that you start yourself reads that")
+    if warning := address.warning_if_forgotten(layout.data, public_url):
+        terminal.say(f"board: {warning}")
     supervisor = Supervisor(layout, say=lambda text: terminal.say(f"board: {text}"))
     supervisor.run(on_ready=lambda: _announce(terminal, layout))
     return 0
