@@ -43,6 +43,11 @@ def test_a_message_reaches_the_queues_that_another_process_has_bound(project, se
     assert waiting(project, *names) == [2 * count for count in counts]
 
 
+def test_an_exchange_of_a_type_that_is_not_there_is_refused_by_name(project):
+    with pytest.raises(Refused, match="'by-headers' has the type 'headers'; use one of direct, topic, fanout"):
+        declare(project, Queue("one", Exchange("by-headers", "headers")))
+
+
 def test_binding_unbinding_and_deleting_count_from_the_next_message_on(project, sender):
     news, producer = Exchange("news", "topic"), sender.connect().Producer()
 

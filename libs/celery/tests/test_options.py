@@ -80,6 +80,11 @@ def test_a_harmless_option_of_another_transport_is_named_in_one_warning(url, nam
     assert "secret" not in caplog.text
 
 
+def test_a_mistyped_option_gets_a_suggestion(caplog):
+    Options.parse("tinykraft://host", {"send_timout": 3})
+    assert "send_timout (did you mean send_timeout?)" in caplog.text
+
+
 def test_the_options_of_kombu_itself_are_accepted():
     options = {"max_retries": 3, "interval_start": 0, "retry_errors": (), "confirm_publish": True, "polling_interval": 1}
     assert Options.parse("tinykraft://host", options) == Options.parse("tinykraft://host")

@@ -88,6 +88,11 @@ class Channel(virtual.Channel):  # type: ignore[misc]
 
     # Declaring.
 
+    def exchange_declare(self, exchange: str | None = None, type: str | None = "direct", *args: Any, **kwargs: Any) -> None:
+        if type and type not in self.exchange_types:
+            raise Refused(f"exchange {exchange!r} has the type {type!r}; use one of {', '.join(self.exchange_types)}")
+        super().exchange_declare(exchange, type, *args, **kwargs)
+
     def queue_declare(self, queue: str | None = None, passive: bool = False, **kwargs: Any) -> Any:
         """The topics of a queue are made when it is first used. Only a passive declaration counts its messages."""
         name = queue or f"amq.gen-{uuid()}"

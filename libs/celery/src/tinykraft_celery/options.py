@@ -9,6 +9,7 @@ import logging
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from difflib import get_close_matches
 from functools import lru_cache
 from typing import Any
 from urllib.parse import unquote
@@ -134,14 +135,19 @@ def _query(text: str) -> dict[str, str]:
 def _check_foreign(given: Mapping[str, Any], settings: Mapping[str, bool]) -> None:
     """Refuse the options of other transports if ignoring one of them would do harm, and warn of them otherwise."""
     foreign = [name for name in given if name not in ("client_file", *_OWN, *_KOMBUS) and not is_security_setting(name)]
-    advice = {name: next((text for key, text in _ADVICE.items() if re.fullmatch(key, name)), "remove it") for name in foreign}
-    listed = ", ".join(f"{name} ({text})" for name, text in advice.items())
+    listed = ", ".join(f"{name} ({_advice(name)})" for name in foreign)
     problem = f"broker_transport_options has options that tinykraft:// does not have: {listed}"
     for pattern, setting in _HARMFUL_WITHOUT.items():
         if not settings[setting] and any(given[name] and re.fullmatch(pattern, name) for name in foreign):
             raise BadOption(problem)
     if foreign:
         _warn_once(f"{problem}. They are ignored")
+
+
+def _advice(name: str) -> str:
+    if similar := get_close_matches(name, _OWN, n=1, cutoff=0.9):
+        return f"did you mean {similar[0]}?"
+    return next((text for pattern, text in _ADVICE.items() if re.fullmatch(pattern, name)), "remove it")
 
 
 @lru_cache
