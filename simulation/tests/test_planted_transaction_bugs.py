@@ -105,7 +105,7 @@ BUGS = [
     (
         a_new_coordinator_writes_no_markers,
         "coordinator-dies-before-the-markers",
-        "was stable at|the last stable offset .* to reach|the offsets of the group are not stable",
+        "has no committed output; the workers wait for .*'stable offsets'",
     ),
     (
         transactions_never_time_out,

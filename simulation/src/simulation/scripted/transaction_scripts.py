@@ -41,10 +41,13 @@ def coordinator_dies_before_the_markers(run: ScriptedTransactions) -> None:
     run.stop(worker, Moment.ENDING)
     run.let_pass(SERVED_MS)
     key = run.state_partition(worker)
-    coordinator, worker.stops_at = run.leader(key), None
+    coordinator, worker.stops_at = run.leader(key), Moment.ENDED
     end = run.log(coordinator, key).end
     run.wait_until("all replicas have the decision", lambda: all(run.log(host, key).end > end for host in run.hosts))
     run.kill(coordinator)
+    # The worker waits, because the markers of its next transaction would also end this one, and hide that they were missing.
+    run.wait_until("the next coordinator has answered", lambda: worker.stands_at is Moment.ENDED)
+    run.let_read_all()
     run.let_commit(worker)
 
 
