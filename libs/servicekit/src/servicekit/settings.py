@@ -77,6 +77,8 @@ LOGGING: dict[str, Any] = {
 
 KAFKA_BOOTSTRAP_SERVERS = environment.bootstrap_servers("KAFKA_BOOTSTRAP_SERVERS", "127.0.0.1:9092", file="BOARD_KAFKA_CONFIG")
 KAFKA_PREFERS_CONSUMER_PROTOCOL = True
+# The topics of the board exist before its services start, so a missing one is an outage.
+INBOX_NEEDS_ALL_TOPICS = True
 KAFKA_FETCH_WAIT_MS = environment.whole_number("KAFKA_FETCH_WAIT_MS", 500, smallest=1, largest=30_000)
 VALKEY_URL = environment.valkey_url("VALKEY_URL", "redis://127.0.0.1:6379/0", "VALKEY_PASSWORD_FILE")
 

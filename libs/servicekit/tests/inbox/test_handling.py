@@ -6,8 +6,10 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
+from asgiref.sync import sync_to_async
 from at_once import at_once
 from django.db import OperationalError, connection
+from django.db.transaction import TransactionManagementError
 from servicekit.consuming.positions import DependencyDown, PositionMoved, Step
 from servicekit.envelope import Envelope, decode
 from servicekit.inbox import handling
@@ -15,6 +17,7 @@ from servicekit.inbox.handling import BatchInbox, Inbox, handles, make_consumer
 from servicekit.inbox.models import ConsumedEvent
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import NewEvent, publish
+from servicekit.outbox.tasks import enqueue
 
 pytestmark = pytest.mark.usefixtures("database")
 PLACE = ("orders", 0)
@@ -199,6 +202,14 @@ def test_functions_are_registered_by_type_and_topic(monkeypatch: pytest.MonkeyPa
     assert consumer.name == "consumer of sample_service-inbox"
 
 
+def test_only_the_services_of_the_board_need_all_topics(monkeypatch: pytest.MonkeyPatch, settings) -> None:
+    monkeypatch.setattr(handling, "_topics", {"orders"})
+    monkeypatch.setattr(handling, "GroupConsumer", lambda *_, needs_all_topics, **__: needs_all_topics)
+    assert make_consumer() is True
+    del settings.INBOX_NEEDS_ALL_TOPICS
+    assert make_consumer() is False
+
+
 def test_a_batch_takes_each_event_once_also_one_that_it_has_twice_or_that_came_before() -> None:
     taken: list[Envelope] = []
     inbox, (first, second, third, fourth) = BatchInbox({"order.placed": [taken.append]}), [placed() for _ in range(4)]
@@ -206,3 +217,23 @@ def test_a_batch_takes_each_event_once_also_one_that_it_has_twice_or_that_came_b
     for batch in ([first, second], [second, third], [fourth, fourth], [of_another_source], [of_another_source, first]):
         inbox.apply_all([], batch)
     assert taken == [first, second, third, fourth, of_another_source]
+
+
+@pytest.mark.parametrize("function", [publish, enqueue])
+def test_an_async_handler_is_told_to_use_sync_to_async(function: Callable[..., object]) -> None:
+    async def direct(event: Envelope) -> None:
+        function(NewEvent("parcel.packed", event.subject, {}, topic="parcels") if function is publish else "shop.tasks.pack")
+
+    with pytest.raises(TransactionManagementError, match=rf"await sync_to_async\({function.__name__}\)"):
+        inbox_of(direct).apply(Step(*PLACE, 0, 1), placed())
+
+
+def test_an_async_handler_publishes_in_the_transaction_of_its_event() -> None:
+    async def pack_async(event: Envelope) -> None:
+        await sync_to_async(publish)(NewEvent("parcel.packed", event.subject, {}, topic="parcels"))
+
+    with pytest.raises(ZeroDivisionError):
+        inbox_of(pack_async, lambda event: 1 / 0).apply(Step(*PLACE, 0, 1), placed())
+    assert effects() == 0
+    inbox_of(pack_async).apply(Step(*PLACE, 0, 1), placed())
+    assert effects() == 1

@@ -244,3 +244,17 @@ def test_the_command_covers_all_databases(copy: Copy, settings: Any) -> None:
         outbox("--drop", str(row.id))
     assert outbox("--drop", str(row.id), "--database", "other") == "event\n"
     assert (keys("default"), keys("other")) == (["a"], [])
+
+
+def test_a_named_database_without_the_tables_is_a_warning(copy: Copy, settings: Any, caplog: pytest.LogCaptureFixture) -> None:
+    copy("other")
+    settings.OUTBOX_DATABASES = ["default", "other"]
+    relay = Relay(FakeBroker().make_producer, "other")
+    with connections["other"].cursor() as cursor:
+        cursor.execute("ALTER TABLE outbox_event RENAME TO absent")
+    for _ in range(2):
+        assert (relay._turn(threading.Event()), relay.problem()) == (0, None)
+    assert "migrate --database other" in str(relay.warning()) and caplog.text.count("migrate --database other") == 1
+    with connections["other"].cursor() as cursor:
+        cursor.execute("ALTER TABLE absent RENAME TO outbox_event")
+    assert (relay._turn(threading.Event()), relay.warning()) == (0, None)

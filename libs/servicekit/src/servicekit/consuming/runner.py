@@ -24,6 +24,7 @@ from servicekit.consuming.continuity import Continuity, PositionsWithIds, TopicC
 from servicekit.consuming.dead_letters import DeadLetterFailed, DeadLetters
 from servicekit.consuming.group_protocol import CLASSIC_SESSION_TIMEOUT_MS, GroupProtocol
 from servicekit.consuming.log_ends import is_end
+from servicekit.consuming.missing_topics import MissingTopics, without_unmatched_patterns
 from servicekit.consuming.positions import (
     DependencyDown,
     KeepsProgress,
@@ -38,6 +39,7 @@ from servicekit.consuming.projecting import configured_projection, live_store
 from servicekit.consuming.records import open_record
 from servicekit.consuming.retries import Retries, RetryLater, RetryPolicy
 from servicekit.consuming.stalls import StallWatch
+from servicekit.consuming.topics import Topics
 from servicekit.correlation import correlated
 from servicekit.envelope import BadEvent, Envelope, NewerVersion, UnknownType
 from servicekit.gathering import Gathering
@@ -107,8 +109,12 @@ class GroupConsumer:
         overrides: Mapping[str, str | int] | None = None,
         *,
         retries: RetryPolicy = DEFAULT_RETRIES,
+        needs_all_topics: bool = True,
     ) -> None:
-        """`overrides`: settings of librdkafka that differ from ours."""
+        """`overrides`: settings of librdkafka that differ from ours.
+
+        With `needs_all_topics`, nothing is read while a topic is missing. Without it, the others are read, with a warning.
+        """
         self.name = f"consumer of {group}"
         self._bootstrap_servers, self._group, self._topics = bootstrap_servers, group, list(topics)
         self._overrides = dict(overrides or {})
@@ -117,6 +123,8 @@ class GroupConsumer:
         self._dead_letters = DeadLetters(bootstrap_servers, group)
         store = projection.store
         self._continuity = Continuity(bootstrap_servers, group, store) if isinstance(store, PositionsWithIds) else None
+        self._missing = None if needs_all_topics else MissingTopics(Topics(bootstrap_servers, group), self._topics)
+        self._subscribed = self._topics
         self._retries = Retries(retries)
         self._stalls = StallWatch(consumer_stall_seconds())
         # The partitions that the client has paused because a record of theirs waits for a retry.
@@ -154,7 +162,8 @@ class GroupConsumer:
         return self._stalls.problem() or self._problem or (self._continuity.problem() if self._continuity is not None else None)
 
     def warning(self) -> str | None:
-        return self._retries.describe()
+        found = self._retries.describe(), self._missing.warning() if self._missing is not None else None
+        return "; ".join(filter(None, found)) or None
 
     def run(self, stop: threading.Event) -> None:
         while not stop.is_set():
@@ -200,13 +209,22 @@ class GroupConsumer:
         self._next, self._uncommitted, self._gaps, self._at_end = {}, set(), {}, set()
         self._committing = self._lost_the_store = False
         self._retries.waiting, self._paused = {}, set()
-        consumer.subscribe(self._topics, on_assign=self._assigned, on_revoke=self._revoked, on_lost=self._lost)
         try:
+            if self._missing is not None:
+                self._missing.find(consumer, stop)
+            self._subscribe(consumer)
             while not stop.is_set() and not self._protocol.is_outdated():
-                self._protocol.check_topics(consumer, set(self._topics) - {topic for topic, _ in self._next}, stop)
+                if self._missing is not None and self._missing.have_appeared():
+                    self._subscribe(consumer)
+                self._protocol.check_topics(consumer, set(self._subscribed) - {topic for topic, _ in self._next}, stop)
                 self._turn(consumer, stop)
         finally:
             consumer.close()
+
+    def _subscribe(self, consumer: Consumer) -> None:
+        self._subscribed = self._topics if self._missing is None else self._missing.existing()
+        if self._subscribed:
+            consumer.subscribe(self._subscribed, on_assign=self._assigned, on_revoke=self._revoked, on_lost=self._lost)
 
     def _assigned(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
         """Continue from the projection's position, not from the committed offset."""
@@ -272,6 +290,8 @@ class GroupConsumer:
         timeout_seconds = max(POLL_SECONDS, self._looked_at + LOOK_SECONDS - time.monotonic() if is_quiet else 0)
         messages = read(consumer, min(timeout_seconds, self._retries.seconds_until_due()))
         self._protocol.check_fatal(messages)
+        if self._missing is not None:
+            messages = without_unmatched_patterns(messages)
         if messages:
             self._read_at = time.monotonic()
         # Before the effects: meanwhile the client fetches on, and learns of later ends.
@@ -349,7 +369,7 @@ class GroupConsumer:
         store, ended = self._projection.store, self._at_end | (self._caught_up & self._next.keys())
         store.mark_ends(ended)
         ends = {key: consumer.get_watermark_offsets(TopicPartition(*key), cached=True)[1] for key in self._next}
-        if not self._protocol.is_joining():
+        if not self._subscribed or not self._protocol.is_joining():
             # A partition that was read to its end has no lag, even if an open transaction keeps its log end further on.
             behind = {key for key, at in self._next.items() if at < ends[key]} - self._at_end
             self._stalls.observe(self._next, has_lag=bool(behind))

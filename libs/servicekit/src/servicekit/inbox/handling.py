@@ -185,4 +185,7 @@ def make_consumer() -> GroupConsumer | None:
     # The broker creates a topic without any events yet, if its settings allow that.
     overrides = {"allow.auto.create.topics": "true" if outbox_creates_topics() else "false"}
     retries = RetryPolicy(inbox_retry_delays(), inbox_retry_later_seconds())
-    return GroupConsumer(bootstrap_servers(), inbox_group(), inbox.topics, inbox, overrides, retries=retries)
+    needs_all = bool(getattr(settings, "INBOX_NEEDS_ALL_TOPICS", False))
+    return GroupConsumer(
+        bootstrap_servers(), inbox_group(), inbox.topics, inbox, overrides, retries=retries, needs_all_topics=needs_all
+    )

@@ -4,6 +4,7 @@ The publisher and the relay use the same list, so nothing is written where no re
 alone. No query of the outbox asks the routers where to read, because a replica does not know yet what has been sent.
 """
 
+import asyncio
 import contextvars
 import threading
 from contextlib import suppress
@@ -47,16 +48,22 @@ def is_presumed(alias: str) -> bool:
     return alias != main() and getattr(settings, SETTING, None) is None
 
 
-def of_transaction(using: str | None, what: str, *, is_needed: bool = True) -> str:
+def of_transaction(using: str | None, what: str, *, is_needed: bool = True, function: str = "function") -> str:
     """The database of the caller's transaction: `using`, or one that has a transaction open, by preference the main one.
 
-    `what` begins the message of an error: "an event is published". Unless `is_needed`, there may be no transaction.
-    TransactionManagementError, ImproperlyConfigured.
+    `what` begins the message of an error: "an event is published", and `function` is the caller's name in it. Unless `is_needed`,
+    there may be no transaction. TransactionManagementError, ImproperlyConfigured.
     """
     if using is not None and using not in list(connections):
         raise ImproperlyConfigured(f"using must be a name in DATABASES ({', '.join(connections)}), found {using!r}")
     alias = _in_transaction(what) if using is None else using
     if is_needed and not connections[alias].in_atomic_block:
+        if _is_async():
+            raise TransactionManagementError(
+                f"{what} in a transaction, which async code cannot reach directly. In an async handler, write "
+                f"`await sync_to_async({function})(...)`. Elsewhere, pass sync_to_async a function that opens "
+                "transaction.atomic() and also changes the rows"
+            )
         named = "" if alias == DEFAULT_DB_ALIAS else f"using={alias!r}"
         raise TransactionManagementError(
             f"{what} in the transaction that changes the rows: inside of transaction.atomic({named}) or unit_of_work({named})"
@@ -78,6 +85,15 @@ def has_table(alias: str) -> bool:
 def migrated() -> list[str]:
     """The only database with an outbox, or those of several that have the tables. DatabaseError."""
     return [alias for alias in aliases() if len(aliases()) == 1 or has_table(alias)]
+
+
+def _is_async() -> bool:
+    """Whether an event loop runs in this thread. Django's connections, and so its transactions, belong to other threads."""
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        return False
+    return True
 
 
 def _in_transaction(what: str) -> str:

@@ -78,7 +78,7 @@ def publish(event: NewEvent | str, *after_topic: NewEvent, time: datetime | None
         raise TypeError("publish takes one event: publish(event) or publish(topic, event)")
     if isinstance(event, str):
         event = replace(after_topic[0], topic=event)
-    alias = databases.of_transaction(using, "an event is published")
+    alias = databases.of_transaction(using, "an event is published", function="publish")
     outbox_row(event, time or now()).save(using=alias)
     if getattr(settings, "OUTBOX_NOTES_CHANGES", False):
         transaction.on_commit(partial(changes.note, str(event.subject)), using=alias)

@@ -105,7 +105,7 @@ class Relay:
         self._connection_checked_at = time.monotonic()
         # A project need not migrate the outbox's tables into each database that its routers write to.
         self._has_table = len(databases.aliases()) == 1
-        # Why it is unknown whether this one has them.
+        # Why it is unknown whether this one has them, or that it lacks them although it should have them.
         self._doubt: str | None = None
         self._pruning = Pruning(KEEP, {OutboxEvent: "sent_at", IdempotencyKey: "created_at"}, self._alias)
         self._stop = threading.Event()
@@ -115,7 +115,7 @@ class Relay:
         return self._problem or _describe([one for one in self._refused if one.error in refusals.OF_TOPIC])
 
     def warning(self) -> str | None:
-        """Single events that are refused while all others are sent, or a database that may have an outbox and does not answer."""
+        """Single events that are refused while all others are sent, or a database whose outbox cannot be found."""
         return self._doubt or _describe([one for one in self._refused if one.error not in refusals.OF_TOPIC])
 
     def run(self, stop: threading.Event) -> None:
@@ -174,8 +174,17 @@ class Relay:
             self._doubt = f"{type(error).__name__} in the search for an outbox; if it has none, set {databases.SETTING}"
             connections[self._alias].close()
         else:
-            self._doubt = None
+            self._warn_if_unmigrated()
         return self._has_table
+
+    def _warn_if_unmigrated(self) -> None:
+        """A database that only the routers suggest may well have no outbox."""
+        doubt = None
+        if not self._has_table and not databases.is_presumed(self._alias):
+            doubt = f"the outbox's tables are missing: run `manage.py migrate --database {self._alias}`"
+            if doubt != self._doubt:
+                log.warning("database %s: %s", self._alias, doubt)
+        self._doubt = doubt
 
     def _hold(self) -> bool:
         return hold(self._holder) if self._alias == databases.main() else hold(self._holder, self._alias)

@@ -37,7 +37,7 @@ def enqueue(task: Any, *arguments: Any, using: str | None = None, **keywords: An
     `delay()`, except `using`: the database of the transaction, as for `publish`.
     TransactionManagementError outside of a transaction; ImproperlyConfigured without a Celery app; TypeError, ValueError.
     """
-    alias = databases.of_transaction(using, "a task is enqueued")
+    alias = databases.of_transaction(using, "a task is enqueued", function="enqueue")
     if find_spec("celery") is None:
         raise ImproperlyConfigured("enqueue() needs Celery, which is not installed")
     from servicekit.outbox import task_messages  # noqa: PLC0415 - see the module

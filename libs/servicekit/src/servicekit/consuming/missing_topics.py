@@ -1,0 +1,87 @@
+"""Lets a consumer read the topics that exist while others are missing, and subscribe to those when they appear."""
+
+import logging
+import threading
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message
+
+from servicekit.consuming.group_protocol import CREATE_SECONDS
+from servicekit.consuming.topics import TIMEOUT_SECONDS, Topics
+
+log = logging.getLogger(__name__)
+# How often the cluster is asked about missing topics. librdkafka would notice a new topic only after five minutes.
+INTERVAL_SECONDS = 2.0
+
+
+class MissingTopics:
+    """Which of a consumer's topics do not exist. It asks through a client of its own, whose requests wait behind no Fetch."""
+
+    def __init__(self, cluster: Topics, wanted: Sequence[str]) -> None:
+        self._cluster, self._wanted = cluster, wanted
+        self._missing: list[str] = []
+        self._asked_at = 0.0
+
+    def existing(self) -> list[str]:
+        """The names to subscribe to. Regular expressions are always among them."""
+        return [name for name in self._wanted if name not in self._missing]
+
+    def warning(self) -> str | None:
+        """Any thread may call this."""
+        remedy = "create it, or correct the name in @handles; it is read as soon as it exists"
+        return "; ".join(f"the topic {name} does not exist: {remedy}" for name in self._missing) or None
+
+    def find(self, consumer: Consumer, stop: threading.Event) -> None:
+        """Call it before a new consumer subscribes. The broker creates missing topics if the settings of both allow it."""
+        missing = self._ask([name for name in self._wanted if not _is_pattern(name)]) or []
+        for name in missing:
+            # A Metadata request for one topic carries the consumer's allow.auto.create.topics. Subscribing does not reliably.
+            with suppress(KafkaException):
+                consumer.list_topics(name, timeout=0 if stop.is_set() else TIMEOUT_SECONDS)
+        if missing and self._ask(missing) and not stop.wait(CREATE_SECONDS):
+            still = self._ask(missing)
+            self._missing = missing if still is None else still
+        else:
+            self._missing = []
+        if warning := self.warning():
+            log.warning("%s", warning)
+
+    def have_appeared(self) -> bool:
+        """Whether `existing` has grown. Call it often; it asks the cluster only now and then."""
+        if not self._missing or time.monotonic() - self._asked_at < INTERVAL_SECONDS:
+            return False
+        still = self._ask(self._missing)
+        if still is None or still == self._missing:
+            return False
+        log.info("the topic %s exists now", ", ".join(name for name in self._missing if name not in still))
+        self._missing = still
+        return True
+
+    def _ask(self, names: Sequence[str]) -> list[str] | None:
+        """Those that are missing, or None if the cluster does not tell. The consumer reports outages and missing ACLs."""
+        try:
+            found = self._cluster.describe(names) if names else {}
+        except KafkaException as error:
+            log.debug("the topics were not checked: %s", error)
+            return None
+        finally:
+            self._asked_at = time.monotonic()
+        return [name for name in names if name not in found]
+
+
+def without_unmatched_patterns(messages: Sequence[Message]) -> list[Message]:
+    """librdkafka reports a regular expression that matches no topic yet as an error, and keeps looking for a match."""
+    kept = []
+    for message in messages:
+        error = message.error()
+        if error is not None and error.code() == KafkaError.UNKNOWN_TOPIC_OR_PART and _is_pattern(message.topic() or ""):
+            log.warning("no topic matches %s yet", message.topic())
+        else:
+            kept.append(message)
+    return kept
+
+
+def _is_pattern(name: str) -> bool:
+    return name.startswith("^")

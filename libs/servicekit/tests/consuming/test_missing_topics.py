@@ -1,0 +1,61 @@
+"""A consumer that does not need all its topics reads those that exist, and the others once they do."""
+
+import itertools
+import uuid
+from datetime import UTC, datetime
+
+import pytest
+from servicekit.consuming.runner import GroupConsumer
+from servicekit.envelope import Envelope
+from tinykraft.testing import BrokerThread
+from waiting import wait_until
+
+pytestmark = pytest.mark.full
+subjects = itertools.count(1)
+
+
+@pytest.fixture(params=["classic", "consumer"])
+def consumer_of(request, name, diary):
+    def make(kafka, *topics, creates=False):
+        diary.types = {"noted"}
+        overrides = {"group.protocol": request.param, "allow.auto.create.topics": str(creates).lower()}
+        return GroupConsumer(kafka.bootstrap_servers, name, topics, diary, overrides, needs_all_topics=False)
+
+    return make
+
+
+def send(kafka, topic, diary):
+    """Returns when the event has taken effect."""
+    event = Envelope(str(uuid.uuid4()), "shop", "noted", 1, datetime.now(UTC), str(next(subjects)), None, None, "a-test", {})
+    kafka.send(topic, event)
+    wait_until(lambda: diary.has_all([event]), f"the event on {topic}")
+
+
+def test_the_others_go_on_and_it_is_read_when_it_appears(kafka, topic, diary, consumer_of, running, caplog):
+    late = f"{topic}-late"
+    consumer = consumer_of(kafka, topic, late, creates=True)
+    with running(consumer):
+        send(kafka, topic, diary)
+        assert f"the topic {late} does not exist: create it" in consumer.warning()
+        assert consumer.warning() in caplog.text and "restarts" not in caplog.text
+        wait_until(lambda: consumer.problem() is None, "readiness")
+        kafka.create(late)
+        send(kafka, late, diary)
+        assert consumer.warning() is None
+        send(kafka, topic, diary)
+
+
+def test_a_pattern_without_a_match_stops_nothing(kafka, topic, diary, consumer_of, running, caplog):
+    with running(consumer_of(kafka, topic, "^nothing-.*")):
+        send(kafka, topic, diary)
+    assert "restarts" not in caplog.text
+
+
+@pytest.mark.parametrize("creates", [True, False])
+def test_the_broker_creates_it_only_if_the_consumer_allows(creates, kafka_at, consumer_of, running):
+    with BrokerThread({"auto.create.topics.enable": "true"}) as broker:
+        kafka = kafka_at(broker.bootstrap_servers)
+        consumer = consumer_of(kafka, "payments", creates=creates)
+        with running(consumer):
+            wait_until(lambda: consumer.problem() is None and (consumer.warning() is None) == creates, "readiness")
+            assert ("payments" in kafka.admin.list_topics(timeout=30).topics) == creates
