@@ -3,6 +3,7 @@
 - `protocol`  every message in every version, and its codec
 - `record`    record batches: header, checksum, compression, records
 - `client`    one connection without its socket, and the client's own algorithms (partitions of keys, assignments)
+- `aliases`   keeps former import paths working, for all distributions of this project
 
 Not here: sockets, clocks, files, retries. The owner of a connection brings its own.
 """

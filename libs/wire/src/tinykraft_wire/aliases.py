@@ -1,0 +1,128 @@
+"""Keeps former import paths working after a module or a name has moved (docs/upgrading.md).
+
+Each distribution has one table of aliases, in its module `_aliases`, and its package passes that table to `install`. This module
+is part of `tinykraft_wire` because every other distribution already carries that package. A table has three kinds of rows:
+
+    "shop.basket": "shop.cart"                  a module, or a package with everything in it
+    "shop.basket:Total": "shop.prices:Sum"      a name in a module
+    "shop.cart:Cart.put": "add"                 a method or an attribute; the key names the class where it is defined today
+
+A former path gives the same object as the current one, so `isinstance` and `except` work with either. A renamed method can be
+called by its former name, but overriding that name has no effect. So a method that subclasses are meant to override keeps its
+name, and so do parameters.
+"""
+
+import importlib
+import importlib.util
+import pkgutil
+import sys
+from collections.abc import Mapping, Sequence
+from importlib.abc import Loader, MetaPathFinder
+from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
+from types import CodeType, ModuleType
+from typing import Any
+
+
+def install(table: Mapping[str, str]) -> None:
+    """Make the former paths in this table importable. A module is imported only when somebody asks for it."""
+    modules = {old: new for old, new in table.items() if ":" not in old}
+    _FINDER.modules |= modules
+    # `from old_package import old_module` asks for the module under the package's current name.
+    for old, new in modules.items():
+        package, _, name = old.rpartition(".")
+        if package and (under_current_name := f"{_FINDER.current_name(package)}.{name}") != new:
+            _FINDER.modules.setdefault(under_current_name, new)
+    for old, new in table.items():
+        module, _, name = old.partition(":")
+        if name:
+            _FINDER.names.setdefault(_FINDER.current_name(module), {})[name] = new
+    for module in _FINDER.names.keys() & sys.modules.keys():
+        _add_former_names(sys.modules[module])
+    if _FINDER not in sys.meta_path:
+        sys.meta_path.insert(0, _FINDER)
+
+
+class _AliasFinder(MetaPathFinder):
+    """The import hook (PEP 451) that serves the tables of all distributions."""
+
+    def __init__(self) -> None:
+        # Maps the former name of a module to its current one.
+        self.modules: dict[str, str] = {}
+        # Maps the current name of a module to the rows for the names in it.
+        self.names: dict[str, dict[str, str]] = {}
+
+    def current_name(self, module: str) -> str:
+        """Apply the row of the module itself, or else that of the nearest package around it."""
+        prefix = module
+        while prefix and prefix not in self.modules:
+            prefix = prefix.rpartition(".")[0]
+        return self.modules[prefix] + module.removeprefix(prefix) if prefix else module
+
+    def find_spec(self, fullname: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
+        current = self.current_name(fullname)
+        if current != fullname:
+            real = importlib.util.find_spec(current)
+            if real is None:
+                return None
+            alias = ModuleSpec(fullname, _AliasLoader(real), origin=real.origin)
+            alias.submodule_search_locations = real.submodule_search_locations
+            return alias
+        spec = PathFinder.find_spec(fullname, path) if fullname in self.names else None
+        if spec is not None and isinstance(spec.loader, SourceFileLoader):
+            spec.loader = _LoaderWithFormerNames(fullname, spec.loader.path)
+        return spec
+
+
+class _AliasLoader(Loader):
+    """Registers the current module under its former name, so that its code does not run a second time."""
+
+    def __init__(self, real: ModuleSpec) -> None:
+        self._real = real
+
+    def exec_module(self, module: ModuleType) -> None:
+        sys.modules[module.__name__] = importlib.import_module(self._real.name)
+
+    def get_code(self, fullname: str) -> CodeType | None:
+        """Return the code that `python -m FORMER_NAME` runs."""
+        assert isinstance(self._real.loader, SourceFileLoader)
+        return self._real.loader.get_code(self._real.name)
+
+
+class _LoaderWithFormerNames(SourceFileLoader):
+    """Loads a module as usual, and then adds its former names."""
+
+    def exec_module(self, module: ModuleType) -> None:
+        super().exec_module(module)
+        _add_former_names(module)
+
+
+class _FormerAttribute:
+    """A descriptor that forwards reads and writes to the current name of a method or an attribute."""
+
+    def __init__(self, current: str) -> None:
+        self._current = current
+
+    def __get__(self, instance: object, owner: type) -> Any:
+        return getattr(owner if instance is None else instance, self._current)
+
+    def __set__(self, instance: object, value: Any) -> None:
+        setattr(instance, self._current, value)
+
+
+def _add_former_names(module: ModuleType) -> None:
+    rows = _FINDER.names[module.__name__]
+
+    # A name is looked up on first use (PEP 562), because its current module may import this one.
+    def find(name: str) -> Any:
+        if name not in rows:
+            raise AttributeError(f"module {module.__name__!r} has no attribute {name!r}")
+        return pkgutil.resolve_name(rows[name])
+
+    vars(module).update(__getattr__=find, __dir__=lambda: [*vars(module), *(name for name in rows if "." not in name)])
+    for old, new in rows.items():
+        class_name, _, attribute = old.partition(".")
+        if attribute and class_name in vars(module):
+            setattr(vars(module)[class_name], attribute, _FormerAttribute(new))
+
+
+_FINDER = _AliasFinder()

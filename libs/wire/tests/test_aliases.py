@@ -1,0 +1,62 @@
+"""Former import paths, tried in a process of their own on a small package whose modules have moved."""
+
+import subprocess
+import sys
+
+import pytest
+
+FILES = {
+    "store/__init__.py": "",
+    "store/__main__.py": "import sys; print(__name__, sys.argv[1:])",
+    "store/prices.py": "from store.orders import cart\nclass Sum: ...",
+    "store/orders/__init__.py": "",
+    "store/orders/bill.py": "",
+    "store/orders/cart.py": "class Cart:\n    size = 0\n    def add(self): self.size += 1",
+    "shop/__init__.py": """from tinykraft_wire.aliases import install
+install({
+    "shop.__main__": "store.__main__",
+    "shop.buying": "store.orders",
+    "shop.buying.basket": "store.orders.cart",
+    "shop.buying.basket:Total": "store.prices:Sum",
+    "store.orders.cart:Cart.put": "add",
+    "store.orders.cart:Cart.count": "size",
+})""",
+}
+
+
+@pytest.fixture
+def python(tmp_path):
+    for name, text in FILES.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+
+    def run(*arguments):
+        done = subprocess.run([sys.executable, "-Werror", *arguments], cwd=tmp_path, capture_output=True, text=True, check=False)
+        return (done.stdout + done.stderr).splitlines()[-1]
+
+    return run
+
+
+@pytest.mark.parametrize("before", ["", "import store.prices"])
+def test_former_paths_give_the_current_objects(python, before):
+    program = f"""{before}
+from shop.buying import basket, bill
+from shop.buying.basket import Cart, Total
+import store.orders.bill, store.orders.cart, store.prices
+assert (basket, bill, Total) == (store.orders.cart, store.orders.bill, store.prices.Sum)
+assert basket.__spec__.name == "store.orders.cart" and "Total" in dir(basket)
+cart = Cart()
+cart.count = 4
+cart.put()
+print(cart.size, cart.count)
+"""
+    assert python("-c", program) == "5 5"
+
+
+def test_a_former_package_runs_as_a_program(python):
+    assert python("-m", "shop", "up") == "__main__ ['up']"
+
+
+def test_what_never_existed_is_the_usual_error(python):
+    assert python("-c", "import shop.buying.nothing") == "ModuleNotFoundError: No module named 'shop.buying.nothing'"
+    assert python("-c", "from shop.buying.basket import Nothing").startswith("ImportError: cannot import name 'Nothing'")
