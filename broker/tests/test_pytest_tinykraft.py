@@ -40,6 +40,7 @@ def run(pytester: pytest.Pytester, *arguments: str) -> pytest.RunResult:
     return pytester.runpytest_subprocess("-p", "no:randomly", *arguments, timeout=TIMEOUT_S)
 
 
+@pytest.mark.full
 def test_who_does_not_use_it_loads_nothing_of_the_broker(pytester: pytest.Pytester) -> None:
     pytester.makepyfile(
         """
@@ -119,6 +120,7 @@ def test_a_broker_that_a_test_has_killed_is_there_for_the_next_topic(pytester: p
     run(pytester).assert_outcomes(passed=2)
 
 
+@pytest.mark.full
 def test_a_named_topic_and_faults_end_with_their_test(pytester: pytest.Pytester) -> None:
     pytester.makepyfile(
         """
@@ -193,6 +195,7 @@ def test_a_secured_cluster_is_broken_as_a_plain_one_and_rights_end_with_their_te
     run(pytester).assert_outcomes(passed=2)
 
 
+@pytest.mark.full
 def test_a_name_instead_of_a_number_of_partitions_is_refused(pytester: pytest.Pytester) -> None:
     pytester.makepyfile("def test_topic(kafka_topic):\n    kafka_topic('orders')")
     result = run(pytester)
@@ -200,6 +203,7 @@ def test_a_name_instead_of_a_number_of_partitions_is_refused(pytester: pytest.Py
     result.stdout.fnmatch_lines(["*TypeError: kafka_topic(*) takes a number of partitions, not 'orders'*"])
 
 
+@pytest.mark.full
 def test_settings_come_from_the_ini_file_and_the_command_line(pytester: pytest.Pytester) -> None:
     pytester.makeini("[pytest]\ntinykraft_settings =\n    num.partitions=3\n    message.max.bytes = 2000\n")
     pytester.makepyfile(
@@ -232,6 +236,7 @@ def test_the_aliases_yield_to_a_project_that_has_their_names(pytester: pytest.Py
     run(pytester, "--kafka-setting", "theirs").assert_outcomes(passed=1)
 
 
+@pytest.mark.full
 def test_lines_of_a_project_under_the_name_of_the_alias_stay_its_own(pytester: pytest.Pytester) -> None:
     pytester.makeconftest("def pytest_addoption(parser):\n    parser.addini('kafka_settings', '', type='linelist')")
     pytester.makeini("[pytest]\nkafka_settings =\n    acks all\n    linger=5")
@@ -239,6 +244,7 @@ def test_lines_of_a_project_under_the_name_of_the_alias_stay_its_own(pytester: p
     run(pytester).assert_outcomes(passed=1)
 
 
+@pytest.mark.full
 def test_it_can_be_left_out(pytester: pytest.Pytester) -> None:
     pytester.makepyfile("def test_uses(kafka_broker):\n    pass")
     result = run(pytester, "-p", "no:tinykraft")

@@ -65,6 +65,7 @@ def data(tmp_path: Path) -> Path:
     return layout.data
 
 
+@pytest.mark.full
 def test_no_changed_byte_and_no_cut_gives_other_contents() -> None:
     whole = written(MEMBERS)
     assert read(whole) == MEMBERS

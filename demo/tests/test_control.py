@@ -64,6 +64,7 @@ def check_whole(board: Supervised) -> None:
     assert not board.layout.drill_journal.exists()
 
 
+@pytest.mark.full
 def test_what_a_killed_drill_has_broken_is_restored(board: Supervised, drill: "subprocess.Popen[str]") -> None:
     assert is_suspended(board.pids("store")[0])
     assert board.state().processes[1].status == "held"
@@ -74,6 +75,7 @@ def test_what_a_killed_drill_has_broken_is_restored(board: Supervised, drill: "s
     assert (body["run"]["state"], body["run"]["problem"]) == ("failed", turn.DIED)
 
 
+@pytest.mark.full
 def test_a_suspended_drill_is_ended_and_the_next_one_may_run(board: Supervised, drill: "subprocess.Popen[str]") -> None:
     drill.send_signal(signal.SIGSTOP)
     assert drill.wait(30) == -signal.SIGTERM
@@ -82,6 +84,7 @@ def test_a_suspended_drill_is_ended_and_the_next_one_may_run(board: Supervised, 
     turn.take(board.layout, "acks").lock.release()
 
 
+@pytest.mark.full
 def test_the_next_start_is_whole_when_the_supervisor_was_killed_as_well(
     board: Supervised, drill: "subprocess.Popen[str]"
 ) -> None:
@@ -96,6 +99,7 @@ def test_the_next_start_is_whole_when_the_supervisor_was_killed_as_well(
     assert not board.layout.drill_journal.exists()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("is_suspended_itself", [False, True])
 def test_the_end_of_the_board_ends_the_drill_and_what_it_holds(
     board: Supervised, drill: "subprocess.Popen[str]", is_suspended_itself: bool
@@ -109,6 +113,7 @@ def test_the_end_of_the_board_ends_the_drill_and_what_it_holds(
     assert list((board.layout.data / "run").iterdir()) == []
 
 
+@pytest.mark.full
 def test_a_second_drill_is_refused_wherever_it_is_started(board: Supervised, drill: "subprocess.Popen[str]") -> None:
     status, body = ask(board, "POST", ORDER)
     assert (status, body["run"]["name"], body["run"]["state"]) == (409, "popular-stops", "running")
@@ -120,6 +125,7 @@ def test_a_second_drill_is_refused_wherever_it_is_started(board: Supervised, dri
     check_whole(board)
 
 
+@pytest.mark.full
 def test_a_drill_from_the_page_is_reported_to_its_end(board: Supervised) -> None:
     assert ask(board, "GET") == (200, {"run": None, "offered": list(DRILLS)})
     status, begun = ask(board, "POST", {**ORDER, "replicas": 3})
@@ -137,6 +143,7 @@ def test_a_drill_from_the_page_is_reported_to_its_end(board: Supervised) -> None
     check_whole(board)
 
 
+@pytest.mark.full
 def test_a_drill_from_the_page_dies_with_the_supervisor(board: Supervised) -> None:
     ask(board, "POST", ORDER)
     board.until("a drill keeps it stopped")
@@ -145,6 +152,7 @@ def test_a_drill_from_the_page_dies_with_the_supervisor(board: Supervised) -> No
     wait_until(lambda: not is_alive(pid), "its end")
 
 
+@pytest.mark.full
 def test_the_control_port_is_for_the_owner_of_the_board_alone(board: Supervised) -> None:
     assert board.layout.control_token_file.stat().st_mode & 0o777 == 0o600
     assert ask(board, "GET", Authorization="Bearer wrong")[0] == 401
@@ -153,6 +161,7 @@ def test_the_control_port_is_for_the_owner_of_the_board_alone(board: Supervised)
     assert ask(board, "GET", Host=f"localhost:{board.layout.control_port}")[0] == 200
 
 
+@pytest.mark.full
 def test_a_bad_order_names_its_field(board: Supervised) -> None:
     for order, said in (
         ([], "the body is no JSON object"),
@@ -169,6 +178,7 @@ def test_a_bad_order_names_its_field(board: Supervised) -> None:
         assert said in body["title"]
 
 
+@pytest.mark.full
 def test_other_paths_and_methods_do_not_exist(board: Supervised) -> None:
     assert ask(board, "DELETE")[0] == 405
     token = board.layout.control_token_file.read_text()
@@ -176,6 +186,7 @@ def test_other_paths_and_methods_do_not_exist(board: Supervised) -> None:
     assert requests.get(url, headers={"Authorization": f"Bearer {token}"}, timeout=30).status_code == 404
 
 
+@pytest.mark.full
 def test_a_taken_port_is_named(board: Supervised) -> None:
     second = Supervised(board.layout.data.with_name("other"))
     second.layout = type(second.layout)(second.layout.data, board.layout.port_base)

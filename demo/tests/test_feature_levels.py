@@ -33,6 +33,7 @@ def said(layout: Layout) -> list[str]:
     return [line.partition(";")[0] for line in lines]
 
 
+@pytest.mark.full
 def test_only_its_own_cluster_is_raised_and_only_once(older: str, tmp_path: Path) -> None:
     layout = Layout(tmp_path)
     assert said(replace(layout, external_broker=older)) == []
@@ -40,6 +41,7 @@ def test_only_its_own_cluster_is_raised_and_only_once(older: str, tmp_path: Path
     assert said(layout) == []
 
 
+@pytest.mark.full
 def test_a_refusal_is_a_warning_with_the_command(older: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(feature_levels, "LEVEL", 3)
     monkeypatch.setattr(feature_levels, "RETRY_SECONDS", 0)
@@ -49,6 +51,7 @@ def test_a_refusal_is_a_warning_with_the_command(older: str, tmp_path: Path, mon
     assert warning.endswith(f"broker features --bootstrap-server {older} upgrade --feature transaction.version=3")
 
 
+@pytest.mark.full
 def test_compose_raises_the_levels_once(older: str) -> None:
     """The end of the script of the container `topics`."""
     (script,) = yaml.safe_load(compose.FILE.read_text("utf-8"))["services"]["topics"]["command"]

@@ -86,6 +86,7 @@ def test_a_copy_is_like_a_program_that_has_imported_the_modules(family: Family) 
     assert (one["parent"], one["leads"], one["word"], one["home"]) == (os.getpid(), True, "hello", None)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("code", "end", "last_line"),
     [
@@ -114,6 +115,7 @@ def test_copies_outlive_their_server_and_the_next_gets_a_new_one(family: Family)
     assert not second.ends_within(0.05) and second.end_of() == "killed by SIGKILL"
 
 
+@pytest.mark.full
 def test_a_server_that_hangs_is_replaced(family: Family, monkeypatch: pytest.MonkeyPatch) -> None:
     spec = family.spec(SELF_PORTRAIT)
     family.portrait(spec)
@@ -141,6 +143,7 @@ def test_without_linux_processes_are_programs(family: Family, monkeypatch: pytes
     assert (family.forks.pid, family.said) == (None, [])
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("forked", [True, False])
 def test_what_several_share_is_loaded_for_the_start_alone(family: Family, forked: bool) -> None:
     spec = replace(family.spec(SELF_PORTRAIT), shares=("sched",), forked=forked)
@@ -152,6 +155,7 @@ def test_what_several_share_is_loaded_for_the_start_alone(family: Family, forked
     assert "sched" not in family.portrait(spec)["modules"]
 
 
+@pytest.mark.full
 def test_a_process_names_an_invalid_setting_itself(family: Family, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("LOG_LEVEL", "loud")
     spec = family.layout.manage_process(SERVICES["popular"], "popular", "check")
@@ -182,6 +186,7 @@ time.sleep(600)
     wait_until(lambda: not any(map(is_alive, pids)), "their end")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("modules", [MODULES, BROKER_MODULES], ids=["services", "brokers"])
 def test_the_preloaded_modules_leave_nothing_that_copies_must_not_share(modules: tuple[str, ...]) -> None:
     code = """

@@ -109,6 +109,7 @@ def checkout(tmp_path: Path) -> Checkout:
     return Checkout(tmp_path)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "shell",
     [["sh"], ["dash"], ["bash", "--posix"], ["bash"], pytest.param(["busybox", "sh"], marks=pytest.mark.full)],
@@ -151,6 +152,7 @@ def test_every_shell_runs_it_in_an_environment_that_is_meant_for_others(checkout
     assert checkout.calls() == ["venv", "pip", "pip", "pip", "pip"]
 
 
+@pytest.mark.full
 def test_it_may_be_called_through_links(checkout: Checkout, tmp_path: Path) -> None:
     (tmp_path / "near").symlink_to(Path("check out") / "board")
     (tmp_path / "bin").mkdir()
@@ -160,6 +162,7 @@ def test_it_may_be_called_through_links(checkout: Checkout, tmp_path: Path) -> N
     assert done.stdout == f"demo -m demo status data {checkout.root}/data\n", done.stderr
 
 
+@pytest.mark.full
 def test_an_environment_whose_python_is_gone_is_made_anew(checkout: Checkout) -> None:
     """As after an upgrade of the system."""
     checkout.run("status")
@@ -204,6 +207,7 @@ def test_everything_comes_from_the_constraints_and_needs_no_build_environment(ch
     assert "requirements" not in second
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("changed", ["constraints.txt", "demo/pyproject.toml", "services/read-view/pyproject.toml"])
 def test_a_change_of_what_is_needed_installs_again(checkout: Checkout, changed: str) -> None:
     checkout.run("status")
@@ -213,6 +217,7 @@ def test_a_change_of_what_is_needed_installs_again(checkout: Checkout, changed: 
     assert checkout.calls() == ["pip", "pip"]
 
 
+@pytest.mark.full
 def test_tests_need_more_and_their_list_counts(checkout: Checkout) -> None:
     checkout.run("status")
     checkout.calls()
@@ -226,6 +231,7 @@ def test_tests_need_more_and_their_list_counts(checkout: Checkout) -> None:
     assert checkout.calls() == ["pip", "pip"]
 
 
+@pytest.mark.full
 def test_a_failed_installation_is_told_and_tried_again(checkout: Checkout) -> None:
     code, out, error = checkout.run("status", PIP_FAILS="1")
     assert (code, out) == (1, "")
@@ -236,6 +242,7 @@ def test_a_failed_installation_is_told_and_tried_again(checkout: Checkout) -> No
     assert (code, out[:4]) == (0, "demo")
 
 
+@pytest.mark.full
 def test_an_installation_that_was_killed_is_begun_anew(checkout: Checkout, tmp_path: Path) -> None:
     process = checkout.start("status", PIP_WAITS=str(tmp_path / "never"))
     wait_until(lambda: (checkout.venv / ".board-installing").exists() and "pip" in checkout.calls(), "pip at work")
@@ -248,6 +255,7 @@ def test_an_installation_that_was_killed_is_begun_anew(checkout: Checkout, tmp_p
     assert not (checkout.venv / ".board-installing").exists()
 
 
+@pytest.mark.full
 def test_of_two_at_once_one_installs_and_one_waits(checkout: Checkout, tmp_path: Path) -> None:
     go_on = tmp_path / "go on"
     first = checkout.start("status", PIP_WAITS=str(go_on))
@@ -262,6 +270,7 @@ def test_of_two_at_once_one_installs_and_one_waits(checkout: Checkout, tmp_path:
     assert checkout.calls() == ["venv", "pip", "pip"]
 
 
+@pytest.mark.full
 def test_what_the_killed_one_left_running_is_waited_for(checkout: Checkout, tmp_path: Path) -> None:
     """Only the shell is killed; its pip still writes into the environment."""
     go_on = tmp_path / "go on"
@@ -339,6 +348,7 @@ def test_a_checkout_that_cannot_be_written_to_keeps_all_in_the_cache() -> None:
             path.chmod(0o755)
 
 
+@pytest.mark.full
 def test_a_distribution_that_is_no_member_now_is_uninstalled(checkout: Checkout) -> None:
     """Its pytest plugin would be loaded for ever, and end every session when its files are gone."""
     checkout.run("status")
@@ -361,6 +371,7 @@ def test_a_distribution_that_is_no_member_now_is_uninstalled(checkout: Checkout)
     assert [sorted(names) for names in uninstalled] == [["board-broker", "board-built", "board-moved"]]
 
 
+@pytest.mark.full
 def test_the_brokers_command_line_is_handed_on(checkout: Checkout) -> None:
     checkout.run("status")
     program = checkout.venv / "bin" / "tinykraft"
@@ -369,6 +380,7 @@ def test_the_brokers_command_line_is_handed_on(checkout: Checkout) -> None:
     assert checkout.run("broker", "topics", "--list")[1] == "tinykraft topics --list\n"
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("words", ["", "-h", "--help", "help", "help up", "up --help", "test --help", "check -h"])
 def test_help_installs_nothing(words: str, tmp_path: Path) -> None:
     """The real launcher, with a Python that sees no installed package."""

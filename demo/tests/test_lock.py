@@ -110,6 +110,7 @@ def test_a_child_holds_the_lock_that_its_parent_hands_over(tmp_path: Path) -> No
     lock.take(path).release()
 
 
+@pytest.mark.full
 def test_of_many_at_once_one_has_it(tmp_path: Path) -> None:
     """Over a stale file, which each of them wants to take away."""
     path = tmp_path / "lock"

@@ -18,6 +18,7 @@ class Handler(BaseHTTPRequestHandler):
         pass
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("name", ["http_proxy", "HTTP_PROXY", "all_proxy"])
 def test_no_proxy_lies_between(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     for one in ("no_proxy", "NO_PROXY"):

@@ -47,6 +47,7 @@ def test_topics_are_made_once_and_events_are_kept_for_ever() -> None:
         assert retention == dict.fromkeys(events, "-1") | dict.fromkeys(queues, "86400000")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("name", "value"), [("retention.ms", "604800000"), ("retention.bytes", "1000000"), ("cleanup.policy", "compact")]
 )
@@ -77,6 +78,7 @@ def forbidden(names: list[Any]) -> dict[Any, "Future[None]"]:
     return dict.fromkeys(names, future)
 
 
+@pytest.mark.full
 def test_an_account_without_rights_to_administer_needs_only_that_the_topics_exist(monkeypatch: pytest.MonkeyPatch) -> None:
     with BrokerThread() as broker:
         prepare.create_topics(broker.bootstrap_servers, go_on)
@@ -105,6 +107,7 @@ def test_three_brokers_get_three_replicas_whatever_their_default_and_a_single_on
         assert len(admin.list_topics(timeout=30).topics[TOPICS[1]].partitions[0].replicas) == 3
 
 
+@pytest.mark.full
 def test_a_broker_that_is_not_there_is_said_and_a_stop_is_heard(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(prepare, "REQUEST_TIMEOUT_SECONDS", 0.3)
     monkeypatch.setattr(prepare, "CREATE_TIMEOUT_SECONDS", 0.5)
@@ -179,6 +182,7 @@ def test_a_migration_ends_when_the_board_is_asked_to_stop(tmp_path: Path) -> Non
     assert time.monotonic() - began < 10
 
 
+@pytest.mark.full
 def test_keys_are_made_once_and_the_private_ones_are_for_one_service(tmp_path: Path) -> None:
     layout = Layout(tmp_path)
     prepare.make_keys(layout, go_on)

@@ -21,6 +21,7 @@ def supervised(tmp_path: Path) -> Iterator[Supervised]:
         yield one
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT, signal.SIGHUP])
 def test_it_starts_in_order_and_leaves_nothing(supervised: Supervised, number: int) -> None:
     supervised.start("store=good", "web=good", "worker=good")
@@ -44,6 +45,7 @@ def test_it_starts_in_order_and_leaves_nothing(supervised: Supervised, number: i
     assert list((supervised.layout.data / "run").iterdir()) == []
 
 
+@pytest.mark.full
 def test_a_child_that_dies_is_restarted_and_that_is_said(supervised: Supervised) -> None:
     supervised.start("store=good", "web=good")
     supervised.until("ready")
@@ -81,6 +83,7 @@ def test_one_that_never_starts_is_given_up_with_the_end_of_its_log(supervised: S
     assert list((supervised.layout.data / "run").iterdir()) == []
 
 
+@pytest.mark.full
 def test_one_that_refuses_a_setting_is_not_tried_again(supervised: Supervised) -> None:
     supervised.start("store=good", "web=refuses")
     assert supervised.end() == 1
@@ -118,6 +121,7 @@ def test_one_that_does_not_listen_to_sigterm_is_killed_and_named(supervised: Sup
     assert supervised.left_behind() == []
 
 
+@pytest.mark.full
 def test_a_stopped_child_ends_as_well(supervised: Supervised) -> None:
     supervised.start("store=good", "web=good")
     supervised.until("ready")
@@ -127,6 +131,7 @@ def test_a_stopped_child_ends_as_well(supervised: Supervised) -> None:
     assert not [line for line in supervised.said if "was killed" in line]
 
 
+@pytest.mark.full
 @pytest.mark.skipif(sys.platform != "linux", reason="needs Linux's PR_SET_PDEATHSIG")
 def test_children_die_with_a_killed_supervisor_and_the_next_one_starts(supervised: Supervised) -> None:
     supervised.start("store=good", "web=stubborn")
@@ -139,6 +144,7 @@ def test_children_die_with_a_killed_supervisor_and_the_next_one_starts(supervise
     supervised.until("ready")
 
 
+@pytest.mark.full
 def test_a_second_supervisor_is_told_who_runs(supervised: Supervised) -> None:
     supervised.start("store=good")
     supervised.until("ready")
@@ -151,6 +157,7 @@ def test_a_second_supervisor_is_told_who_runs(supervised: Supervised) -> None:
     assert len(supervised.pids("store")) == 1
 
 
+@pytest.mark.full
 def test_a_stop_while_it_starts_is_heard(supervised: Supervised) -> None:
     supervised.start("store=dies", "web=good")
     supervised.until("store died")

@@ -25,6 +25,7 @@ def test_progress_says_nothing_where_nobody_watches(capsys: pytest.CaptureFixtur
     assert capsys.readouterr() == ("", "")
 
 
+@pytest.mark.full
 def test_a_closed_pipe_is_no_end() -> None:
     """As with `./board up | head -1`: what comes after the last reader is written to nowhere."""
     code = """

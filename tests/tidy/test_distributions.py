@@ -49,6 +49,7 @@ def test_a_member_that_needs_others_is_built_by_the_one_setup(member: Path) -> N
     assert not needs_it or (member / "setup.py").read_bytes() == (ROOT / "setup.py").read_bytes(), "make it a link to the root's"
 
 
+@pytest.mark.full
 def test_the_root_has_the_packages_requirements_and_programs_of_the_members() -> None:
     members, bundle = [member for member in MEMBERS if member not in NOT_IN_THE_ROOT], collect(ROOT)
     assert bundle.requirements == {text for member in members for text in declared(member)}
@@ -65,6 +66,7 @@ def test_servicekit_carries_the_transport_and_needs_celery_only_with_its_extra()
     assert not {"celery", "kombu"} & {Requirement(text).name for text in bundle.requirements}
 
 
+@pytest.mark.full
 def test_a_new_service_is_in_the_root_by_being_there(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     checkout = copy_sources(tmp_path)
     new = shutil.copytree(checkout / "services/popular", checkout / "services/trending")

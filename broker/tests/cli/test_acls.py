@@ -75,6 +75,7 @@ def test_a_broker_without_an_authorizer(run: Run) -> None:
     assert "ACLs need authorizer.class.name" in found.err
 
 
+@pytest.mark.full
 def test_commands_that_are_denied_stop_and_say_so(guarded: Run) -> None:
     assert guarded("topics", "--create", "--topic", "closed").status == 0
     assert guarded("topics", "--create", "--topic", "open").status == 0

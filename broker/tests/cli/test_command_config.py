@@ -63,6 +63,7 @@ def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
     assert "s3cret" not in broker.log_path.read_text()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "command",
     [

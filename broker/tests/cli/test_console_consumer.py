@@ -39,6 +39,7 @@ def test_it_ends_when_nothing_comes(run: Run, topic: str) -> None:
     assert run("console-consumer", "--topic", topic, "--max-messages", "0").err == "Processed a total of 0 messages\n"
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("arguments", "expected"),
     [
@@ -175,6 +176,7 @@ def start(bootstrap: str, topic: str) -> Callable[..., "subprocess.Popen[bytes]"
     return start_consumer
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_a_signal_ends_it_with_its_offsets_committed(
     run: Run, topic: str, fresh: Fresh, start: Callable[..., "subprocess.Popen[bytes]"], number: signal.Signals
@@ -211,6 +213,7 @@ def test_a_broker_that_is_killed_and_comes_back(run: Run) -> None:
         assert described.lines[1].split()[3:6] == ["3", "3", "0"]
 
 
+@pytest.mark.full
 def test_nobody_reads_its_output(run: Run, topic: str, start: Callable[..., "subprocess.Popen[bytes]"]) -> None:
     with start() as process:
         assert process.stdout is not None
@@ -222,6 +225,7 @@ def test_nobody_reads_its_output(run: Run, topic: str, start: Callable[..., "sub
         assert process.stderr.read().splitlines()[-1].startswith(b"Processed a total of ")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("command", ["topics --list", "get-offsets", "consumer-groups --list --state"])
 def test_broken_pipes_are_silent_everywhere(bootstrap: str, topic: str, command: str) -> None:
     """As in `tinykraft topics --list | head -1`, with a reader that is gone already."""

@@ -139,6 +139,7 @@ def test_lines_are_sent_while_the_input_is_open(bootstrap: str, run: Run, make_t
         assert process.wait(30) == 0
 
 
+@pytest.mark.full
 def test_a_signal_sends_what_was_read(bootstrap: str, run: Run, make_topic: MakeTopic) -> None:
     topic = make_topic()
     command = [sys.executable, "-m", "tinykraft.cli.main", "console-producer", "--bootstrap-server", bootstrap, "--topic", topic]
@@ -206,6 +207,7 @@ def test_a_topic_that_nobody_makes(run: Run, fresh: Fresh, monkeypatch: pytest.M
     assert f"topic '{name}' does not exist; tinykraft topics --create --topic {name} creates it" in found.err
 
 
+@pytest.mark.full
 def test_a_broker_that_goes_away(run: Run) -> None:
     """What could not be delivered is told, and it ends."""
     broker = BrokerThread()

@@ -40,6 +40,7 @@ def test_every_command_has_help(name: str, capsys: pytest.CaptureFixture[str]) -
     assert f"tinykraft {name}" in capsys.readouterr().out
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("arguments", [("--help",), ("--version",), ("topics", "--help"), ("random-uuid",)])
 def test_a_reader_that_has_gone_away_ends_it_without_a_word(arguments: tuple[str, ...]) -> None:
     reading, writing = os.pipe()

@@ -80,6 +80,7 @@ def test_the_log_level_has_an_alias_that_yields(monkeypatch: pytest.MonkeyPatch)
     assert _log_level() == "DEBUG"
 
 
+@pytest.mark.full
 def test_variables_of_other_programs_are_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KAFKA_BOOTSTRAP_SERVERS", "kafka:9092")
     with subprocess.Popen(start_command(tmp_path, "127.0.0.1:0"), stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
@@ -89,6 +90,7 @@ def test_variables_of_other_programs_are_named(tmp_path: Path, monkeypatch: pyte
         assert b"KAFKA_BOOTSTRAP_SERVERS is ignored" in process.communicate(timeout=60)[1]
 
 
+@pytest.mark.full
 def test_a_taken_port_is_named(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         address = f"127.0.0.1:{taken.getsockname()[1]}"
@@ -102,6 +104,7 @@ def test_a_taken_port_is_named(tmp_path: Path) -> None:
     assert "Traceback" not in done.stderr
 
 
+@pytest.mark.full
 def test_settings_without_effect_are_named(tmp_path: Path) -> None:
     command = [*start_command(tmp_path, "127.0.0.1:0"), "--override", "num.io.threads=16"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
@@ -111,6 +114,7 @@ def test_settings_without_effect_are_named(tmp_path: Path) -> None:
         assert b"num.io.threads=16 has no effect: one event loop does the work" in process.communicate(timeout=60)[1]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_it_says_when_it_is_ready_and_ends_by_signal(tmp_path: Path, number: signal.Signals) -> None:
     with subprocess.Popen(start_command(tmp_path, "127.0.0.1:0"), stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
@@ -151,6 +155,7 @@ def test_a_bad_address_for_metrics_is_one_line(
     assert capsys.readouterr().err.startswith(f"tinykraft start: TINYKRAFT_METRICS={text} is not allowed")
 
 
+@pytest.mark.full
 def test_a_broker_that_cannot_start_gives_its_address_for_metrics_back(tmp_path: Path) -> None:
     (tmp_path / "notes.txt").write_text("mine")
     command = [*start_command(tmp_path, "127.0.0.1:0"), "--override", f"log.dirs={tmp_path}", "--metrics", "127.0.0.1:0"]

@@ -132,6 +132,7 @@ def test_a_second_member_takes_over_where_the_first_was(
     assert offsets(cluster, group) == [8]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("commit_interval_ms", [None, 600_000])
 def test_with_the_consumer_protocol_a_kept_partition_goes_on_and_a_moved_one_from_its_commit(
     run: Run, make_topic: MakeTopic, share: Share, commit_interval_ms: int | None

@@ -97,6 +97,7 @@ def test_force_terminate_refuses_an_unknown_id(run: Run) -> None:
     assert "misspelt" not in run("transactions", "list").out
 
 
+@pytest.mark.full
 def test_a_hanging_transaction_is_found_and_aborted(run: Run) -> None:
     """Only a broker that does not verify lets one begin."""
     settings = {"transaction.partition.verification.enable": "false", "transaction.state.log.num.partitions": "1"}

@@ -155,6 +155,7 @@ class SmallFile:
         self._file.close()
 
 
+@pytest.mark.full
 def test_parts_of_files_go_past_the_transport(twin: Twin, pair: Pair, tmp_path: Path) -> None:
     """As the other side takes them: while it does not read, nothing more goes."""
     content = random.randbytes(MUCH)
@@ -233,6 +234,7 @@ def test_who_does_not_read_gets_nothing_until_he_does(twin: Twin, pair: Pair) ->
     twin.run_until(lambda: pair.server.received == b"late")
 
 
+@pytest.mark.full
 def test_a_writer_is_paused_while_the_other_does_not_read(twin: Twin, pair: Pair) -> None:
     pair.server.transport.pause_reading()
     data = random.Random(7).randbytes(MUCH)
@@ -260,6 +262,7 @@ def test_write_buffer_limits(twin: Twin, pair: Pair) -> None:
         pair.client.transport.set_write_buffer_limits(high=1, low=2)
 
 
+@pytest.mark.full
 def test_closing_sends_what_was_written_first(twin: Twin, pair: Pair) -> None:
     data = random.Random(8).randbytes(MUCH)
     pair.server.transport.pause_reading()

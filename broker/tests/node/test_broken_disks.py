@@ -55,6 +55,7 @@ def test_a_bad_sector_concerns_one_partition_and_another_replica_leads_it(machin
     assert [one.fatal for one in machines.up] == [[], [], []]
 
 
+@pytest.mark.full
 def test_a_follower_that_needs_a_bad_sector_holds_up_no_other_partition(machines: Machines) -> None:
     """The new disk of a broker fills up; nobody else has the one partition."""
     leader, follower = IDS[0], IDS[1]

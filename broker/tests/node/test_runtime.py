@@ -213,6 +213,7 @@ def test_it_may_have_as_many_open_files_as_the_system_grants(tmp_path: Path, mon
     assert limits[0] > FEW_FILES
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_a_signal_stops_it_cleanly(tmp_path: Path, number: signal.Signals) -> None:
     with process(tmp_path / "data", "stop") as running:
@@ -222,6 +223,7 @@ def test_a_signal_stops_it_cleanly(tmp_path: Path, number: signal.Signals) -> No
     assert (tmp_path / "data/.kafka_cleanshutdown").exists()
 
 
+@pytest.mark.full
 def test_a_second_signal_ends_a_stop_that_hangs(tmp_path: Path) -> None:
     with process(tmp_path / "data", "hang") as running:
         assert running.stdout is not None
@@ -232,6 +234,7 @@ def test_a_second_signal_ends_a_stop_that_hangs(tmp_path: Path) -> None:
     assert running.returncode == 1
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("how", ["thread", "thread that hangs"])
 def test_a_thread_that_fails_ends_the_process(tmp_path: Path, how: str) -> None:
     """Also when the loop waits for another thread, which does not end."""

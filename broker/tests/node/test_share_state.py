@@ -69,6 +69,7 @@ def test_writes_that_gather_become_one_and_end_in_order(is_local: bool) -> None:
     assert scene.log().log_end_offset == before + 1
 
 
+@pytest.mark.full
 def test_the_partitions_of_a_group_leave_in_few_requests() -> None:
     scene = Scene(partitions=persister.KEYS_AT_ONCE + 10)
     outcomes = scene.call("summarize", "g", [key[1:] for key in scene.keys])[0]

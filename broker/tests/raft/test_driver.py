@@ -244,6 +244,7 @@ def test_a_failed_fsync_answers_nobody(number: int) -> None:
     assert [failure.errno for failure in voter.failures] == [number]
 
 
+@pytest.mark.full
 def test_too_much_that_waits_is_refused() -> None:
     voter = Voter()
     voter.lead()

@@ -206,6 +206,7 @@ def test_a_follower_cuts_back_what_the_new_leader_does_not_have() -> None:
     assert old.log.epochs.entries == leader.log.epochs.entries
 
 
+@pytest.mark.full
 def test_an_observer_follows_and_has_no_vote() -> None:
     quorum = Quorum(3, observers=1)
     observer = quorum.nodes[4]

@@ -164,6 +164,7 @@ def test_the_marker_of_the_previous_transaction_does_not(node: Node, client: Cli
     assert told(client, ADDING) == ["NONE", "NONE"]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("said", "version", "expected"),
     [

@@ -39,6 +39,7 @@ def whole(cluster: Cluster) -> Iterator[None]:
     cluster.mend()
 
 
+@pytest.mark.full
 def test_it_tells_what_it_looks_like(cluster: Cluster) -> None:
     assert cluster.leader_of("t", 0) in cluster.ids
     assert cluster.isr_of("t", 0) == [1, 2, 3]
@@ -53,6 +54,7 @@ def test_what_does_not_exist_is_named(cluster: Cluster) -> None:
         cluster.kill(7)
 
 
+@pytest.mark.full
 def test_a_killed_leader_is_replaced(cluster: Cluster) -> None:
     leader = cluster.leader_of("t", 0)
     cluster.kill(leader)

@@ -144,6 +144,7 @@ def test_a_group_rebalances(broker, faults, topic, protocol) -> None:
         assert consumer.assignment() == [TopicPartition(topic, 0)]
 
 
+@pytest.mark.full
 def test_a_classic_member_of_a_consumer_group_rebalances(broker, faults, topic) -> None:
     group, assignments = secrets.token_hex(4), []
     settings = {"bootstrap.servers": broker.bootstrap_servers, "group.id": group}
@@ -217,6 +218,7 @@ def group_of(topic: str) -> dict[str, object]:
     return {"group_id": topic, "auto_offset_reset": "earliest", "enable_auto_commit": False, "fetch_max_wait_ms": 50}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("through", [through_kafka_python, through_aiokafka])
 def test_other_clients_get_over_a_fault_at_every_step(broker, faults, topic, through) -> None:
     asked = [

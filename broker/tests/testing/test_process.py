@@ -42,6 +42,7 @@ def produce(broker: BrokerProcess, topic: str) -> tuple[int, int]:
     return answer.error_code, answer.base_offset
 
 
+@pytest.mark.full
 def test_a_second_start_finds_port_and_records() -> None:
     with BrokerProcess() as broker:
         topic, port = create_topic(broker.bootstrap_servers, "t", 1, {}), broker.port
@@ -53,6 +54,7 @@ def test_a_second_start_finds_port_and_records() -> None:
         assert produce(broker, topic) == (ErrorCode.NONE, 1)
 
 
+@pytest.mark.full
 def test_a_full_disk_refuses_what_is_written_until_there_is_room() -> None:
     with BrokerProcess() as broker:
         topic = create_topic(broker.bootstrap_servers, "t", 1, {"retention_ms": 60_000})
@@ -65,6 +67,7 @@ def test_a_full_disk_refuses_what_is_written_until_there_is_room() -> None:
         assert produce(broker, topic) == (ErrorCode.NONE, 1)
 
 
+@pytest.mark.full
 def test_it_ends_with_the_process_that_started_it_even_if_that_is_killed(tmp_path: Path) -> None:
     with subprocess.Popen([sys.executable, "-c", STARTS_ONE, str(tmp_path)], stdout=subprocess.PIPE, text=True) as starter:
         assert starter.stdout is not None

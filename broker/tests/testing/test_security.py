@@ -56,6 +56,7 @@ def with_aiokafka(settings: ClientSettings, topic: str) -> None:
     asyncio.run(send())
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("send", [with_confluent_kafka, with_kafka_python, with_aiokafka])
 def test_only_a_user_with_the_right_writes(broker: BrokerThread, send: Any) -> None:
     topic = new_topic(broker)
@@ -74,6 +75,7 @@ def test_the_properties_file_serves_a_command(broker: BrokerThread, capsys: pyte
         assert (topic in capsys.readouterr().out) == is_seen
 
 
+@pytest.mark.full
 def test_rights_are_changed_and_outlive_the_process(tmp_path: Path) -> None:
     security = Security(users=USERS, passwords=PASSWORD)
     with BrokerProcess({"super.users": "User:other"}, tmp_path, security=security) as broker:
@@ -102,6 +104,7 @@ def test_a_plain_broker_has_settings_but_no_users() -> None:
             broker.client("alice")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("arguments", "said"),
     [

@@ -104,6 +104,7 @@ def test_a_service_that_is_away_is_said(run: Callable[[Shown, list[str]], int]) 
         run(board, [])
 
 
+@pytest.mark.full
 def test_what_a_service_refuses_is_told_in_its_words(tmp_path: Path) -> None:
     """The real commands, without tables to write into."""
     with pytest.raises(DemoError, match=r"articles: .*(no such table|unable to open)"):

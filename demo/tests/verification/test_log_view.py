@@ -88,6 +88,7 @@ def test_unknown_types_are_passed_over_and_bad_bodies_counted() -> None:
     assert view.articles["1"].likes.count == 0
 
 
+@pytest.mark.full
 def test_the_topics_are_read_from_the_beginning_to_their_end() -> None:
     with BrokerThread() as broker:
         create_topics(broker.bootstrap_servers, lambda: None)

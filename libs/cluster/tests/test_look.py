@@ -36,6 +36,7 @@ def produce(broker: BrokerProcess, topic: str, partition: int, *ages_ms: int, va
         assert producer.flush(TIMEOUT_SECONDS) == 0
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
 def test_a_group_has_its_lag_in_records_and_seconds(
     kafka_broker: BrokerProcess, kafka_topic: Callable[..., str], protocol: str

@@ -76,6 +76,7 @@ def test_only_the_present_coordinator_counts() -> None:
     assert [has_all_transactions(partitions, one, hung) for one in (loading, loaded)] == [False, True]
 
 
+@pytest.mark.full
 def test_nothing_is_asked_about_transactions_while_there_are_none(monkeypatch: pytest.MonkeyPatch) -> None:
     requests, ask = Counter[str](), Connection.ask
 

@@ -130,6 +130,7 @@ def test_a_broker_that_dies_is_noticed_at_once(kafka_cluster: Brokers) -> None:
     watching(kafka_cluster.bootstrap_servers, scenario, TIMEOUT_SECONDS)
 
 
+@pytest.mark.full
 def test_memory_keeps_what_was_used_last() -> None:
     memory, made = Memory(kept_max=2), []
 

@@ -158,6 +158,7 @@ JSON = st.recursive(
 )
 
 
+@pytest.mark.full
 @given(st.dictionaries(st.sampled_from([*SAMPLE, "more"]), JSON), st.dictionaries(st.sampled_from([*DATA, "more"]), JSON))
 def test_whatever_comes_it_is_an_event_or_told_apart(fields: dict[str, Any], data: dict[str, Any]) -> None:
     changed = SAMPLE | {"data": DATA | data} | fields

@@ -45,6 +45,7 @@ def problem(*subscriptions: tuple[str, list[str]]) -> str | None:
     return access.problem()
 
 
+@pytest.mark.full
 def test_the_clients_log_in_and_missing_rights_are_named(settings: Any, broker: BrokerThread, tmp_path: Path) -> None:
     configure(settings, broker, tmp_path / "client.properties", {})
     producer = make_producer()
@@ -70,6 +71,7 @@ def test_a_setting_that_loses_events_is_refused(settings: Any, broker: BrokerThr
         make_producer()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("user", "has_them"), [("shop", False), ("broad", False), ("documented", True)])
 def test_only_who_can_set_up_a_queue_has_share_groups(
     settings: Any, broker: BrokerThread, tmp_path: Path, user: str, has_them: bool

@@ -58,6 +58,7 @@ def test_a_writer_waits_for_its_turn_and_then_has_it(queue: Path) -> None:
     assert not is_taken(queue)
 
 
+@pytest.mark.full
 def test_the_wait_has_a_bound_and_nobody_joins_a_queue_that_is_stuck(queue: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sqlite_turns, "WAIT_SECONDS", 0.2)
 

@@ -100,6 +100,7 @@ def test_texts_of_the_greatest_length(client: Client) -> None:
     assert outbox_events()[0].data["content"] == "나" * 65_536
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("change", "field"),
     [
@@ -189,6 +190,7 @@ def test_a_change_raises_the_version(client: Client) -> None:
     assert get(client, path)["version"] == 3
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("body", "fields"),
     [

@@ -38,6 +38,7 @@ def test_the_same_user_likes_from_many_places_at_once() -> None:
     assert [event.type for event in outbox_events()] == ["article.created", "article.liked"]
 
 
+@pytest.mark.full
 def test_many_users_like_at_once() -> None:
     article = make()
 
@@ -52,6 +53,7 @@ def test_many_users_like_at_once() -> None:
     assert [event.aggregateversion for event in likes] == list(range(1, 41))
 
 
+@pytest.mark.full
 def test_likes_changes_and_unlikes_of_a_few_articles() -> None:
     articles = [make() for _ in range(3)]
 

@@ -16,6 +16,7 @@ def test_no_migration_is_missing() -> None:
     call_command("makemigrations", check=True, dry_run=True, verbosity=0)
 
 
+@pytest.mark.full
 def test_boards_of_articles_that_were_there_before() -> None:
     """Every board_id in use gets a board; articles and likes stay what they were."""
     old = MigrationExecutor(connection)

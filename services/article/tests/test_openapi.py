@@ -21,6 +21,7 @@ def document(tmp_path_factory: pytest.TempPathFactory) -> Any:
     return yaml.safe_load(path.read_text(encoding="utf-8"))
 
 
+@pytest.mark.full
 def test_it_has_every_path_and_method(document: Any) -> None:
     served = set()
     for pattern in urlpatterns:

@@ -357,6 +357,7 @@ def test_a_comment_without_answers_is_gone(client: Client) -> None:
     assert count(client) == (0, 2)
 
 
+@pytest.mark.full
 def test_a_comment_knows_its_page(client: Client) -> None:
     """Whatever the size of pages is, and while others reply in between."""
     made = [create(client) for _ in range(5)]

@@ -67,6 +67,7 @@ def test_those_of_a_hidden_article_are_for_its_author_and_staff_until_it_is_show
     assert write(post["id"]).status_code == 201
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("read_view", ["current", "behind", "down"])
 def test_those_of_a_deleted_article_are_for_nobody(others: BoardServices, read_view: str) -> None:
     post = others.article(writer_id=AUTHOR)

@@ -27,6 +27,7 @@ def test_the_first_comments_of_an_article_at_once() -> None:
     assert [event.data["comment_count"] for event in outbox_events()] == list(range(1, 9))
 
 
+@pytest.mark.full
 def test_comments_and_deletions_in_several_threads_at_once() -> None:
     def work(article_id: int) -> Callable[[], object]:
         def all_of_it() -> None:

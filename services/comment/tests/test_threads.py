@@ -36,6 +36,7 @@ class Node:
         self.children = [child for child in self.children if not (child.deleted and not child.children)]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(4))
 def test_threads_are_what_the_model_says(seed: int) -> None:
     choose, root, told = random.Random(seed), Node(), []

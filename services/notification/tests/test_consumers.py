@@ -142,6 +142,7 @@ def view(board: Any) -> list[Any]:
     return [[line | {"id": None} for line in board.lines(one)] for one in (MINJI, JUN, CHULSU, 4)]
 
 
+@pytest.mark.full
 def test_the_order_of_events_makes_no_difference(board: Any) -> None:
     a_day(board)
     expected = view(board)

@@ -61,6 +61,7 @@ def test_names_may_follow_each_other_without_a_space() -> None:
     assert named("@민지@jun@철수/@jun_h") == ["민지", "jun", "철수", "jun_h"]
 
 
+@pytest.mark.full
 def test_the_words_of_a_text_are_bounded() -> None:
     words = words_in(" ".join(f"@same @word{number}" for number in range(1000)) + "@" + "가" * 60_000)
     assert len(words) == len(set(words)) == WORDS_MAX

@@ -2,6 +2,7 @@
 
 from datetime import datetime
 
+import pytest
 from board_events import History, deliveries, histories
 from hypothesis import HealthCheck, given
 from hypothesis import settings as hypothesis_settings
@@ -43,6 +44,7 @@ def test_the_zone_is_a_setting(feed, store, settings) -> None:
     assert ranked(store, "day:2026-03-02") == []
 
 
+@pytest.mark.full
 @hypothesis_settings(max_examples=25, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(data=st.data())
 def test_any_order_and_repetition_gives_the_same_bytes(client, store, data: st.DataObject) -> None:

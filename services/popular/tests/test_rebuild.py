@@ -10,6 +10,7 @@ from reading_suite import consuming, contents, ranked, wait_until_taken
 from servicekit.consuming.runner import make_consumer
 
 
+@pytest.mark.full
 def test_the_rebuilt_projection_equals_the_live_one(client, store, settings, bootstrap_servers: str, publish) -> None:
     settings.KAFKA_BOOTSTRAP_SERVERS = bootstrap_servers
     histories = [History(str(100 + number)) for number in range(15)]
@@ -40,6 +41,7 @@ def test_the_rebuilt_projection_equals_the_live_one(client, store, settings, boo
     assert "100" in ranked(store, "day:2026-03-01")
 
 
+@pytest.mark.full
 def test_without_a_broker_it_says_so_and_leaves_the_live_one(client, feed, monkeypatch, settings) -> None:
     from servicekit.consuming import rebuild
 

@@ -56,6 +56,7 @@ def repaired() -> int:
     return int(found["repaired"])
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("part", "changed"),
     [

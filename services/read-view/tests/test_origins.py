@@ -107,6 +107,7 @@ def test_without_the_comment_service_there_are_articles_without_comments(asking,
     assert (found["likes"]["count"], "comments" in found) == (1, False)
 
 
+@pytest.mark.full
 def test_a_silent_origin_is_given_up_within_the_time_and_then_left_alone(
     asking, origins: Services, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -154,6 +155,7 @@ def test_nobody_waits_longer_than_his_patience(asking, origins: Services, monkey
     gate.set()
 
 
+@pytest.mark.full
 def test_a_comment_service_that_hangs_costs_one_wait(asking, origins: Services, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(neighbours, "TIMEOUT_SECONDS", 0.6)
     monkeypatch.setattr(origins_module, "QUIET_SECONDS", 60.0)

@@ -4,6 +4,7 @@ import random
 from datetime import timedelta
 from typing import Any
 
+import pytest
 from board_events import BEGIN, History, deliveries, histories, joined, left
 from hypothesis import given
 from hypothesis import strategies as st
@@ -50,6 +51,7 @@ def test_not_even_order_within_a_topic_matters(history: History, rng: random.Ran
     assert document(shuffled) == document(history.events)
 
 
+@pytest.mark.full
 @given(st.data())
 def test_answers_of_origins_in_between_change_nothing_in_the_end(data: st.DataObject) -> None:
     """Taken when the article stood somewhere in its history, and written at any moment before or after."""

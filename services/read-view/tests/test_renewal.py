@@ -1,5 +1,6 @@
 """A projection as the release before shapes wrote it: it is read, goes on with events, and is built anew."""
 
+import pytest
 from board_events import History, joined
 from django.test import Client
 from read_view.projection import SHAPE
@@ -39,6 +40,7 @@ def test_it_is_read_with_what_it_has(client: Redis, store, no_origin) -> None:
     assert web.get("/v1/comparison").status_code == 404
 
 
+@pytest.mark.full
 def test_it_goes_on_with_events_and_is_built_anew(
     client: Redis, store, settings, bootstrap_servers: str, publish, no_origin
 ) -> None:

@@ -36,6 +36,7 @@ def letters(bootstrap_servers: str) -> int:
         consumer.close()
 
 
+@pytest.mark.full
 def test_an_event_whose_document_was_damaged(client, store, settings, bootstrap_servers: str, publish, staff: Client) -> None:
     settings.KAFKA_BOOTSTRAP_SERVERS = bootstrap_servers
     history = History("100")

@@ -72,6 +72,7 @@ def test_a_projection_that_is_right_is_left_alone(histories: list[History], clie
     assert contents(client, LIVE) == before
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("part", "changes"),
     [
@@ -158,6 +159,7 @@ def test_an_article_that_is_gone_at_its_origin_is_gone(histories: list[History],
     assert repaired.items() <= contents(client, LIVE).items()
 
 
+@pytest.mark.full
 def test_what_changes_while_it_is_compared_is_no_difference(histories: list[History], origins: Origins, feed: Feed) -> None:
     """Something happens before, between and after the answers, and its events come at once, or after the next answers."""
     rng = random.Random(7)
@@ -200,6 +202,7 @@ def test_what_the_consumer_has_yet_to_read_is_left_to_it(
     assert contents(client, LIVE) == before
 
 
+@pytest.mark.full
 def test_a_large_board_is_compared_in_slices(
     histories: list[History], client: Redis, origins: Origins, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -92,6 +92,7 @@ def test_words_may_be_in_the_title_or_in_the_text(index: Index) -> None:
     assert (marked(hit["title"]), marked(hit["excerpt"])) == (["서울"], ["벚꽃"])
 
 
+@pytest.mark.full
 @settings(max_examples=40, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(st.text(st.characters(codec="utf-8", exclude_characters="\0"), max_size=30))
 def test_any_text_is_a_query_and_finds_its_own_title(index: Index, typed: str) -> None:
@@ -121,6 +122,7 @@ def test_many_words_are_compared_at_few_places(monkeypatch: pytest.MonkeyPatch) 
     assert 0 < near.call_count <= 25_000
 
 
+@pytest.mark.full
 def test_a_long_query_is_marked_only_in_the_beginning_of_a_long_text() -> None:
     """Each of its words may be compared at each place."""
     content = "a " * 32_000 + "b"

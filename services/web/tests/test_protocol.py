@@ -69,6 +69,7 @@ def send_lines(connection: socket.socket, count: int) -> int:
     return count
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("begin", [b"", GET], ids=["silence", "half a head"])
 def test_a_client_that_says_too_little_is_left(begin: bytes, port: int) -> None:
     with connect(port) as client:
@@ -89,6 +90,7 @@ def test_a_body_that_does_not_come_is_refused(port: int) -> None:
         assert b" 408 " in read(client).splitlines()[0]
 
 
+@pytest.mark.full
 def test_a_connection_that_is_used_stays(port: int) -> None:
     """Between two requests a client may say nothing for longer than within a head."""
     with connect(port) as client:

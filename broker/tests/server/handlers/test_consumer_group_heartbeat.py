@@ -46,6 +46,7 @@ def test_every_version(ready: Node, version: int) -> None:
     assert codes(others) == ["GROUP_ID_NOT_FOUND", "INVALID_GROUP_ID"]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("fields", "code", "words"),
     [

@@ -63,6 +63,7 @@ def shop(kafka, name) -> Shop:
     return found
 
 
+@pytest.mark.full
 def test_a_topic_that_is_replaced_under_a_running_worker_is_read_from_its_beginning(shop: Shop, running, caplog) -> None:
     with running(shop.consumer()):
         shop.wait_for(*range(5))
@@ -73,6 +74,7 @@ def test_a_topic_that_is_replaced_under_a_running_worker_is_read_from_its_beginn
     assert f"{shop.topic}-0 is read from its beginning" in caplog.text
 
 
+@pytest.mark.full
 def test_so_is_the_topic_of_another_cluster(shop: Shop, kafka_at, running) -> None:
     with running(shop.consumer()):
         shop.wait_for(*range(5))
@@ -84,6 +86,7 @@ def test_so_is_the_topic_of_another_cluster(shop: Shop, kafka_at, running) -> No
             shop.wait_for(*range(13))
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("left", [2, 0])
 def test_records_that_were_deleted_unread_are_counted(shop: Shop, running, caplog, left: int) -> None:
     """What was gone before its first start is no loss."""
@@ -100,6 +103,7 @@ def test_records_that_were_deleted_unread_are_counted(shop: Shop, running, caplo
     assert caplog.text.count("are lost") == caplog.text.count(f"4 records of {shop.topic}-0 are lost: offsets 5 to 8") == 1
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("position", "first"), [(3, 3), (1000, 0)])
 def test_a_position_of_an_earlier_release_goes_on_if_the_log_has_it(shop: Shop, running, position: int, first: int) -> None:
     call_command("migrate", "servicekit_inbox", "0001", verbosity=0)

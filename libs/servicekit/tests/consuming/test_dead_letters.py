@@ -26,6 +26,7 @@ def read(bootstrap_servers: str, topic: str, count: int) -> list[Message]:
         consumer.close()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("key", "value"), [(b"100", b"\xff no event"), (b"100", None), (None, b"{}")])
 def test_a_letter_is_the_record_with_headers_that_say_why(kafka, name, key, value) -> None:
     kafka.create(name, f"{name}.{GROUP}.dlt")
@@ -62,6 +63,7 @@ def test_a_letter_that_is_not_acknowledged_is_no_letter(kafka, name, monkeypatch
     assert [dict(letter.headers() or [])["dlt.reason"] for letter in found] == [b"another reason"]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("size", [999_900, 1_040_000])
 def test_one_that_is_too_large_is_sent_without_its_value(kafka, name, size: int) -> None:
     """Alone, or only with its headers: it would hold up its partition for ever."""
@@ -84,6 +86,7 @@ def test_one_whose_key_is_too_large_is_sent_without_it(kafka, name) -> None:
     assert (letter.key(), letter.value(), dict(letter.headers() or [])["dlt.offset"]) == (None, None, b"0")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("failing", ["produce", "flush"])
 def test_a_producer_with_a_fatal_error_is_replaced(kafka, name, failing: str) -> None:
     kafka.create(f"{name}.{GROUP}.dlt")

@@ -45,6 +45,7 @@ def dead_letters(*arguments):
     return out.getvalue().splitlines()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("in_batches", [False, True])
 def test_a_caught_integrity_error_ends_in_a_dead_letter_and_the_next_event(kafka, name, running, settings, in_batches):
     settings.INBOX_IN_BATCHES = in_batches
@@ -62,6 +63,7 @@ def test_a_caught_integrity_error_ends_in_a_dead_letter_and_the_next_event(kafka
     assert total == "open dead letters: 1"
 
 
+@pytest.mark.full
 def test_letters_are_replayed_once_also_after_retention_and_can_be_dropped(kafka, name, running):
     handled, broken = [], {"ada": RetryLater("closed", delay=0), "bob\x1b": ValueError("x" * 2_000_000)}
 

@@ -7,6 +7,7 @@ from servicekit.consuming.log_ends import is_read
 from servicekit.consuming.runner import GroupConsumer
 
 
+@pytest.mark.full
 def test_it_is_read_when_the_consumer_has_come_to_the_end(kafka, topic, name, diary, store, running, monkeypatch) -> None:
     assert is_read(kafka.bootstrap_servers, [topic], store)
     kafka.send(topic, *posts(3))

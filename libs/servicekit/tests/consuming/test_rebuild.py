@@ -28,6 +28,7 @@ def contents(client, name: str, generation: str) -> dict[str, str]:  # type: ign
     return {key.removeprefix(prefix): client.get(key) for key in keys}
 
 
+@pytest.mark.full
 def test_the_rebuilt_projection_equals_the_live_one(kafka, topic, name, diary, store, running, valkey_server) -> None:
     """Bad and unknown records are passed over again."""
     events = posts(30)
@@ -84,6 +85,7 @@ def test_what_a_killed_rebuild_left_is_removed(kafka, name, valkey_server) -> No
     thread.join(30)
 
 
+@pytest.mark.full
 def test_a_rebuild_can_be_stopped_and_leaves_the_lock_free(kafka, topic, diary, store) -> None:
     kafka.send(topic, *posts(1))
     stop = threading.Event()
@@ -111,6 +113,7 @@ def test_a_rebuild_for_which_there_is_no_room_leaves_it_to_the_live_one(kafka, t
         assert set(client.scan_iter(f"{name}:*", count=1000)) == {f"{name}:live", f"{name}:2.1:document:article:7"}
 
 
+@pytest.mark.full
 def test_a_rebuild_that_has_lost_its_lock_removes_nothing_of_the_next_one(
     kafka, topic, name, diary, store, valkey_server
 ) -> None:
@@ -133,6 +136,7 @@ def test_an_empty_log_gives_an_empty_projection(kafka, topic, diary, store) -> N
     assert store.look("article", []).has_seen_end([(topic, number) for number in range(3)])
 
 
+@pytest.mark.full
 def test_what_is_a_dead_letter_of_the_live_one_is_left_out(kafka, topic, name, diary, store, running) -> None:
     """A record of another key, and an event whose effect fails: both projections are the same, and the rebuild names them."""
     history = History("100")
@@ -255,6 +259,7 @@ def test_the_live_projection_is_a_witness_of_the_log(kafka, topic, diary, store)
     assert store.live_generation().number == 2
 
 
+@pytest.mark.full
 def test_two_rebuilds_at_once_do_not_mix(kafka, topic, diary, store) -> None:
     """The second is refused; when the first was killed, the lock it held expires."""
     kafka.send(topic, *posts(2))

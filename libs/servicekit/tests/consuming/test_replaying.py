@@ -28,6 +28,7 @@ def place_of(kafka, name: str) -> int:
     return next(number for (_, number), end in kafka.ends(name).items() if end)
 
 
+@pytest.mark.full
 def test_a_record_takes_effect_once_what_was_broken_is_mended(kafka, name, topic, diary, consumer, running) -> None:
     history = History("100")
     first, second = history.create(), history.like()

@@ -15,6 +15,7 @@ from servicekit.envelope import Envelope, encode, parse_object
 from waiting import wait_until
 
 
+@pytest.mark.full
 def test_it_starts_at_the_earliest_record_and_commits_behind_the_effects(kafka, topic, name, diary, consumer, running) -> None:
     events = posts(3)
     kafka.send(topic, *events)
@@ -71,6 +72,7 @@ def test_kafkas_offset_goes_back_to_an_empty_projection_at_once(kafka, topic, na
         gate.set()
 
 
+@pytest.mark.full
 def test_kafkas_offset_is_never_ahead_of_the_projection(kafka, topic, name, diary, consumer, running) -> None:
     """Looked at all the time while records flow and consumers come and go."""
     events = posts(40)
@@ -160,6 +162,7 @@ def test_what_is_revoked_is_committed_before_the_next_owner_has_it(
         other.close()
 
 
+@pytest.mark.full
 def test_stopped_in_the_middle_it_commits_what_it_has_done_and_leaves(kafka, topic, name, diary, consumer) -> None:
     events = posts(30)
     kafka.send(topic, *events)
@@ -196,6 +199,7 @@ def bad_bodies() -> Iterator[tuple[str, bytes | None]]:
     )
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("what", "value"), list(bad_bodies()))
 def test_a_bad_body_is_a_dead_letter_and_the_rest_goes_on(kafka, topic, name, diary, consumer, running, what, value) -> None:
     """With headers that say why; the record counts as done."""
@@ -210,6 +214,7 @@ def test_a_bad_body_is_a_dead_letter_and_the_rest_goes_on(kafka, topic, name, di
     assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == 1
 
 
+@pytest.mark.full
 def test_an_unknown_type_is_skipped_and_counted(kafka, topic, name, diary, consumer, running) -> None:
     good = History("100").create()
     unknown = {**json.loads(encode(good)), "type": "article.pinned", "data": {"anything": 1}}
@@ -223,6 +228,7 @@ def test_an_unknown_type_is_skipped_and_counted(kafka, topic, name, diary, consu
     assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == 0
 
 
+@pytest.mark.full
 def test_a_type_that_the_projection_does_not_handle_is_skipped(kafka, topic, name, diary, consumer, running) -> None:
     """Before its data is looked at, and however many come in a row; another group reads them."""
     diary.types = {"article.created"}
@@ -238,6 +244,7 @@ def test_a_type_that_the_projection_does_not_handle_is_skipped(kafka, topic, nam
     assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == 0
 
 
+@pytest.mark.full
 def test_a_newer_version_stops_the_consumer_until_a_newer_release_takes_over(
     kafka, topic, name, diary, consumer, running, monkeypatch
 ) -> None:
@@ -263,6 +270,7 @@ def _of_a_newer_release(value: bytes) -> dict[str, object]:
     return parse_object(value.replace(b'"dataversion": 2', b'"dataversion": 1'))
 
 
+@pytest.mark.full
 def test_an_effect_that_always_fails_is_a_dead_letter(kafka, topic, name, diary, consumer, running) -> None:
     """After a bounded number of tries; one that fails at first only has its effect."""
     history = History("100")
@@ -308,6 +316,7 @@ def test_the_letter_is_acknowledged_before_the_offset_is_committed(
     assert sum(kafka.ends(f"{name}.{name}.dlt").values()) == 1
 
 
+@pytest.mark.full
 def test_the_brake_stops_the_consumer_and_leaves_the_rest_for_later(kafka, topic, name, diary, consumer, running) -> None:
     good = History("100").create()
     for _ in range(runner.BRAKE_AFTER + 3):
@@ -326,6 +335,7 @@ def test_the_brake_stops_the_consumer_and_leaves_the_rest_for_later(kafka, topic
     assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == runner.BRAKE_AFTER + 3
 
 
+@pytest.mark.full
 def test_a_good_event_between_releases_the_brake(kafka, topic, name, diary, consumer, running) -> None:
     history = History("100")
     history.create()

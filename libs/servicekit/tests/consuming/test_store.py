@@ -253,6 +253,7 @@ def test_a_generation_that_was_left_half_built_is_no_part_of_the_next(store: Pro
     assert built.positions([P0]) == {P0: None}
 
 
+@pytest.mark.full
 def test_clearing_takes_all_of_a_generation_and_nothing_else(
     store: ProjectionStore, valkey_server: ValkeyServer, name: str
 ) -> None:

@@ -79,6 +79,7 @@ def texts(path: Path) -> list[tuple[int, str]]:
         return database.execute("SELECT id, text FROM post ORDER BY id").fetchall()
 
 
+@pytest.mark.full
 def test_what_secure_delete_has_left_goes_while_another_process_writes(
     path: Path, gone: set[int], monkeypatch: pytest.MonkeyPatch
 ) -> None:

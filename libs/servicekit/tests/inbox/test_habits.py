@@ -99,6 +99,7 @@ async def is_cancelled(event):
     raise asyncio.CancelledError
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("habit", "told"),
     [
@@ -177,6 +178,7 @@ async def forgets_to_await(event):
     return add_async(event)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "handler",
     [

@@ -183,6 +183,7 @@ def test_a_deleted_topic_is_named_and_not_created_and_its_events_wait(
     assert relay.problem() is None
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("topic", "key", "value"),
     [

@@ -112,6 +112,7 @@ def test_without_an_acknowledgement_in_time_nothing_is_marked(
     assert unsent() == ["a1"]
 
 
+@pytest.mark.full
 def test_after_an_error_the_producer_is_thrown_away_with_all_it_holds(
     relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -126,6 +127,7 @@ def test_after_an_error_the_producer_is_thrown_away_with_all_it_holds(
     assert broker.values("a") == ["a1"]
 
 
+@pytest.mark.full
 def test_while_it_cannot_send_it_says_why(relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "BACK_OFF_SECONDS", (0.01,))
     assert relay.problem() is None
@@ -139,6 +141,7 @@ def test_while_it_cannot_send_it_says_why(relay: Relay, broker: FakeBroker, monk
     assert unsent() == []
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "error", [KafkaException(KafkaError(KafkaError._ALL_BROKERS_DOWN)), BufferError("the queue is full")], ids=["kafka", "queue"]
 )
@@ -161,6 +164,7 @@ def test_a_producer_that_takes_nothing_is_tried_again(
     assert broker.values("a") == ["a1"]
 
 
+@pytest.mark.full
 def test_a_database_that_is_down_is_waited_out(
     relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -180,6 +184,7 @@ def test_a_database_that_is_down_is_waited_out(
     assert "no route to host" in caplog.text
 
 
+@pytest.mark.full
 def test_only_one_of_two_relays_sends(broker: FakeBroker) -> None:
     first, second = Relay(broker.make_producer), Relay(broker.make_producer)
     with running(first):
@@ -193,6 +198,7 @@ def test_only_one_of_two_relays_sends(broker: FakeBroker) -> None:
     assert broker.values("a") == [f"a{number}" for number in range(1, 8)]
 
 
+@pytest.mark.full
 def test_a_relay_that_stops_lets_the_next_begin_at_once(broker: FakeBroker) -> None:
     with running(Relay(broker.make_producer)):
         write("a", "a1")
@@ -205,6 +211,7 @@ def test_a_relay_that_stops_lets_the_next_begin_at_once(broker: FakeBroker) -> N
     assert broker.values("a") == ["a1", "a2"]
 
 
+@pytest.mark.full
 def test_it_stops_soon_while_the_broker_is_silent(relay: Relay, broker: FakeBroker) -> None:
     broker.silent = True
     write("a", "a1")
@@ -330,6 +337,7 @@ def test_two_postgresql_transactions_that_commit_in_reverse_id_order(relay: Rela
     assert [sent.value for sent in broker.log] == [b"b1", b"a1", b"a2"]
 
 
+@pytest.mark.full
 def test_many_writers_and_a_relay_that_fails_now_and_then(
     relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch
 ) -> None:

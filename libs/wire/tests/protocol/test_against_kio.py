@@ -88,6 +88,7 @@ def assert_equal_value(mine: Any, other: Any, version: int) -> None:
         assert mine == as_wire(other)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("cls", CLASSES, ids=lambda cls: cls.__name__)
 def test_bytes_and_values_are_the_same(cls: type[Message]) -> None:
     from kio.serial import entity_reader, entity_writer

@@ -37,6 +37,7 @@ def frames(cls: type[Message], styles: tuple[str, ...] = ("plain", "plain", "low
             yield version, message, body_bytes(message, version)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("cls", CLASSES, ids=lambda cls: cls.__name__)
 def test_a_frame_that_ends_early_is_malformed(cls: type[Message]) -> None:
     for version, _, data in frames(cls):
@@ -45,6 +46,7 @@ def test_a_frame_that_ends_early_is_malformed(cls: type[Message]) -> None:
                 decode(cls, version, memoryview(data)[:end])
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("cls", CLASSES, ids=lambda cls: cls.__name__)
 def test_damaged_frames_are_read_or_malformed(cls: type[Message]) -> None:
     """Whatever comes out can be written again, or was refused by MalformedMessage: never another exception, never much memory."""
@@ -64,6 +66,7 @@ def test_damaged_frames_are_read_or_malformed(cls: type[Message]) -> None:
         tracemalloc.stop()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("cls", CLASSES, ids=lambda cls: cls.__name__)
 def test_what_follows_the_message_is_malformed_or_left(cls: type[Message]) -> None:
     for version, message, data in frames(cls, ("plain",)):
@@ -72,6 +75,7 @@ def test_what_follows_the_message_is_malformed_or_left(cls: type[Message]) -> No
         assert decode_prefix(cls, version, b"??" + data + b"!", 2) == (message, 2 + len(data))
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("cls", CLASSES, ids=lambda cls: cls.__name__)
 def test_fields_that_the_version_lacks_are_dropped_or_refused(cls: type[Message]) -> None:
     """Ignorable ones are dropped, as Kafka does; any other that is set is refused, and the error names it."""
@@ -134,6 +138,7 @@ def test_a_message_has_a_limit_of_elements_however_they_are_nested() -> None:
         decode(ProduceRequest, 3, body)
 
 
+@pytest.mark.full
 def test_a_limit_is_per_message() -> None:
     request = MetadataRequest(topics=[])
     for _ in range(3):

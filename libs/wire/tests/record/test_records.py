@@ -100,6 +100,7 @@ def test_a_header_name_that_is_not_utf8_is_shown_as_well_as_can_be() -> None:
     assert record.headers == [("\N{REPLACEMENT CHARACTER}", None)]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("codec", range(5), ids=CODEC_NAMES)
 def test_damaged_batches_are_read_or_refused(codec: int) -> None:
     """The checksum is not looked at here: this is what a producer can send with a right one."""

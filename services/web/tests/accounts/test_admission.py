@@ -33,6 +33,7 @@ def shell(capsys: pytest.CaptureFixture[str]) -> Callable[..., str]:
     return run
 
 
+@pytest.mark.full
 def test_an_invitation_works_once_and_no_refusal_uses_it_up(shell: Callable[..., str]) -> None:
     assert sign_up("early") == "made"
     assert shell("signup", "invitation") == shell("signup") == "sign-up is by invitation"
@@ -77,6 +78,7 @@ def test_a_closed_board_takes_only_the_staff_whom_the_operator_invites(shell: Ca
     assert User.objects.get().is_staff
 
 
+@pytest.mark.full
 def test_the_latest_choice_holds_be_it_the_variable_or_a_person_s(settings: Any) -> None:
     def start_with(value: str) -> str:
         settings.SIGN_UP = value

@@ -55,6 +55,7 @@ def test_a_name_is_given_once(name: str) -> None:
     assert OutboxEvent.objects.count() == 1
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("name", ["admin", "Admin7", "board-staff", "운영자"])
 def test_names_of_staff_are_for_no_stranger(name: str) -> None:
     answer = post("/v1/accounts", name=name, password=PASSWORD)
@@ -67,6 +68,7 @@ def test_a_password_that_is_easily_guessed_is_not_allowed(password: str, code: s
     assert answer.status_code == 403 and problems(answer) == {"password": code}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("body", "found"),
     [
@@ -129,6 +131,7 @@ def test_accounts_of_one_network_are_limited(limits: Any) -> None:
     assert {post("/v1/accounts", name=f"own{number}", password=PASSWORD).status_code for number in range(3)} == {201}
 
 
+@pytest.mark.full
 def test_log_ins_at_the_same_time_do_not_meet() -> None:
     account_create(name="minji", password=PASSWORD)
 
@@ -157,6 +160,7 @@ def test_the_limit_ends(limits: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     assert post("/v1/tokens", name="minji", password="x").status_code == 401
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("first", "second"), [("olga", "oIga"), ("Olga", "O1ga"), ("bo0", "boO"), ("tom", "torn"), ("vvin", "win")]
 )

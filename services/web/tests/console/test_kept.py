@@ -99,6 +99,7 @@ def test_it_looks_only_while_somebody_wants_to_see_it(client: Redis, monkeypatch
     assert int(ask().cluster.cluster_id) > looked
 
 
+@pytest.mark.full
 @pytest.mark.usefixtures("sampling")
 def test_the_last_picture_when_no_broker_answers() -> None:
     assert ask().is_current

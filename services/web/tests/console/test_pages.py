@@ -103,11 +103,13 @@ def test_live_records_wait_for_a_leader(log: Any, seen: See, guest: Visitor) -> 
     assert 'id="moment"' in page.html and 'id="moment"' not in guest.get(RECORDS).html
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("query", ["offset=x", "offset=-1", "offset=1" + "0" * 18, "time=x", "time=10000-01-01"])
 def test_a_bad_place_is_a_page_that_is_missing(query: str, log: Any, guest: Visitor) -> None:
     assert guest.get(f"{RECORDS}?{query}").status == 404
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("path", ["topics/none", "topics/none/0", "topics/article-topic/7", "groups/none", "journey/5"])
 def test_what_does_not_exist(path: str, log: Any, guest: Visitor) -> None:
     assert guest.get(f"/console/{path}").status == 404
@@ -404,6 +406,7 @@ def test_only_staff_decide(letter: str, join: Callable[..., Visitor], services: 
 # Access.
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("path", ["", "/topics", "/topics/article-topic/0", "/groups", "/quorum", "/outbox", "/dead-letters"])
 def test_staff_alone_read_where_a_setting_says_so(
     path: str, log: Any, settings: Any, guest: Visitor, join: Callable[..., Visitor]
@@ -414,6 +417,7 @@ def test_staff_alone_read_where_a_setting_says_so(
     assert join("cheolsu", is_staff=True).get(f"/console{path}").status == 200
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("host", "status"),
     [("localhost:8000", 200), ("127.0.0.1", 200), ("[::1]:8000", 200), ("192.168.0.5:8000", 302), ("localhost.example", 302)],

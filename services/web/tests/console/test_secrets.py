@@ -161,6 +161,7 @@ def test_accounts_and_who_likes_what(story: Callable[[], Story], log: Any, newes
     assert "like_count" in page.html and "987654321" not in page.html
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("down", [{"article"}, {"comment"}, {"article", "comment"}])
 def test_without_the_services_nothing_is_shown(
     down: set[str], story: Callable[[], Story], newest: Callable[[str], set[str]], services: BoardServices

@@ -125,6 +125,7 @@ def test_many_articles_are_written_in_batches(
     assert CountedBatch.objects.count() == 3
 
 
+@pytest.mark.full
 def test_the_counter_says_when_valkey_is_down(counter: writing.ViewCounter, server: ValkeyServer, client: Redis) -> None:
     stop = threading.Event()
     server.kill()

@@ -26,6 +26,7 @@ def at_the_machine(visitor: Any) -> Any:
     return visitor
 
 
+@pytest.mark.full
 def test_eighteen_sentences_lead_to_their_lessons(guest: Any, control: ControlPort) -> None:
     page = guest.get("/learn")
     assert "0/18" in page.text and page.text.count("아직") == 18
@@ -36,6 +37,7 @@ def test_eighteen_sentences_lead_to_their_lessons(guest: Any, control: ControlPo
     assert guest.get("/learn/19").status == guest.get("/learn/0").status == guest.get("/console/drills/nothing").status == 404
 
 
+@pytest.mark.full
 def test_every_drill_has_a_page_of_its_own(guest: Any, control: ControlPort) -> None:
     page = guest.get("/console/drills")
     for name, drill in DRILLS.items():
@@ -43,6 +45,7 @@ def test_every_drill_has_a_page_of_its_own(guest: Any, control: ControlPort) -> 
         assert drill.question.ko in guest.get(f"/console/drills/{name}").text
 
 
+@pytest.mark.full
 def test_the_first_person_predicts_signs_up_presses_and_understands(guest: Any, control: ControlPort) -> None:
     assert "먼저 가입하기" in at_the_machine(guest).get("/learn/12").text
     answer = press(guest)
@@ -61,6 +64,7 @@ def test_the_first_person_predicts_signs_up_presses_and_understands(guest: Any, 
     assert "예상과 같음" in guest.get("/learn").text and "1/18" in guest.get("/learn").text
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("language", "listed", "cleaned"),
     [
@@ -185,6 +189,7 @@ def test_a_cluster_that_is_not_whole_is_restored_first(join: Any, control: Contr
     assert LEADER_DIES.button.ko not in page.text
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("host", ["localhost:8000", "127.0.0.1:8000", "[::1]:8000"])
 def test_at_the_machine_every_member_starts_drills(join: Any, control: ControlPort, host: str) -> None:
     join("minji", is_staff=True)
@@ -196,6 +201,7 @@ def test_at_the_machine_every_member_starts_drills(join: Any, control: ControlPo
     assert control.orders == [{"name": "leader-dies", "replicas": 3, "by": "jun_h"}]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("way", "proxies"),
     [
@@ -230,6 +236,7 @@ def test_members_from_elsewhere_read_how_they_become_staff(join: Any, control: C
     assert press(member).location == "/learn/12#run" and control.orders == []
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("answer", ["", "3", "-1", "x"])
 def test_without_an_answer_nothing_begins(join: Any, control: ControlPort, answer: str) -> None:
     page = press(join("minji", is_staff=True), answer)

@@ -47,6 +47,7 @@ def say(client: Redis, channel: str, **news: Any) -> None:
     client.publish(channel, json.dumps(news))
 
 
+@pytest.mark.full
 def test_one_message_for_all_that_changed_meanwhile(play: Callable[[Scenario], None], monkeypatch: Any) -> None:
     monkeypatch.setattr(module, "INTERVAL_SECONDS", 2)
 

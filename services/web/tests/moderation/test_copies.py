@@ -87,6 +87,7 @@ def test_staff_see_both_wordings_of_an_edited_text(
     assert INSULT in staff.get("/mod").text
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("way", ["page", "page, with comments", "comment", "REST", "account"])
 def test_the_authors_deletion_closes_no_report(
     way: str, staff: Visitor, author: Visitor, member: Visitor, services: BoardServices

@@ -20,6 +20,7 @@ def rows(visitor: Visitor, path: str) -> list[str]:
     return [one + "*" * bool(mark) for one, mark in re.findall(r'<li data-article="(\d+)"( class)?', visitor.get(path).html)]
 
 
+@pytest.mark.full
 def test_staff_see_their_decisions_before_the_events_have_come(guest: Visitor, join: Join, services: BoardServices) -> None:
     staff = join("olga", is_staff=True, language="en")
     old, spam, astray = (services.article()["id"] for _ in range(3))

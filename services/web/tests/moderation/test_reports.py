@@ -16,6 +16,7 @@ from servicekit.outbox.models import OutboxEvent
 Join = Callable[..., Visitor]
 
 
+@pytest.mark.full
 def test_a_member_reports_once_and_only_so_often(join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(reports, "PER_WINDOW", 1)
     member = join("minji", language="en")
@@ -36,6 +37,7 @@ def test_a_member_reports_once_and_only_so_often(join: Join, services: BoardServ
     assert member.get("/report/comment/5").status == member.get("/report/user/5").status == 404
 
 
+@pytest.mark.full
 def test_the_queue(join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
     staff, minji, jun = join("olga", is_staff=True, language="en"), join("minji"), join("jun")
     assert "No reports are waiting" in staff.get("/mod").text
@@ -75,6 +77,7 @@ def test_the_queue(join: Join, services: BoardServices, monkeypatch: pytest.Monk
     assert set(Report.objects.values_list("note", flat=True)) == {""}
 
 
+@pytest.mark.full
 def test_the_pages_of_staff_are_for_staff(guest: Visitor, join: Join, services: BoardServices) -> None:
     member, staff, post = join("minji", language="en"), join("olga", is_staff=True), services.article()
     for path in ("/mod", "/mod/u", "/mod/u/olga", f"/mod/article/{post['id']}", "/mod/comment/5"):

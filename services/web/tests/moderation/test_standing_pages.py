@@ -21,6 +21,7 @@ def _no_head_start(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(removals, "HEAD_START", timedelta(0))
 
 
+@pytest.mark.full
 def test_suspending_and_making_staff(join: Join) -> None:
     staff, member = join("olga", is_staff=True, language="en"), join("minji")
     assert staff.get("/mod/u?name=MINJI").location == "/mod/u/minji" and staff.get("/mod/u/nobody").status == 404
@@ -38,6 +39,7 @@ def test_suspending_and_making_staff(join: Join) -> None:
     assert [(one.name, one.is_suspended) for one in User.objects.filter(is_staff=True)] == [("minji", False)]
 
 
+@pytest.mark.full
 def test_one_step_removes_everything(join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
     staff, spammer = join("olga", is_staff=True, language="en"), join("spammer")
     good = services.article()["id"]

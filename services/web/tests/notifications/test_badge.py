@@ -54,6 +54,7 @@ class Stream:
         return said and {name: said[name] for name in said.keys() - {"brokers", "articles"}}
 
 
+@pytest.mark.full
 def test_a_stream_tells_a_count_to_its_member_alone_while_they_are_logged_in(
     join: Join, guest: Visitor, server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:

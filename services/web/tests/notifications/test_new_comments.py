@@ -41,6 +41,7 @@ def new_ones(html: str) -> list[str]:
     return re.findall(r'<li id="c(\d+)" class="new"', html)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("is_stored", [False, True])
 def test_comments_since_my_last_visit_are_marked_for_me_alone(
     join: Join, guest: Visitor, services: BoardServices, post: str, write: Write, is_stored: bool
@@ -99,6 +100,7 @@ def test_new_comments_on_a_later_page_stay_new_on_the_way_there(join: Join, post
     assert address.endswith(f"#c{last}") and new_ones(minji.get(address).html) == [last]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("since", ["x", "2026-13-45T00:00:00.000Z", "\x00"])
 def test_a_changed_address_shows_the_thread(join: Join, guest: Visitor, post: str, since: str) -> None:
     for one in (join("minji"), guest):
@@ -125,6 +127,7 @@ def test_visits_go_with_their_account_also_those_that_wait(join: Join, services:
     assert not Visit.objects.exists() and not visits.waiting(int(minji.id), {int(other)})
 
 
+@pytest.mark.full
 def test_a_list_does_not_count_people_i_blocked(join: Join, services: BoardServices, post: str, write: Write) -> None:
     minji, jun, olga = join("minji"), join("jun"), join("olga")
     services.now.articles[post]["writer_id"] = olga.id

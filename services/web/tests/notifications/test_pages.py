@@ -14,6 +14,7 @@ from page_visitor import Visitor
 Join = Callable[..., Visitor]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("path", ["/notifications", "/notifications/7", "/notifications/muted", "/a/7/notifications"])
 def test_a_page_says_what_waits_and_is_for_members(join: Join, guest: Visitor, path: str) -> None:
     page = join("minji", language="en").get(path)

@@ -33,6 +33,7 @@ def test_errors_stand_beside_their_fields(guest: Any, join: Join) -> None:
     assert page.status == 422 and "닉네임이나 비밀번호가 올바르지 않습니다" in page.text and 'value="minji"' in page.html
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("name", "said"),
     [("", "닉네임을 입력해"), ("7up", "시작해야 합니다"), ("Minji", "이미 사용 중인"), ("admin", "사용할 수 없는")],
@@ -87,6 +88,7 @@ def test_a_new_password_ends_other_sessions(join: Join, guest: Any) -> None:
     assert guest.post("/login", name="minji", password=new).status == 303
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "address", ["https://evil.example/", "//evil.example", "/\\evil.example", "javascript:alert(1)", "http:evil"]
 )

@@ -87,6 +87,7 @@ def test_write_read_edit_delete(join: Join, services: BoardServices) -> None:
     assert gone.status == 410 and "삭제된 글입니다" in gone.text
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("hidden_reason", ["", "rude"])
 def test_the_comments_of_others_outlast_a_post(join: Join, guest: Any, services: BoardServices, hidden_reason: str) -> None:
     minji = join("minji", language="en")

@@ -45,6 +45,7 @@ def test_a_board_moves_past_its_neighbour_on_the_page(join: Join, guest: Visitor
     assert menu(guest) == [second, first, *others]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("slug", "name", "field"),
     [("free", "산행", "slug"), ("load", "산행", "slug"), ("산 행", "산행", "slug"), ("hikes", " ", "name_ko")],

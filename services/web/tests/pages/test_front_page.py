@@ -8,6 +8,7 @@ from board_services import BoardServices
 from page_visitor import Visitor
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("blocks", "arriving"), [(False, 3), (True, 3), (True, 110)])
 def test_each_post_is_on_one_page(join: Callable[..., Visitor], services: BoardServices, blocks: bool, arriving: int) -> None:
     minji, pest = join("minji"), join("pest")

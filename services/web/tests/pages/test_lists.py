@@ -90,6 +90,7 @@ def test_behind_the_tenth_page_lists_go_on_by_cursor(guest: Any, services: Board
     assert re.search(r'href="\?sort=active&amp;before=[^"]+"', guest.get("/b/free?page=10&sort=active").html)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "path",
     [
@@ -209,6 +210,7 @@ def test_a_page_waits_for_other_services_at_the_same_time_and_not_for_ever(
     assert page.status == 200 and "지금은 새 글을 불러올 수 없습니다" in page.text
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("sort", ["new", "active", "liked"])
 def test_the_next_page_repeats_nothing_when_posts_have_arrived(guest: Any, services: BoardServices, sort: str) -> None:
     def rows(page: Any) -> list[str]:

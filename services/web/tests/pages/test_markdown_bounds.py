@@ -107,6 +107,7 @@ COSTLY = {
 }
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("kind", COSTLY)
 def test_costly_kinds_take_linear_work(kind: str) -> None:
     text = COSTLY[kind](4000)

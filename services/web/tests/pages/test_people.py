@@ -66,6 +66,7 @@ def test_a_name_is_found_however_it_is_spelled(spelling: str, guest: Any, join: 
     assert "<h1>김Minji</h1>" in guest.get(f"/u/{quote(spelling)}").html
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("name", ["nobody", "%00", "a%20b", "x" * 300, "%ff", "7"])
 def test_nobody_of_that_name(name: str, guest: Any) -> None:
     for page in (guest.get(f"/u/{name}"), guest.get(f"/u/{name}/comments")):

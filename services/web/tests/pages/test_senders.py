@@ -27,6 +27,7 @@ def has_token(page: Page) -> bool:
     return "csrfmiddlewaretoken" in page.html or settings.CSRF_COOKIE_NAME in page.response.cookies
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("is_logged_in", [True, False])
 def test_no_answer_to_another_site_has_a_token_or_its_text(
     join: Callable[..., Visitor], guest: Visitor, services: BoardServices, is_logged_in: bool
@@ -49,6 +50,7 @@ def test_an_error_in_a_view_that_needs_no_token_gives_none(guest: Visitor, monke
     assert (page.status, has_token(page)) == (500, False)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("headers", OWN)
 def test_an_expired_form_of_the_board_is_sent_again_with_one_click(
     join: Callable[..., Visitor], services: BoardServices, headers: dict[str, str]

@@ -350,6 +350,7 @@ def test_waiting_mails_are_bounded(mailbox: Mailbox, monkeypatch: pytest.MonkeyP
     assert len(run_tasks()) == 2
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("scheme", ["smtp+starttls", "smtps"])
 def test_the_password_goes_to_a_trusted_server_alone_and_into_no_log(
     scheme: str, request: pytest.FixtureRequest, join: Join

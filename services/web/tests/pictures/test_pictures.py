@@ -137,6 +137,7 @@ def with_size(data: bytes, width: int, height: int) -> bytes:
     return data[:at] + struct.pack(">HH", height, width) + data[at + 4 :]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("data", "code"),
     [
@@ -156,6 +157,7 @@ def test_what_is_no_good_picture_is_refused(mina: Visitor, uploads: Path, data: 
     assert not stored(uploads) and not Picture.objects.exists()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("module", "name", "value", "status", "code"),
     [
