@@ -30,7 +30,7 @@ MODULES = (
     *(f"tinykraft_celery.{name}" for name in ("admin", "cluster", "errors", "options", "transport")),
     *(f"tinykraft_wire.protocol.{name}" for name in ("api_keys", "codec", "errors", "messages.metadata")),
 )
-OURS = ("events", "servicekit", "simulation", "tinykraft")
+OURS = ("board_events", "events", "servicekit", "simulation", "tinykraft")
 # Commands of `./board` that parse their own arguments.
 SCRIPTS = ("simulate", "bench", "page")
 LIMITS = ("minimum", "maximum", "minLength", "maxLength", "minItems", "maxItems", "pattern", "default")

@@ -2,9 +2,9 @@
 
 from dataclasses import dataclass
 
+from board_events.topics import PARTITIONS, TOPICS
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
-from events.topics import PARTITIONS, TOPICS
 from servicekit.envelope import Envelope, decode
 
 TIMEOUT_SECONDS = 60.0

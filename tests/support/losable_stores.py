@@ -8,6 +8,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from board_events.catalog import CATALOG
+from board_events.topics import TOPICS
 from board_topics import create_topics
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient
@@ -15,8 +17,6 @@ from django.apps import apps
 from django.core.management import call_command
 from django.core.management.color import no_style
 from django.db import connection
-from events.catalog import CATALOG
-from events.topics import TOPICS
 from servicekit.consuming.log_ends import log_ranges, reader
 from servicekit.consuming.positions import Partition
 from servicekit.envelope import Envelope, decode

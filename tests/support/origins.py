@@ -9,7 +9,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
-from board_events import History
+from event_histories import History
 from servicekit.excerpts import excerpt
 
 

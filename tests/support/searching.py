@@ -5,8 +5,8 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import Any
 
-from board_events import BEGIN, History
 from django.test import Client
+from event_histories import BEGIN, History
 from search.projection import Indexing
 from search.tables import TOPICS
 from servicekit.consuming.positions import Progress

@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from board_events.catalog import CATALOG
 from demo.layout import Layout
 from demo.services import GROUPS, PORTS, ROOT, SERVICES, TOPICS, USER_PORTS, BadManifest, load
-from events.catalog import CATALOG
 
 from demo import compose
 

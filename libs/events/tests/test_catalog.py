@@ -4,7 +4,7 @@ import re
 from typing import Any
 
 import pytest
-from events import article, catalog, comment, user
+from board_events import article, catalog, comment, user
 from jsonschema import Draft202012Validator
 
 KNOWN = [(event_type, version) for event_type, kind in catalog.CATALOG.items() for version in kind.versions]

@@ -5,7 +5,7 @@ import json
 from importlib.resources import files
 
 import pytest
-from events import catalog
+from board_events import catalog
 from servicekit.envelope import decode, encode
 
 KNOWN = [(event_type, version) for event_type, kind in catalog.CATALOG.items() for version in kind.versions]
@@ -35,7 +35,7 @@ DIGESTS = {
 
 @pytest.mark.parametrize(("event_type", "version"), KNOWN)
 def test_the_sample_survives_a_round_trip(event_type: str, version: int) -> None:
-    text = files("events").joinpath(f"samples/{event_type}.v{version}.json").read_text(encoding="utf-8")
+    text = files("board_events").joinpath(f"samples/{event_type}.v{version}.json").read_text(encoding="utf-8")
     assert json.loads(encode(decode(text.encode()))) == json.loads(text)
 
 
@@ -48,4 +48,4 @@ def test_the_schema_is_what_it_was(event_type: str, version: int) -> None:
 def test_every_schema_and_sample_belongs_to_a_known_type() -> None:
     names = {f"{event_type}.v{version}.json" for event_type, version in KNOWN}
     for folder in ("schemas", "samples"):
-        assert {entry.name for entry in files("events").joinpath(folder).iterdir()} == names
+        assert {entry.name for entry in files("board_events").joinpath(folder).iterdir()} == names

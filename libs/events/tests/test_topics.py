@@ -2,7 +2,7 @@
 
 import re
 
-from events.topics import PARTITIONS, TOPICS
+from board_events.topics import PARTITIONS, TOPICS
 from servicekit.consuming.dead_letters import dead_letter_topic
 
 

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from servicekit.envelope import KINDS, BadEvent, NewerVersion, UnknownType, decode, encode, format_time
 
-SAMPLE: dict[str, Any] = json.loads(files("events").joinpath("samples/article.created.v1.json").read_text(encoding="utf-8"))
+SAMPLE: dict[str, Any] = json.loads(files("board_events").joinpath("samples/article.created.v1.json").read_text(encoding="utf-8"))
 DATA: dict[str, Any] = SAMPLE["data"]
 
 
@@ -93,7 +93,7 @@ def test_bad_data_is_a_bad_event_of_a_known_type(change: dict[str, Any]) -> None
 
 
 def test_the_subject_is_what_the_type_is_about() -> None:
-    user = json.loads(files("events").joinpath("samples/user.created.v1.json").read_text(encoding="utf-8"))
+    user = json.loads(files("board_events").joinpath("samples/user.created.v1.json").read_text(encoding="utf-8"))
     for sample in (SAMPLE, user):
         with pytest.raises(BadEvent) as caught:
             decode(json.dumps(sample | {"subject": "8"}).encode())

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 import pytest
 from article import events
 from article.models import Article
-from events.catalog import validator
+from board_events.catalog import validator
 from servicekit.outbox.publishing import NewEvent
 
 ARTICLE = Article(

@@ -11,9 +11,9 @@ import pytest
 import requests
 from article import services
 from article.models import Article
+from board_events.topics import ARTICLE_TOPIC
 from board_topics import Taken, by_key, create_topics, read_topic, without_repetition
 from django.db import connection
-from events.topics import ARTICLE_TOPIC
 from repeats import soak_after
 from service_suite import Database, ServiceProcess, bearer
 from servicekit import crash_points

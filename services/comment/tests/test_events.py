@@ -3,9 +3,9 @@
 from datetime import UTC, datetime
 
 import pytest
+from board_events.catalog import validator
 from comment import events
 from comment.models import Comment, Thread
-from events.catalog import validator
 
 THREAD = Thread(article_id=7, comment_count=2, comment_version=9)
 TIME = datetime(2026, 3, 1, 0, 5, 0, 250_000, tzinfo=UTC)

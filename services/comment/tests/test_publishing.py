@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 import requests
+from board_events.topics import ARTICLE_TOPIC, COMMENT_TOPIC
 from board_topics import by_key, create_topics, read_topic, without_repetition
-from events.topics import ARTICLE_TOPIC, COMMENT_TOPIC
 from service_suite import Database, ServiceProcess, bearer
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.relay import Relay
@@ -59,7 +59,7 @@ def post(web: ServiceProcess, article_id: str) -> str:
 def test_an_article_and_its_comments_are_in_partitions_of_one_number(database: Database, broker: BrokerProcess) -> None:
     """The partitioner is Java's, so that a producer in any language puts a key where ours do."""
     for topic, name in ((ARTICLE_TOPIC, "article.liked"), (COMMENT_TOPIC, "comment.deleted")):
-        sample = json.loads(files("events").joinpath(f"samples/{name}.v1.json").read_text(encoding="utf-8"))
+        sample = json.loads(files("board_events").joinpath(f"samples/{name}.v1.json").read_text(encoding="utf-8"))
         for key in map(str, range(1, 31)):
             event = sample | {"subject": key, "data": sample["data"] | {"article_id": key}}
             OutboxEvent.objects.create(topic=topic, key=key, value=json.dumps(event).encode())

@@ -8,8 +8,8 @@ from itertools import count
 from typing import Any
 
 import pytest
-from board_events import id_of
 from django.utils import timezone
+from event_histories import id_of
 from notification import badges
 from notification.models import Beginning
 from peers.valkey import ValkeyServer, valkey

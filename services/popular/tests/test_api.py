@@ -5,8 +5,8 @@ from zoneinfo import ZoneInfo
 
 import pytest
 import yaml
-from board_events import History
 from django.test import Client
+from event_histories import History
 from popular import selectors
 
 

@@ -3,7 +3,7 @@
 from datetime import datetime
 
 import pytest
-from board_events import History, deliveries, histories
+from event_histories import History, deliveries, histories
 from hypothesis import HealthCheck, given
 from hypothesis import settings as hypothesis_settings
 from hypothesis import strategies as st

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 import requests
-from board_events import History
 from confluent_kafka import ConsumerGroupTopicPartitions
 from confluent_kafka.admin import AdminClient
+from event_histories import History
 from reading_suite import ranked, taken
 from service_suite import ServiceProcess
 from servicekit.consuming.projecting import configured_projection

@@ -6,7 +6,7 @@ from typing import Any
 from zoneinfo import ZoneInfo
 
 import pytest
-from board_events import History, deliveries, histories, id_of
+from event_histories import History, deliveries, histories, id_of
 from hypothesis import given
 from hypothesis import strategies as st
 from popular import projection

@@ -3,8 +3,8 @@
 from io import StringIO
 
 import pytest
-from board_events import BEGIN, History
 from django.core.management import CommandError, call_command
+from event_histories import BEGIN, History
 from popular.projection import SHAPE
 from reading_suite import consuming, contents, ranked, wait_until_taken
 from servicekit.consuming.runner import make_consumer

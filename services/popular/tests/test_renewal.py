@@ -2,7 +2,7 @@
 
 from datetime import date
 
-from board_events import History
+from event_histories import History
 from popular import selectors
 from reading_suite import consuming
 from redis import Redis

@@ -4,7 +4,7 @@ from datetime import UTC, date, datetime, timedelta
 from zoneinfo import ZoneInfo
 
 import pytest
-from board_events import History
+from event_histories import History
 from peers.valkey import valkey
 from popular import selectors
 from popular.projection import SHAPE

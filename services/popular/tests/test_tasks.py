@@ -6,8 +6,8 @@ from typing import Any
 from zoneinfo import ZoneInfo
 
 import pytest
-from board_events import History, histories
 from django.test import Client
+from event_histories import History, histories
 from hypothesis import given
 from hypothesis import strategies as st
 from origins import Origins, article_state, comment_count

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 import yaml
-from board_events import History, joined
 from django.core.management import call_command
 from django.test import Client
+from event_histories import History, joined
 from origins import Origins
 from read_view import origins as origins_module
 from read_view import projection, selectors

@@ -1,6 +1,6 @@
 """Events become documents and places in Valkey, each in one transaction with its position."""
 
-from board_events import History, deliveries, histories, joined
+from event_histories import History, deliveries, histories, joined
 from hypothesis import HealthCheck, given
 from hypothesis import settings as hypothesis_settings
 from hypothesis import strategies as st

@@ -3,8 +3,8 @@
 from typing import Any
 
 import pytest
-from board_events import History, deliveries
 from django.test import Client
+from event_histories import History, deliveries
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from origins import Origins

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from board_events import History
+from event_histories import History
 from origins import Origins as Services
 from read_view import origins as origins_module
 from read_view.origins import Origins

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 import requests
-from board_events import History
+from event_histories import History
 from origins import Origins
 from service_suite import ServiceProcess
 from waiting import wait_until

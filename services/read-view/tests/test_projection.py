@@ -5,7 +5,7 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
-from board_events import BEGIN, History, deliveries, histories, joined, left
+from event_histories import BEGIN, History, deliveries, histories, joined, left
 from hypothesis import given
 from hypothesis import strategies as st
 from origins import article_state, comment_count

@@ -3,8 +3,8 @@
 from io import StringIO
 
 import pytest
-from board_events import History
 from django.core.management import call_command
+from event_histories import History
 from read_view.projection import SHAPE
 from reading_suite import consuming, contents, wait_until_taken
 from servicekit.consuming.runner import make_consumer

@@ -1,8 +1,8 @@
 """A projection as the release before shapes wrote it: it is read, goes on with events, and is built anew."""
 
 import pytest
-from board_events import History, joined
 from django.test import Client
+from event_histories import History, joined
 from read_view.projection import SHAPE
 from reading_suite import consuming, contents, ranked
 from redis import Redis

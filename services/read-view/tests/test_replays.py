@@ -1,9 +1,9 @@
 """`POST /v1/replays`, from a broken document in Valkey to the event's effect."""
 
 import pytest
-from board_events import History
 from confluent_kafka import Consumer, TopicPartition
 from django.test import Client
+from event_histories import History
 from read_view.projection import SHAPE
 from reading_suite import consuming, taken
 from service_suite import client_of

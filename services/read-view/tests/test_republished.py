@@ -2,8 +2,8 @@
 
 from dataclasses import replace
 
-from board_events import History
-from events import comment as comment_types
+from board_events import comment as comment_types
+from event_histories import History
 from read_view import projection
 from reading_suite import Feed
 from redis import Redis

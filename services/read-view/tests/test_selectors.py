@@ -3,7 +3,7 @@
 from datetime import timedelta
 
 import pytest
-from board_events import BEGIN, History, joined
+from event_histories import BEGIN, History, joined
 from origins import Origins
 from peers.valkey import valkey
 from read_view import origins as origins_module

@@ -6,8 +6,8 @@ import random
 from typing import Any
 
 import pytest
-from board_events import History
 from django.test import Client
+from event_histories import History
 from origins import Origins
 from read_view import tasks
 from read_view.projection import SHAPE

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 import pytest
-from board_events import BEGIN
+from event_histories import BEGIN
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from search.engines import run

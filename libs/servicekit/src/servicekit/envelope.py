@@ -4,7 +4,7 @@
 handle raises `UnknownType` before its data is parsed, and a newer version of the data raises `NewerVersion`. A missing or
 invalid field raises `BadEvent`, which names it.
 
-A package may describe its event types, as `events` does for the board, and adds them to KINDS when it is imported. Their data is
+A package may describe its event types, as `board_events` does, and adds them to KINDS when it is imported. Their data is
 validated against the schema on both sides. The data of all other types may be any JSON object, and they need
 only the attributes that CloudEvents requires, so that events of other producers can be read.
 """
@@ -47,7 +47,7 @@ class Kind:
     versions: tuple[int, ...] = (1,)
 
     def __iter__(self) -> Iterator[int]:
-        """The versions, for programs that read an entry of `events.catalog.CATALOG` as a tuple of them."""
+        """The versions, for programs that read an entry of `board_events.catalog.CATALOG` as a tuple of them."""
         return iter(self.versions)
 
     @property

@@ -7,9 +7,9 @@ from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 
 import pytest
+from board_events.catalog import CATALOG
 from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
-from events.catalog import CATALOG
 from peers.valkey import ValkeyServer, valkey
 from servicekit.consuming.positions import DependencyDown, Step
 from servicekit.consuming.runner import GroupConsumer

@@ -4,8 +4,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from board_events import posts
 from confluent_kafka import ConsumerGroupType
+from event_histories import posts
 from servicekit.consuming import group_protocol
 from servicekit.consuming.runner import GroupConsumer
 from tinykraft.testing import BrokerThread

@@ -1,7 +1,7 @@
 """Whether a projection has read everything that is in the log."""
 
 import pytest
-from board_events import posts
+from event_histories import posts
 from servicekit.consuming import log_ends
 from servicekit.consuming.log_ends import is_read
 from servicekit.consuming.runner import GroupConsumer

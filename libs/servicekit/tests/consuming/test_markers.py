@@ -3,7 +3,7 @@
 from contextlib import closing
 
 import pytest
-from board_events import posts
+from event_histories import posts
 from servicekit.consuming.log_ends import is_read, reader
 from servicekit.consuming.rebuild import rebuild
 from servicekit.consuming.runner import GroupConsumer

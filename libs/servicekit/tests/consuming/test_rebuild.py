@@ -4,8 +4,8 @@ import threading
 from datetime import UTC, datetime
 
 import pytest
-from board_events import History, posts
 from confluent_kafka import Producer, TopicPartition
+from event_histories import History, posts
 from safe_cuts import safe_cuts
 from servicekit.consuming import topic_watch
 from servicekit.consuming.positions import DependencyDown, Step, StoreFull

@@ -6,10 +6,10 @@ from datetime import UTC, datetime
 from typing import Any
 
 import pytest
-from board_events import History
 from cloudevents.core.bindings import kafka as binding
 from cloudevents.core.v1.event import CloudEvent
 from confluent_kafka import Message
+from event_histories import History
 from servicekit.consuming.records import open_record
 from servicekit.envelope import CONTENT_TYPE, KINDS, BadEvent, UnknownType, encode
 

@@ -1,7 +1,7 @@
 """A dead letter's record is handled again: once in effect, without moving the group, and never half."""
 
 import pytest
-from board_events import History
+from event_histories import History
 from servicekit.consuming.dead_letters import dead_letter_topic
 from servicekit.consuming.positions import DependencyDown
 from servicekit.consuming.replaying import NoRecord, StillFails, replay

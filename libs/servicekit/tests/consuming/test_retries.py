@@ -4,8 +4,8 @@ import threading
 from datetime import timedelta
 
 import pytest
-from board_events import History
 from confluent_kafka import Message
+from event_histories import History
 from servicekit.consuming.retries import Retries, RetryLater, RetryPolicy
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.envelope import encode

@@ -6,8 +6,8 @@ import time
 from collections.abc import Iterator
 
 import pytest
-from board_events import History, posts
 from confluent_kafka import Consumer, TopicPartition
+from event_histories import History, posts
 from servicekit.consuming import dead_letters, records, runner
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.correlation import current_id

@@ -4,8 +4,8 @@ import threading
 import time
 
 import pytest
-from board_events import History, posts
 from confluent_kafka import KafkaError, Message, TopicPartition
+from event_histories import History, posts
 from peers.valkey import ValkeyServer
 from servicekit.consuming import runner
 from servicekit.consuming.positions import PositionMoved, Step

@@ -3,7 +3,7 @@
 import threading
 
 import pytest
-from board_events import posts
+from event_histories import posts
 from service_suite import NOBODY
 from servicekit.consuming.positions import PositionMoved
 from servicekit.consuming.runner import GroupConsumer

@@ -7,9 +7,9 @@ from decimal import Decimal
 from typing import Any
 
 import pytest
+from board_events import article
 from django.db import transaction
 from django.db.transaction import TransactionManagementError
-from events import article
 from fake_broker import FakeBroker
 from servicekit.correlation import correlated
 from servicekit.envelope import BadEvent, decode

@@ -1,6 +1,6 @@
 """Rows as events: the only place that knows both shapes."""
 
-from events import article as types
+from board_events import article as types
 from servicekit.decisions.models import Decision
 from servicekit.envelope import format_time
 from servicekit.outbox.publishing import NewEvent

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from datetime import datetime
 from typing import Any
 
-from events import article as types
+from board_events import article as types
 from servicekit.republishing.tables import Fact, Logged, Publisher, Restated, Table, first_count, is_recent, set_versions
 
 from article import events

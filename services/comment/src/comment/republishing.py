@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
-from events import comment as types
+from board_events import comment as types
 from servicekit.republishing.tables import Fact, Logged, Publisher, Restated, Table, first_count, is_recent, set_versions
 
 from comment import events

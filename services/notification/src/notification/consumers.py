@@ -8,9 +8,9 @@ inbox's ids alone would not do: a republished event has a new one.
 from collections.abc import Callable
 from datetime import datetime
 
+from board_events import article, comment, user
+from board_events.catalog import CATALOG
 from django.db.models import Q
-from events import article, comment, user
-from events.catalog import CATALOG
 from servicekit.envelope import Envelope
 from servicekit.excerpts import excerpt
 from servicekit.inbox.handling import Handler, handles

@@ -9,9 +9,9 @@ import logging
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 
+from board_events import article, comment, user
+from board_events.topics import TOPICS
 from django.db import DataError, transaction
-from events import article, comment, user
-from events.topics import TOPICS
 from redis import RedisError
 from servicekit.consuming.log_ends import TopicMissing
 from servicekit.consuming.positions import DependencyDown, Partition, Step

@@ -10,9 +10,9 @@ from datetime import date, datetime, timedelta
 from typing import Any
 from zoneinfo import ZoneInfo
 
+from board_events import article as article_types
+from board_events import comment as comment_types
 from django.conf import settings
-from events import article as article_types
-from events import comment as comment_types
 from servicekit.consuming.projecting import DocumentProjection, Handler
 from servicekit.consuming.store import Change, Document
 from servicekit.envelope import Envelope

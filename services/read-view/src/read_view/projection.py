@@ -8,9 +8,9 @@ article back. People have documents of their own, and names are joined when an a
 from datetime import UTC, datetime
 from typing import Any
 
-from events import article as article_types
-from events import comment as comment_types
-from events import user as user_types
+from board_events import article as article_types
+from board_events import comment as comment_types
+from board_events import user as user_types
 from servicekit.consuming.comparing import Answers
 from servicekit.consuming.projecting import DocumentProjection, Handler
 from servicekit.consuming.store import Change, Document

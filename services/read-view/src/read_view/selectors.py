@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from functools import cache
 from typing import Any, Self, TypeGuard
 
-from events.topics import ARTICLE_TOPIC, PARTITIONS
+from board_events.topics import ARTICLE_TOPIC, PARTITIONS
 from rest_framework import status
 from rest_framework.exceptions import APIException
 from servicekit.consuming.looking import Found, Look, Ranking, Reference

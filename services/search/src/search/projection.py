@@ -7,8 +7,8 @@ entry until its article is known, and is found only while its article is.
 from collections.abc import Callable, Container, Sequence
 from typing import Any
 
-from events import article as article_types
-from events import comment as comment_types
+from board_events import article as article_types
+from board_events import comment as comment_types
 from servicekit.consuming.positions import Step
 from servicekit.envelope import Envelope
 

@@ -5,8 +5,8 @@ Readers and the consumer always use the tables of LIVE. A rebuild fills those of
 
 from dataclasses import dataclass
 
+from board_events.topics import ARTICLE_TOPIC, COMMENT_TOPIC, PARTITIONS
 from django.db import connection
-from events.topics import ARTICLE_TOPIC, COMMENT_TOPIC, PARTITIONS
 
 from search.engines import STEP_PAGES, Engine, engine, run
 

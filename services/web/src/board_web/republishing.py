@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from events import article as article_types
-from events import user as user_types
+from board_events import article as article_types
+from board_events import user as user_types
 from servicekit.republishing.tables import Count, Fact, Logged, Publisher, Restated, Table, set_versions
 
 from board_web.accounts import events as account_events

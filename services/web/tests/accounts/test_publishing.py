@@ -3,9 +3,9 @@
 from pathlib import Path
 
 import pytest
+from board_events.topics import USER_TOPIC
 from board_topics import create_topics, read_topic
 from board_web.accounts.services import account_create
-from events.topics import USER_TOPIC
 from service_suite import Database, ServiceProcess
 from servicekit.outbox.models import OutboxEvent
 from tinykraft.testing import BrokerProcess

@@ -10,13 +10,13 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
-from board_events import History
 from board_services import BoardServices
 from board_web.console import brokers, journey_pages, letters, looks
 from board_web.console.models import Decision
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient
 from django.http import HttpRequest
+from event_histories import History
 from page_visitor import Visitor
 from servicekit.envelope import format_time
 from servicekit.outbox import ledger

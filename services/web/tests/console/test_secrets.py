@@ -8,8 +8,8 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from board_events import History, joined
 from board_services import BoardServices
+from event_histories import History, joined
 from servicekit.envelope import Envelope
 
 SECRET = re.compile(r"secret-[0-9a-f]{8}")

@@ -1,6 +1,6 @@
 """Rows as events: the only place that knows both shapes."""
 
-from events import user as types
+from board_events import user as types
 from servicekit.envelope import format_time
 from servicekit.outbox.publishing import NewEvent
 

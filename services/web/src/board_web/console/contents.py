@@ -12,8 +12,8 @@ from concurrent.futures import Future
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from events import article as article_types
-from events import comment as comment_types
+from board_events import article as article_types
+from board_events import comment as comment_types
 from servicekit.envelope import KINDS, BadEvent, Envelope, NewerVersion, UnknownType, decode, format_time
 from servicekit.fields import parse_id
 from tinykraft_cluster.records import Marker, Outcome, Unreadable

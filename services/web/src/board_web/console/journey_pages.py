@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from datetime import datetime
 from functools import lru_cache
 
+from board_events import article as article_types
+from board_events.topics import ARTICLE_TOPIC
 from django.conf import settings
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
-from events import article as article_types
-from events.topics import ARTICLE_TOPIC
 from tinykraft_cluster.connection import Connection
 from tinykraft_cluster.records import offset_at, since
 from tinykraft_cluster.values import Cluster, Partition, Position, TopicPartition

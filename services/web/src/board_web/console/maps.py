@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
-from events.topics import TOPICS
+from board_events.topics import TOPICS
 from tinykraft_cluster.values import Broker, Cluster, Partition, Position
 
 # More are folded: a map is read at a glance.

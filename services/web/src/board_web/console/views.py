@@ -1,8 +1,8 @@
 """The first page of the console: the map. It only reads."""
 
+from board_events.topics import TOPICS
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
-from events.topics import TOPICS
 
 from board_web.console import looks, maps, telling
 from board_web.console.access import readable

@@ -1,7 +1,7 @@
 """Rows as events: the only place that knows both shapes."""
 
-from events import article as types
-from events.user import SOURCE
+from board_events import article as types
+from board_events.user import SOURCE
 from servicekit.outbox.publishing import NewEvent
 
 from board_web.counting.models import Views

@@ -5,11 +5,11 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Any
 
+from board_events import user as types
 from django.db import transaction
 from django.db.models import Count, F, Max, Min, Q, QuerySet, Window
 from django.db.models.functions import RowNumber
 from django.utils import timezone
-from events import user as types
 from servicekit.decisions import log
 from servicekit.outbox.publishing import NewEvent, publish, unit_of_work
 

@@ -8,9 +8,9 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from events import article as article_types
-from events import comment as comment_types
-from events import user as user_types
+from board_events import article as article_types
+from board_events import comment as comment_types
+from board_events import user as user_types
 from hypothesis import strategies as st
 from servicekit.envelope import Envelope, format_time
 from servicekit.ids import EPOCH, SEQUENCE_BITS, WORKER_BITS

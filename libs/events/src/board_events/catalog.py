@@ -17,8 +17,8 @@ from jsonschema.protocols import Validator
 from jsonschema.validators import extend
 from servicekit.envelope import KINDS, SOURCES, Kind
 
-from events import article, comment, user
-from events.topics import ARTICLE_TOPIC, COMMENT_TOPIC, PARTITIONS, USER_TOPIC
+from board_events import article, comment, user
+from board_events.topics import ARTICLE_TOPIC, COMMENT_TOPIC, PARTITIONS, USER_TOPIC
 
 
 def _kinds(topic: str, subject: str, *types: str) -> dict[str, Kind]:
@@ -28,7 +28,7 @@ def _kinds(topic: str, subject: str, *types: str) -> dict[str, Kind]:
 @cache
 def schema(event_type: str, version: int) -> dict[str, Any]:
     """The JSON Schema of one version of one type's data."""
-    text = files("events").joinpath(f"schemas/{event_type}.v{version}.json").read_text(encoding="utf-8")
+    text = files("board_events").joinpath(f"schemas/{event_type}.v{version}.json").read_text(encoding="utf-8")
     found: dict[str, Any] = json.loads(text)
     return found
 

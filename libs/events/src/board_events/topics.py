@@ -1,7 +1,5 @@
 """Topics of the board: names and sizes."""
 
-from servicekit.consuming.dead_letters import dead_letter_topic as dead_letter_topic  # noqa: PLC0414 - a public alias
-
 ARTICLE_TOPIC = "article-topic"
 COMMENT_TOPIC = "comment-topic"
 USER_TOPIC = "user-topic"
