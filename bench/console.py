@@ -17,7 +17,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 import pages
-from board_web.console.kept import PREFIX
+from board_web.console.snapshot_store import PREFIX
 from brokers import cpu_seconds
 from browser.visitor import BrowserMissing, Visitor, open_chromium
 from confluent_kafka import ElectionType

@@ -34,14 +34,14 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ValkeyServer]:
 @pytest.fixture
 def services(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[BoardServices]:
     """The other services; their boards are known already, as they are after the first page."""
-    from board_web.pages import board
+    from board_web.clients import board
 
     found = BoardServices()
     for name, value in found.settings.items():
         setattr(settings, name, value)
         monkeypatch.setenv(name, value)
     monkeypatch.setattr(board, "boards", board.Boards())
-    monkeypatch.setattr("board_web.pages.context.boards", board.boards)
+    monkeypatch.setattr("board_web.ui.context.boards", board.boards)
     board.boards.all()
     found.asked.clear()
     yield found

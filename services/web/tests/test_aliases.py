@@ -1,7 +1,7 @@
 """Released names are found at their former places."""
 
 from board_web.learn.state import Gate
-from board_web.pages import markdown
+from board_web.markup import markdown
 from board_web.pages.views import lists
 
 

@@ -56,7 +56,7 @@ TEMPLATES = [
     {
         "BACKEND": "django.template.backends.django.DjangoTemplates",
         "APP_DIRS": True,
-        "OPTIONS": {"context_processors": ["board_web.pages.context.page", "board_web.console.access.console"]},
+        "OPTIONS": {"context_processors": ["board_web.ui.context.page", "board_web.console.access.console"]},
     }
 ]
 DATABASES = {"default": environment.database()}

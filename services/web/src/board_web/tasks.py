@@ -1,13 +1,13 @@
-"""The tasks of web, run by Celery in its worker. They take no arguments: the id of a task names its row (`personal.errands`)."""
+"""The Celery tasks of web. They take no arguments: the id of a task names its row (`personal.task_rows`)."""
 
 import uuid
 from typing import Any
 
 from celery import Task, shared_task
 
-from board_web.personal.errands import Kind
-from board_web.personal.kept_exports import EXPORTS
+from board_web.personal.export_files import EXPORTS
 from board_web.personal.mail import RESET_MAILS
+from board_web.personal.task_rows import Kind
 
 
 @shared_task(bind=True, max_retries=None)

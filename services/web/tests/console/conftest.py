@@ -53,15 +53,15 @@ def broker() -> Iterator[str]:
 @pytest.fixture
 def log(broker: str, monkeypatch: pytest.MonkeyPatch) -> Log:
     """Pages look at the broker themselves, without a sampler."""
-    from board_web.console import brokers, looks
-    from board_web.pages import upstream
+    from board_web.clients import http
+    from board_web.console import brokers, snapshots
 
-    def shown(request: object) -> looks.Look:
+    def shown(request: object) -> snapshots.Look:
         now_ms = int(time.time() * 1000)
-        return looks.Look(now_ms, asyncio.run(look(broker, 30.0)), now_ms)
+        return snapshots.Look(now_ms, asyncio.run(look(broker, 30.0)), now_ms)
 
-    monkeypatch.setattr(looks, "shown", shown)
+    monkeypatch.setattr(snapshots, "shown", shown)
     # A page leaves out what comes late.
     monkeypatch.setattr(brokers, "PATIENCE_SECONDS", 30.0)
-    monkeypatch.setattr(upstream, "PATIENCE_SECONDS", 30.0)
+    monkeypatch.setattr(http, "PATIENCE_SECONDS", 30.0)
     return Log(broker)

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 from board_services import BoardServices
-from board_web.console import brokers, journey_pages, letters, looks
+from board_web.console import brokers, journey_pages, letters, snapshots
 from board_web.console.models import Decision
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient
@@ -33,9 +33,9 @@ UNUSED_IDS = itertools.count(5001)
 @pytest.fixture
 def seen(log: Any, monkeypatch: pytest.MonkeyPatch) -> See:
     """Pages see the present cluster with these changes."""
-    look = looks.shown(HttpRequest())
+    look = snapshots.shown(HttpRequest())
     return lambda **changes: monkeypatch.setattr(
-        looks, "shown", lambda request: replace(look, cluster=replace(look.cluster, **changes))
+        snapshots, "shown", lambda request: replace(look, cluster=replace(look.cluster, **changes))
     )
 
 
@@ -175,21 +175,21 @@ def test_a_group_read_a_post_at_a_known_time(
     article = services.article(at=datetime.now(UTC), id=str(next(UNUSED_IDS)))
     offset = log.write("article-topic", History(article["id"]).create())
     log.commit("a-reader", "article-topic", offset)
-    before = looks.shown(HttpRequest())
+    before = snapshots.shown(HttpRequest())
     log.commit("a-reader", "article-topic", offset + 1)
-    after = replace(looks.shown(HttpRequest()), at_ms=before.at_ms + 1)
+    after = replace(snapshots.shown(HttpRequest()), at_ms=before.at_ms + 1)
     monkeypatch.setattr(journey_pages, "PRECISION_MS", 1)
     path, time = f"/console/journey/{article['id']}", "<b>a-reader</b> <time"
-    monkeypatch.setattr(looks, "past", lambda at_ms: after)
+    monkeypatch.setattr(snapshots, "past", lambda at_ms: after)
     assert time not in guest.get(path).html
     # Nobody had looked for a while, so it may have been long before.
     earlier = replace(before, at_ms=before.at_ms - 60_000)
-    monkeypatch.setattr(looks, "past", lambda at_ms: earlier if at_ms < after.at_ms else after)
+    monkeypatch.setattr(snapshots, "past", lambda at_ms: earlier if at_ms < after.at_ms else after)
     assert time not in guest.get(path).html
-    monkeypatch.setattr(looks, "past", lambda at_ms: before if at_ms < after.at_ms else after)
+    monkeypatch.setattr(snapshots, "past", lambda at_ms: before if at_ms < after.at_ms else after)
     assert time in guest.get(path).html
     # What was found once is not looked for again.
-    monkeypatch.setattr(looks, "past", lambda at_ms: None)
+    monkeypatch.setattr(snapshots, "past", lambda at_ms: None)
     assert time in guest.get(path).html
 
 
@@ -240,8 +240,8 @@ def test_a_page_of_the_past_reads_the_record_where_it_is_now(
 ) -> None:
     article = services.article(at=datetime.now(UTC), id=str(next(UNUSED_IDS)))
     offset = log.write("article-topic", History(article["id"]).create())
-    present = looks.shown(HttpRequest())
-    monkeypatch.setattr(looks, "past", lambda at_ms: present)
+    present = snapshots.shown(HttpRequest())
+    monkeypatch.setattr(snapshots, "past", lambda at_ms: present)
     seen(partitions={("article-topic", 0): Partition("article-topic", 0, None, 1, (1,), ())})
     path = f"/console/journey/{article['id']}"
     assert f"@{offset}" in guest.get(f"{path}?at=-1000").text
@@ -373,7 +373,7 @@ def test_letters_of_a_topic_that_was_created_again_are_open(letter: str, seen: S
     staff = join("cheolsu", is_staff=True)
     staff.post(letter, "/console/dead-letters", action="drop")
     assert letter not in staff.get("/console/dead-letters").html
-    partitions = looks.shown(HttpRequest()).cluster.partitions
+    partitions = snapshots.shown(HttpRequest()).cluster.partitions
     seen(partitions={key: replace(one, topic_id=f"new {one.topic}") for key, one in partitions.items()})
     assert letter in staff.get("/console/dead-letters").html
 
@@ -384,11 +384,11 @@ def test_older_letters_follow_when_newer_ones_are_done(
     monkeypatch.setattr(letters, "LETTERS_MAX", 1)
     staff, offset = join("cheolsu", is_staff=True), int(letter.rpartition("/")[2])
     newer = log.write("article-topic.read-view.dlt", b"{}", "100")
-    before = letters.counts(looks.shown(HttpRequest()).cluster)["read-view"]
+    before = letters.counts(snapshots.shown(HttpRequest()).cluster)["read-view"]
     assert f"dlt/0/{newer}" in staff.get("/console/dead-letters").html
     staff.post(f"/console/dead-letters/article-topic.read-view.dlt/0/{newer}", "/console/dead-letters", action="drop")
     assert f"dlt/0/{offset}" in staff.get("/console/dead-letters").html
-    assert letters.counts(looks.shown(HttpRequest()).cluster) == {"read-view": before - 1}
+    assert letters.counts(snapshots.shown(HttpRequest()).cluster) == {"read-view": before - 1}
 
 
 def test_only_staff_decide(letter: str, join: Callable[..., Visitor], services: BoardServices, guest: Visitor) -> None:

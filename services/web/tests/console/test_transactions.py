@@ -5,7 +5,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from board_web.console import looks, transaction_pages
+from board_web.console import snapshots, transaction_pages
 from page_visitor import Visitor
 from tinykraft_cluster.values import Cluster, Partition, Transaction
 from transacting import Transacting
@@ -39,7 +39,7 @@ def test_a_transaction_from_its_first_record_to_its_marker(log: Any, guest: Visi
 
 
 def show(monkeypatch: pytest.MonkeyPatch, cluster: Cluster) -> None:
-    monkeypatch.setattr(looks, "shown", lambda request: looks.Look(100_000, cluster, 100_000))
+    monkeypatch.setattr(snapshots, "shown", lambda request: snapshots.Look(100_000, cluster, 100_000))
 
 
 def test_coordinators_that_do_not_tell_are_not_taken_for_idle(guest: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:

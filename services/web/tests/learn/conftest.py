@@ -98,10 +98,10 @@ def _handler(port: ControlPort) -> type[BaseHTTPRequestHandler]:
 @pytest.fixture
 def looked(monkeypatch: pytest.MonkeyPatch) -> Any:
     """Says which brokers are alive; all are until then."""
-    from board_web.console import looks
+    from board_web.console import snapshots
 
     def say(*alive: int) -> None:
-        monkeypatch.setattr(looks, "shown", lambda _request: looks.Look(0, cluster(*alive)))
+        monkeypatch.setattr(snapshots, "shown", lambda _request: snapshots.Look(0, cluster(*alive)))
 
     say(1, 2, 3)
     return say

@@ -4,7 +4,7 @@ import asyncio
 from typing import Any
 
 import pytest
-from board_web.console import kept, sampler
+from board_web.console import sampler, snapshot_store
 from board_web.live import presence
 from board_web.live.feed import Feed
 from peers.valkey import ValkeyServer
@@ -26,7 +26,7 @@ class SilentWatch:
 def test_an_open_page_is_known_to_the_sampler(server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     settings.VALKEY_URL = server.url
     monkeypatch.setattr(sampler, "UNSEEN_SECONDS", 1e9)
-    monkeypatch.setattr(kept, "sleep", lambda client, seconds, brokers: False)
+    monkeypatch.setattr(snapshot_store, "sleep", lambda client, seconds, brokers: False)
 
     async def scenario(client: Redis) -> None:
         feed, watch, worker = Feed(1), SilentWatch(), sampler.Sampler()
@@ -35,7 +35,7 @@ def test_an_open_page_is_known_to_the_sampler(server: ValkeyServer, settings: An
             await worker._idle(watch)
         assert watch.asked == 1
         with feed.viewer(0):
-            await asyncio.to_thread(wait_until, lambda: kept.has_viewers(client), "the key")
+            await asyncio.to_thread(wait_until, lambda: snapshot_store.has_viewers(client), "the key")
             await worker._idle(watch)
             assert watch.asked == 2 and client.ttl(presence.KEY) > 0
         assert not feed.has_viewers.is_set()

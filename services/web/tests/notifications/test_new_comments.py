@@ -11,7 +11,7 @@ from board_services import BoardServices
 from board_web.accounts.models import User
 from board_web.personal.leaving import account_delete
 from board_web.visits.models import Visit
-from board_web.visits.noting import visits
+from board_web.visits.recording import visits
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from page_visitor import Visitor

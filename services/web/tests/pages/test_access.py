@@ -9,7 +9,7 @@ import pytest
 from board_services import BoardServices
 from board_web.accounts import standing
 from board_web.accounts.models import Invitation, User
-from board_web.pages.upstream import Refused
+from board_web.clients.http import Refused
 from page_visitor import PASSWORD, Visitor
 
 Join = Callable[..., Visitor]
@@ -70,7 +70,7 @@ def test_who_posts_too_much_keeps_the_text_and_learns_how_long_to_wait(
     sora = join("sora", language="en")
     article = sora.post("/b/free/new", board="free", title="first", content="text").location
     for name in ("article_write", "comment_write"):
-        monkeypatch.setattr(f"board_web.pages.board.{name}", refuse)
+        monkeypatch.setattr(f"board_web.clients.board.{name}", refuse)
     for page in (
         sora.post("/b/free/new", board="free", title="second", content="my long text"),
         sora.post(f"{article}/comments", article, content="my long text"),

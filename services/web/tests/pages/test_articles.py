@@ -184,7 +184,7 @@ def test_a_post_outlives_unknown_boards_and_a_locked_database(
     join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """As when the web service has started, and the article service not yet."""
-    from board_web.pages import board
+    from board_web.clients import board
     from django.contrib.auth.models import AnonymousUser
     from django.db import OperationalError
 

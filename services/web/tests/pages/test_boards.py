@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 from board_services import BoardServices
-from board_web.live.heard import heard
+from board_web.live.update_counter import heard
 from page_visitor import Visitor
 
 Join = Callable[..., Visitor]

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator
 
 import pytest
-from board_web.live.heard import heard
+from board_web.live.update_counter import heard
 from board_web.site.current import current
 from board_web.site.models import RULES_MAX, Site
 from django.db import connection

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from board_web.accounts import limits
 from board_web.accounts.models import User
-from board_web.personal import export, kept_exports, leaving, tending, writings
+from board_web.personal import export, export_files, leaving, retry_sweeper, writings
 from board_web.personal.models import Export
 from page_visitor import Visitor
 from servicekit.outbox.publishing import now
@@ -26,7 +26,7 @@ def directory(settings: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) ->
     for name in ("articles", "comments", "likes"):
         monkeypatch.setattr(writings, name, lambda user: iter(()))
     monkeypatch.setattr(export, "_of_notifications", lambda user: {})
-    return tmp_path / kept_exports.DIRECTORY
+    return tmp_path / export_files.DIRECTORY
 
 
 def prepared(visitor: Visitor) -> Visitor:
@@ -61,18 +61,18 @@ def test_a_person_has_one_file_and_may_not_ask_for_ever(join: Join, directory: P
 
 def test_a_file_goes_after_a_day_with_a_purge_and_with_its_account(join: Join, directory: Path) -> None:
     minji = prepared(join("minji"))
-    Export.objects.update(created_at=now() - kept_exports.KEPT)
+    Export.objects.update(created_at=now() - export_files.KEPT)
     assert name_in_file(minji) is None
-    tending.Tender().tend()
+    retry_sweeper.Tender().tend()
     assert not Export.objects.exists() and not list(directory.iterdir())
 
     prepared(minji)
-    kept_exports.erase(now() + kept_exports.KEPT)
+    export_files.erase(now() + export_files.KEPT)
     assert name_in_file(minji) is None and not list(directory.iterdir())
 
     prepared(minji)
     leaving.account_delete(User.objects.get(), by=None)
-    kept_exports.remove_strays()
+    export_files.remove_strays()
     assert not list(directory.iterdir())
 
 
@@ -80,7 +80,7 @@ def test_a_file_that_a_purge_overtakes_is_written_again(join: Join, directory: P
     minji = join("minji")
     minji.post(PAGE)
     with monkeypatch.context() as patch:
-        patch.setattr(export, "_of_notifications", lambda user: kept_exports.erase(now() + kept_exports.KEPT) or {})
+        patch.setattr(export, "_of_notifications", lambda user: export_files.erase(now() + export_files.KEPT) or {})
         assert run_tasks() == [None]
     assert name_in_file(minji) is None and not list(directory.iterdir())
     assert run_tasks() == [None] and name_in_file(minji) == "minji"
@@ -96,7 +96,7 @@ def test_an_outage_is_waited_out_and_a_file_is_bounded(join: Join, monkeypatch: 
         patch.setattr(writings, "comments", down)
         assert run_tasks()[0] is not None
     assert run_tasks(again=True) == [None] and name_in_file(minji) == "minji"
-    monkeypatch.setattr(kept_exports, "BYTES_MAX", 100)
+    monkeypatch.setattr(export_files, "BYTES_MAX", 100)
     assert name_in_file(prepared(minji)) is None and 'action="/settings/data"' in minji.get(PAGE).html
 
 

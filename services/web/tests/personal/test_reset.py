@@ -21,7 +21,7 @@ from aiosmtpd.smtp import AuthResult
 from board_web import smtp
 from board_web.accounts import limits, standing
 from board_web.accounts.models import Revocation, User
-from board_web.personal import errands, leaving, mail, resetting, tending
+from board_web.personal import leaving, mail, resetting, retry_sweeper, task_rows
 from board_web.personal.models import ResetMail
 from board_web.site.current import Current
 from board_web.site.models import Site
@@ -298,7 +298,7 @@ def test_a_mail_is_retried_ever_later_counts_once_and_is_sent_once(join: Join, m
     for minutes in (0, 1, 2, 4, 8, 16, 600):
         ResetMail.objects.update(created_at=now() - timedelta(minutes=minutes))
         pauses += run_tasks(again=True)
-    assert len(pauses) > limits.MAILS_PER_ADDRESS and pauses == sorted(set(pauses)) and pauses[-1] == errands.PAUSE_MAX
+    assert len(pauses) > limits.MAILS_PER_ADDRESS and pauses == sorted(set(pauses)) and pauses[-1] == task_rows.PAUSE_MAX
     mailbox.refusals.clear()
     assert run_tasks(again=True) == run_tasks(again=True) == [None]
     (message,) = mailbox.take()
@@ -315,16 +315,16 @@ def test_a_mail_ends_with_a_final_refusal_its_account_or_a_day(join: Join, mailb
     leaving.account_delete(User.objects.get(name="leaver"), by=None)
     ResetMail.objects.filter(id=ResetMail.objects.latest("id").id).update(created_at=now() - mail.PATIENCE)
     assert run_tasks(again=True) == [None] * 3 and mailbox.take() == []
-    tending.Tender().tend()
+    retry_sweeper.Tender().tend()
     assert not ResetMail.objects.exists()
 
 
 def test_a_task_that_was_lost_is_replaced_and_does_nothing_if_it_comes(join: Join, mailbox: Mailbox) -> None:
     give_address(join("minji"), "minji@example.org")
     ask("minji")
-    tender, enqueued = tending.Tender(), OutboxEvent.objects.filter(topic=tasks.QUEUE)
-    ResetMail.objects.update(created_at=now() - tending.OVERDUE, due_at=now() - tending.OVERDUE)
-    OutboxEvent.objects.update(created_at=now() - tending.OVERDUE)
+    tender, enqueued = retry_sweeper.Tender(), OutboxEvent.objects.filter(topic=tasks.QUEUE)
+    ResetMail.objects.update(created_at=now() - retry_sweeper.OVERDUE, due_at=now() - retry_sweeper.OVERDUE)
+    OutboxEvent.objects.update(created_at=now() - retry_sweeper.OVERDUE)
     tender.tend()
     assert enqueued.count() == 1 and "1 reset mails are late" in str(tender.warning())
     # An event that Kafka refuses stays unsent.

@@ -15,9 +15,9 @@ import pytest
 from board_services import BoardServices
 from board_web.accounts import keys, limits, revoking
 from board_web.accounts.models import Departure, User
+from board_web.clients.http import ask
 from board_web.moderation.models import Block, Report
-from board_web.pages.upstream import ask
-from board_web.personal import clearing, leaving, writings
+from board_web.personal import account_eraser, leaving, writings
 from board_web.saved import posts
 from django.contrib.sessions.models import Session
 from page_visitor import Visitor
@@ -149,7 +149,7 @@ class StopsAfter(threading.Event):
         return self._steps <= 0
 
 
-def clear(clearer: clearing.Clearer, stop: threading.Event | None = None) -> Departure:
+def clear(clearer: account_eraser.Clearer, stop: threading.Event | None = None) -> Departure:
     """The next round, without waiting for it."""
     Departure.objects.update(due_at=now())
     clearer.clear_due(stop or threading.Event())
@@ -158,8 +158,8 @@ def clear(clearer: clearing.Clearer, stop: threading.Event | None = None) -> Dep
 
 def test_all_goes_but_the_threads_of_others_whatever_interrupts_it(story: Story, services: BoardServices, settings: Any) -> None:
     leaving.account_delete(story.minji, by=story.minji)
-    Departure.objects.update(left_at=now() - 2 * clearing.PATIENCE)
-    clearer, comment_url = clearing.Clearer(), settings.COMMENT_URL
+    Departure.objects.update(left_at=now() - 2 * account_eraser.PATIENCE)
+    clearer, comment_url = account_eraser.Clearer(), settings.COMMENT_URL
     settings.COMMENT_URL, services.down = services.settings["COMMENT_URL"], {"comment"}
     assert not clear(clearer).is_done and f"user {story.minji.id}" in str(clearer.warning())
     settings.COMMENT_URL = comment_url

@@ -7,7 +7,8 @@ from typing import Any
 
 import pillow_heif
 import pytest
-from board_web.pictures import decoding, sizes
+from board_web import picture_sizes
+from board_web.pictures import decoding
 from photos import BLUE, RED, SECRET, encoded, exif, is_near, opened, photo, scene, shows_scene
 from PIL import Image, ImageCms, ImageSequence, PngImagePlugin
 
@@ -110,7 +111,7 @@ def test_sixteen_bits_and_transparency() -> None:
 
 def test_heic_is_turned_once_and_reduced_without_seams(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(decoding, "STRIP_ROWS", 16)
-    monkeypatch.setattr(sizes.fit, "__defaults__", (101 * 75, sizes.KEPT_SIDE))
+    monkeypatch.setattr(picture_sizes.fit, "__defaults__", (101 * 75, picture_sizes.KEPT_SIDE))
     made = opened(convert(heic(scene((202, 150)).transpose(T.ROTATE_90), exif=exif(6)), "HEIF")[0])
     assert (made.format, made.size) == ("JPEG", (101, 75)) and shows_scene(made)
     assert all(is_near(made.getpixel((90, y)), BLUE) for y in range(75))
@@ -130,9 +131,9 @@ def test_a_wide_picture_gets_a_version_for_pages() -> None:
 
 
 def test_sizes() -> None:
-    assert sizes.fit((16320, 12240)) == (4096, 3072)
-    assert sizes.fit((1080, 10_000)) == sizes.for_page((1080, 10_000)) == (1080, 10_000)
-    assert (sizes.fit((1, 60_000)), sizes.for_page((16_383, 1))) == ((1, 16_383), (1344, 1))
+    assert picture_sizes.fit((16320, 12240)) == (4096, 3072)
+    assert picture_sizes.fit((1080, 10_000)) == picture_sizes.for_page((1080, 10_000)) == (1080, 10_000)
+    assert (picture_sizes.fit((1, 60_000)), picture_sizes.for_page((16_383, 1))) == ((1, 16_383), (1344, 1))
 
 
 def test_a_photo_in_a_png_is_stored_as_webp() -> None:
@@ -149,7 +150,7 @@ def test_an_animation_keeps_its_frames_and_times(kind: str) -> None:
 
 
 def test_animations_are_bounded() -> None:
-    frames = [Image.new("L", (2, 2), number % 2 * 255) for number in range(sizes.FRAMES_MAX + 1)]
+    frames = [Image.new("L", (2, 2), number % 2 * 255) for number in range(picture_sizes.FRAMES_MAX + 1)]
     many = encoded(frames[0], "GIF", save_all=True, append_images=frames[1:])
     few = encoded(frames[0], "GIF", save_all=True, append_images=frames[1:9])
     for data in (many, few[:6] + struct.pack("<HH", 8000, 8000) + few[10:]):

@@ -13,15 +13,16 @@ from typing import Any
 
 import pytest
 from board_services import BoardServices
+from board_web import picture_sizes
 from board_web.accounts import keys, limits
 from board_web.accounts.models import User
-from board_web.pages.markdown import excerpt, render
-from board_web.personal import clearing, leaving
-from board_web.pictures import converting, files, removing, sizes
-from board_web.pictures.addresses import Address
+from board_web.markup.markdown import excerpt, render
+from board_web.markup.picture_addresses import Address
+from board_web.personal import account_eraser, leaving
+from board_web.pictures import converting, files, removing
 from board_web.pictures.models import Picture
-from board_web.pictures.places import Places
 from board_web.pictures.refusals import NotTaken
+from board_web.pictures.slots import Places
 from django.core.files.uploadedfile import SimpleUploadedFile
 from django.test import Client
 from page_visitor import Page, Visitor
@@ -161,7 +162,7 @@ def test_what_is_no_good_picture_is_refused(mina: Visitor, uploads: Path, data: 
 @pytest.mark.parametrize(
     ("module", "name", "value", "status", "code"),
     [
-        (sizes, "BYTES_MAX", 100, 413, "too_large"),
+        (picture_sizes, "BYTES_MAX", 100, 413, "too_large"),
         (converting, "RUN_SECONDS", 0, 400, "too_complex"),
         (converting, "_line", Places(total=0, each=1), 503, "busy"),
         (limits, "PICTURES_PER_ACCOUNT", 0, 429, "too_often"),
@@ -293,7 +294,7 @@ def test_nothing_goes_while_a_service_cannot_tell(
     with pytest.raises(NotErased):
         removing.erase_unused(now())
     services.down.clear()
-    monkeypatch.setattr("board_web.pages.board.outbox", lambda url: {"log": "lost database"})
+    monkeypatch.setattr("board_web.clients.board.outbox", lambda url: {"log": "lost database"})
     with pytest.raises(NotErased, match="lost database"):
         removing.erase_unused(now())
     assert stored(uploads) == {path}
@@ -310,7 +311,7 @@ def test_they_are_exported_and_erased_with_the_account(
     leaving.account_delete(user, by=user)
     assert statuses(path, guest) == [404]
     services.down |= {"article", "comment"}
-    clearing.Clearer().clear_due(threading.Event())
+    account_eraser.Clearer().clear_due(threading.Event())
     assert not stored(uploads) and not Picture.objects.exists()
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from board_web.pictures import receiving
-from board_web.pictures.places import Places
+from board_web.pictures.slots import Places
 from board_web.request_threads import RequestThreads
 from django.core.handlers.wsgi import WSGIHandler
 from django.db import connections

@@ -19,7 +19,7 @@ from django.views.decorators.http import require_POST, require_safe
 
 from board_web.accounts.models import User
 from board_web.deployment import is_loopback
-from board_web.pages.views.signed_in import signed_in, user_of
+from board_web.ui.signed_in import signed_in, user_of
 
 PROXY_HEADERS = ("Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-IP")
 P = ParamSpec("P")

@@ -19,9 +19,9 @@ from servicekit.fields import parse_id
 from tinykraft_cluster.records import Marker, Outcome, Unreadable
 from tinykraft_wire.record.records import Record
 
-from board_web.pages import board
-from board_web.pages.direction import with_visible_controls
-from board_web.pages.upstream import Refused, part, part_or_none
+from board_web.clients import board
+from board_web.clients.http import Refused, part, part_or_none
+from board_web.markup.direction import with_visible_controls
 
 Json = dict[str, Any]
 Texts = Mapping[str, Json]

@@ -7,7 +7,7 @@ from django.shortcuts import render
 from servicekit.problems import Unavailable
 from tinykraft_cluster.values import SHARE, Group, total_lag
 
-from board_web.console import letters, looks, telling
+from board_web.console import descriptions, letters, snapshots
 from board_web.console.access import readable
 
 # Of a group with more partitions those with the most lag are shown.
@@ -35,7 +35,7 @@ class Summary:
 @readable
 def show_all(request: HttpRequest) -> HttpResponse:
     """`?group=` shows those whose names contain it."""
-    look, wanted = looks.shown(request), request.GET.get("group", "").strip()
+    look, wanted = snapshots.shown(request), request.GET.get("group", "").strip()
     counts = letters.counts(look.cluster)
     every = (*look.cluster.groups.items(), *look.cluster.share_groups.items())
     groups = [Summary(one, counts.get(name, 0)) for name, one in every if wanted.lower() in name.lower()]
@@ -45,7 +45,7 @@ def show_all(request: HttpRequest) -> HttpResponse:
 
 @readable
 def show(request: HttpRequest, group: str) -> HttpResponse:
-    look = looks.shown(request)
+    look = snapshots.shown(request)
     found = look.cluster.groups.get(group) or look.cluster.share_groups.get(group)
     if found is None and not look.cluster.groups_complete:
         # Nobody has seen it yet, and its coordinator may be moving. Open pages try again for a while after this answer.
@@ -72,6 +72,6 @@ def show(request: HttpRequest, group: str) -> HttpResponse:
 
 @readable
 def show_quorum(request: HttpRequest) -> HttpResponse:
-    look = looks.shown(request)
-    context = {"look": look, "quorum": look.cluster.quorum, "elections": telling.elections(look)}
+    look = snapshots.shown(request)
+    context = {"look": look, "quorum": look.cluster.quorum, "elections": descriptions.elections(look)}
     return render(request, "console/quorum.html", context)

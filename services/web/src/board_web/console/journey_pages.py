@@ -18,15 +18,16 @@ from tinykraft_cluster.values import Cluster, Partition, Position, TopicPartitio
 from tinykraft_wire.client.partitioner import partition_for_key
 from tinykraft_wire.record.records import Record
 
-from board_web.console import looks
+from board_web.clients import board
+from board_web.clients.board import Json
+from board_web.clients.http import part, part_or_none
+from board_web.console import snapshots
 from board_web.console.access import readable
 from board_web.console.brokers import ask_leader
-from board_web.console.kept import HELD_MS
-from board_web.console.looks import Look
-from board_web.pages import board, people
-from board_web.pages.board import Json
-from board_web.pages.upstream import part, part_or_none
-from board_web.pages.views.signed_in import user_of
+from board_web.console.snapshot_store import HELD_MS
+from board_web.console.snapshots import Look
+from board_web.ui import people
+from board_web.ui.signed_in import user_of
 
 # The clocks of a service and of its relay may be this far apart.
 SKEW_MS = 1000
@@ -55,9 +56,9 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     asked = part(lambda: board.outbox(settings.ARTICLE_URL, article_id))
     article = board.article_source(article_id, user_of(request))
     people.add_names([article])
-    look, outbox = looks.shown(request), part_or_none(asked)
+    look, outbox = snapshots.shown(request), part_or_none(asked)
     # Also for a moment of the past the record is read where it is now; only the groups are those of that moment.
-    present = (looks.past(int(time.time() * 1000)) if "at" in request.GET else None) or look
+    present = (snapshots.past(int(time.time() * 1000)) if "at" in request.GET else None) or look
     partition, created = _partition(present.cluster, article_id), _creation(article, outbox)
     found = None
     if partition is not None:
@@ -158,13 +159,13 @@ def _first_read_ms(group: str, partition: TopicPartition, offset: int, written_m
         position = _position(look.cluster, group, partition)
         return position is not None and (position.committed or 0) <= offset
 
-    before, after = looks.past(written_ms), None
+    before, after = snapshots.past(written_ms), None
     if before is None or not is_unread(before):
         raise LookupError
     begin_ms, end_ms = written_ms, int(time.time() * 1000)
     while end_ms - begin_ms > PRECISION_MS:
         middle_ms = (begin_ms + end_ms) // 2
-        look = looks.past(middle_ms)
+        look = snapshots.past(middle_ms)
         if look is not None and is_unread(look):
             before, begin_ms = look, middle_ms
         else:

@@ -10,12 +10,12 @@ from servicekit.outbox.faults import Fault
 from servicekit.problems import Unavailable
 
 from board_web.accounts.models import User
-from board_web.console import letters, looks
+from board_web.clients import board
+from board_web.clients.http import Refused, part, part_or_none
+from board_web.console import letters, snapshots
 from board_web.console.access import changed_by_staff, is_staff, readable
 from board_web.console.models import Decision
-from board_web.pages import board
-from board_web.pages.upstream import Refused, part, part_or_none
-from board_web.pages.views.answers import see_other
+from board_web.ui.responses import see_other
 
 PATH = "/console/dead-letters"
 DECISIONS_SHOWN = 20
@@ -28,7 +28,7 @@ def show(request: HttpRequest) -> HttpResponse:
 
 def _page(request: HttpRequest, failed: letters.Letter | None = None, why: str = "", status: int = HTTPStatus.OK) -> HttpResponse:
     """`failed` is the letter whose replay has just failed, `status` says how, and `why` is the answer of its service."""
-    found, is_complete = letters.newest(looks.shown(request).cluster)
+    found, is_complete = letters.newest(snapshots.shown(request).cluster)
     context = {
         "letters": found,
         "is_complete": is_complete,
@@ -46,7 +46,7 @@ def _page(request: HttpRequest, failed: letters.Letter | None = None, why: str =
 @changed_by_staff
 def decide(request: HttpRequest, user: User, topic: str, partition: int, offset: int) -> HttpResponse:
     """Replay a letter, or drop it."""
-    letter = letters.find(looks.shown(request).cluster, (topic, partition, offset))
+    letter = letters.find(snapshots.shown(request).cluster, (topic, partition, offset))
     if letter is None:
         raise Http404
     action = request.POST.get("action")

@@ -17,9 +17,9 @@ from tinykraft_cluster.values import Cluster, Partition
 from tinykraft_wire.record.records import Record
 
 from board_web.accounts.models import User
+from board_web.clients import board
 from board_web.console.brokers import ask_each, ask_leader
 from board_web.console.models import Decision
-from board_web.pages import board
 
 log = logging.getLogger(__name__)
 SUFFIX = ".dlt"

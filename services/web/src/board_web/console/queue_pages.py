@@ -3,13 +3,13 @@
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
 
-from board_web.console import looks, queues
+from board_web.console import queues, snapshots
 from board_web.console.access import readable
 
 
 @readable
 def show(request: HttpRequest) -> HttpResponse:
-    look = looks.shown(request)
+    look = snapshots.shown(request)
     rows = queues.counted(look.cluster)
     context = {"look": look, "rows": rows, "is_incomplete": any(row.counts is None for row in rows)}
     return render(request, "console/queues.html", context)

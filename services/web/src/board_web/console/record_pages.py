@@ -15,7 +15,7 @@ from tinykraft_cluster.connection import Connection
 from tinykraft_cluster.records import Excerpt, before, offset_at
 from tinykraft_cluster.values import Cluster, Partition, TopicPartition
 
-from board_web.console import contents, looks, queues
+from board_web.console import contents, queues, snapshots
 from board_web.console.access import is_staff, readable
 from board_web.console.brokers import ask_leader
 
@@ -35,7 +35,7 @@ class Wanted:
 
 @readable
 def show(request: HttpRequest, topic: str, partition: int) -> HttpResponse:
-    look = looks.shown(request)
+    look = snapshots.shown(request)
     found = look.cluster.partitions.get((topic, partition))
     if found is None:
         raise Http404

@@ -17,10 +17,10 @@ from redis import Redis, RedisError
 from tinykraft_cluster.look import NoAnswer, Watch
 from tinykraft_cluster.values import Cluster
 
-from board_web.console import kept
+from board_web.console import snapshot_store
 from board_web.console.brokers import security
-from board_web.console.chronicle import is_news, next_look
-from board_web.console.looks import Look, decode, encode
+from board_web.console.history import is_news, next_look
+from board_web.console.snapshots import Look, decode, encode
 
 log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 0.5
@@ -40,7 +40,7 @@ class Sampler:
     name = "cluster sampler"
 
     def __init__(self) -> None:
-        self._valkey: Redis = kept.connect(settings.VALKEY_URL)
+        self._valkey: Redis = snapshot_store.connect(settings.VALKEY_URL)
         self._last: Look | None = None
         self._kept_ms = 0
         self._news_at = 0.0
@@ -67,12 +67,12 @@ class Sampler:
     async def _idle(self, watch: Watch) -> bool:
         """Whether somebody wants a look. The next one is kept, whatever it shows: somebody waits for it."""
         self._kept_ms = 0
-        if time.monotonic() - self._asked_at < UNSEEN_SECONDS and not kept.has_viewers(self._valkey):
-            return kept.sleep(self._valkey, IDLE_SECONDS, None)
+        if time.monotonic() - self._asked_at < UNSEEN_SECONDS and not snapshot_store.has_viewers(self._valkey):
+            return snapshot_store.sleep(self._valkey, IDLE_SECONDS, None)
         brokers, self._asked_at = {}, time.monotonic()
         with suppress(NoAnswer):
             brokers = {str(node_id): not broker.fenced for node_id, broker in (await watch.overview()).brokers.items()}
-        return kept.sleep(self._valkey, IDLE_SECONDS, brokers)
+        return snapshot_store.sleep(self._valkey, IDLE_SECONDS, brokers)
 
     async def _look(self, watch: Watch) -> bool:
         """Whether somebody wants another one."""
@@ -86,17 +86,17 @@ class Sampler:
         look = next_look(self._last, int(time.time() * 1000), cluster, hangs=hangs)
         is_new = self._last is None or is_news(self._last, look)
         self._news_at = began if is_new else self._news_at
-        is_kept = is_new or look.at_ms - self._kept_ms >= kept.HELD_MS // 2
+        is_kept = is_new or look.at_ms - self._kept_ms >= snapshot_store.HELD_MS // 2
         self._last = look
         brokers = {str(node_id): broker.alive for node_id, broker in look.cluster.brokers.items()}
-        is_wanted = kept.keep(self._valkey, encode(look) if is_kept else None, brokers)
+        is_wanted = snapshot_store.keep(self._valkey, encode(look) if is_kept else None, brokers)
         self._kept_ms = look.at_ms if is_kept else self._kept_ms
         await self._rest(watch, began, look.cluster)
         return is_wanted
 
     def _earlier(self) -> Look | None:
         """What happened before this process began."""
-        found = kept.last(self._valkey)
+        found = snapshot_store.last(self._valkey)
         with suppress(ValueError):
             return None if found is None else decode(found.data)
         return None

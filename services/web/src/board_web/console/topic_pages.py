@@ -9,7 +9,7 @@ from tinykraft_cluster.connection import Connection
 from tinykraft_cluster.settings import Setting, partition_bytes, topic_settings
 from tinykraft_cluster.values import Cluster, Partition, total_lag
 
-from board_web.console import looks
+from board_web.console import snapshots
 from board_web.console.access import readable
 from board_web.console.brokers import ask_each
 
@@ -50,7 +50,7 @@ def topics_of(cluster: Cluster) -> list[Topic]:
 @readable
 def show_all(request: HttpRequest) -> HttpResponse:
     """`?topic=` shows those whose names contain it."""
-    look, wanted = looks.shown(request), request.GET.get("topic", "").strip()
+    look, wanted = snapshots.shown(request), request.GET.get("topic", "").strip()
     topics = [one for one in topics_of(look.cluster) if wanted.lower() in one.name.lower()]
     context = {"look": look, "topics": topics, "wanted": wanted, "is_missing": bool(wanted) and not topics}
     return render(request, "console/topics.html", context)
@@ -58,7 +58,7 @@ def show_all(request: HttpRequest) -> HttpResponse:
 
 @readable
 def show(request: HttpRequest, topic: str) -> HttpResponse:
-    look = looks.shown(request)
+    look = snapshots.shown(request)
     cluster = look.cluster
     found = next((one for one in topics_of(cluster) if one.name == topic), None)
     if found is None:

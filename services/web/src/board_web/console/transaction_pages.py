@@ -6,7 +6,7 @@ from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
 from tinykraft_cluster.values import TopicPartition, Transaction
 
-from board_web.console import looks
+from board_web.console import snapshots
 from board_web.console.access import readable
 
 # The oldest transactions, the first partitions of each, and the partitions in which most is held back.
@@ -41,7 +41,7 @@ class Row:
 
 @readable
 def show(request: HttpRequest) -> HttpResponse:
-    look = looks.shown(request)
+    look = snapshots.shown(request)
     cluster = look.cluster
     oldest = sorted(cluster.transactions.values(), key=lambda one: one.began_ms or look.seen_ms)[:ROWS_MAX]
     held = sorted((one for one in cluster.partitions.values() if one.held_back), key=lambda one: -one.held_back)

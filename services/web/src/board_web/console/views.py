@@ -4,14 +4,14 @@ from board_events.topics import TOPICS
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
 
-from board_web.console import looks, maps, telling
+from board_web.console import descriptions, maps, snapshots
 from board_web.console.access import readable
 
 
 @readable
 def show_map(request: HttpRequest) -> HttpResponse:
     """`?topic=` shows the topics whose names contain it."""
-    look, wanted = looks.shown(request), request.GET.get("topic", "").strip()
+    look, wanted = snapshots.shown(request), request.GET.get("topic", "").strip()
     topics = maps.matching(look.cluster, wanted) if wanted else ()
     context = {
         "look": look,
@@ -19,10 +19,10 @@ def show_map(request: HttpRequest) -> HttpResponse:
         "topics": topics,
         "is_missing": bool(wanted) and not any(topic in topics for topic, _ in look.cluster.partitions),
         "past_ms": look.at_ms if "at" in request.GET else None,
-        "summary": telling.summary(look.cluster),
-        "trouble": telling.trouble(look),
+        "summary": descriptions.summary(look.cluster),
+        "trouble": descriptions.trouble(look),
         # Called only when something new has happened.
-        "lines": lambda: telling.lines(look),
+        "lines": lambda: descriptions.lines(look),
         "groups": maps.readers(look.cluster, TOPICS),
     }
     return render(request, "console/map.html", context)

@@ -8,9 +8,9 @@ from django.views.decorators.http import require_safe
 from servicekit.pagination import PAGE_SIZE_MAX
 from servicekit.problems import Unavailable
 
+from board_web.clients import board
 from board_web.discovery.documents import add, answer, document
-from board_web.pages import board
-from board_web.pages.origin import origin_of
+from board_web.ui.origin import origin_of
 
 _NAMESPACE = "http://www.sitemaps.org/schemas/sitemap/0.9"
 # In one part of the sitemap, of PAGE_SIZE_MAX posts each.

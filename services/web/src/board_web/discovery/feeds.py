@@ -9,13 +9,15 @@ from django.http import Http404, HttpRequest, HttpResponse
 from django.utils.translation import get_language
 from django.utils.translation import gettext as _
 
+from board_web.clients import board
+from board_web.clients.board import Json
 from board_web.discovery.documents import add, answer, document
-from board_web.pages import board, markdown, people
-from board_web.pages.board import Json
-from board_web.pages.direction import isolated, one_line
-from board_web.pages.origin import origin_of
+from board_web.markup import markdown
+from board_web.markup.direction import isolated, one_line
 from board_web.pages.templatetags.board import name
 from board_web.site.current import current
+from board_web.ui import people
+from board_web.ui.origin import origin_of
 
 ENTRIES = 30
 MEDIA_TYPE = "application/atom+xml"

@@ -7,8 +7,8 @@ from typing import Any
 from django.conf import settings
 from servicekit.problems import Unavailable
 
+from board_web.clients.http import Refused, ask
 from board_web.deployment import Control
-from board_web.pages.upstream import Refused, ask
 
 RUNNING, FAILED = "running", "failed"
 

@@ -10,10 +10,10 @@ from django.utils.translation import ngettext
 from servicekit.problems import Unavailable
 from tinykraft_cluster.values import Cluster
 
-from board_web.console import access, looks
+from board_web.console import access, snapshots
 from board_web.learn import control
 from board_web.learn.control import Run
-from board_web.pages.views.signed_in import user_of
+from board_web.ui.signed_in import user_of
 
 log = logging.getLogger(__name__)
 
@@ -37,14 +37,14 @@ class State:
 
     gate: Gate
     run: Run | None
-    look: looks.Look | None
+    look: snapshots.Look | None
     missing: tuple[str, ...] = ()
 
 
 def find(request: HttpRequest, name: str) -> State:
     """For the drill of this name."""
     try:
-        look = looks.shown(request)
+        look = snapshots.shown(request)
     except Unavailable:
         look = None
     try:

@@ -25,8 +25,8 @@ from board_web.learn import control, state
 from board_web.learn.control import Run
 from board_web.learn.predictions import Predictions
 from board_web.learn.state import Gate
-from board_web.pages.views.answers import see_other
-from board_web.pages.views.signed_in import user_of
+from board_web.ui.responses import see_other
+from board_web.ui.signed_in import user_of
 
 log = logging.getLogger(__name__)
 REPLICAS = 3

@@ -23,10 +23,10 @@ from board_web.counting.valkey import NEWS as COUNTING_NEWS
 from board_web.live.badges import CHANNEL as BADGE_NEWS
 from board_web.live.badges import badges
 from board_web.live.changes import Changes
-from board_web.live.heard import heard
+from board_web.live.update_counter import heard
 
 log = logging.getLogger(__name__)
-# What the worker says of the cluster (`board_web.console.kept`).
+# What the worker says of the cluster (`board_web.console.snapshot_store`).
 CLUSTER_NEWS = "board_web:cluster"
 CHANNELS = ("read_view:news", COUNTING_NEWS, CLUSTER_NEWS)
 INTERVAL_SECONDS = 0.5

@@ -8,7 +8,7 @@ from django.utils import timezone
 from django.utils.translation import gettext_lazy as _
 
 from board_web.moderation.models import NOTE_MAX, Reason
-from board_web.pages.forms import Form, LineField, ReasonForm
+from board_web.ui.forms import Form, LineField, ReasonForm
 
 CHOOSE = _("Choose one of these.")
 

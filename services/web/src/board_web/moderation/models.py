@@ -7,7 +7,7 @@ from django.utils.translation import gettext_lazy as _
 from servicekit.decisions.models import REASON_MAX
 
 from board_web.accounts.models import User
-from board_web.pictures.addresses import ID_LENGTH
+from board_web.markup.picture_addresses import ID_LENGTH
 
 NOTE_MAX = 500
 # How long the copy of a reported text outlasts its last report. Pages and the docs name this time.

@@ -19,9 +19,9 @@ from servicekit.problems import Unavailable
 
 from board_web.accounts import revoking
 from board_web.accounts.models import User
+from board_web.clients.http import Refused, ask
 from board_web.moderation import reports
 from board_web.moderation.models import Removal
-from board_web.pages.upstream import Refused, ask
 
 log = logging.getLogger(__name__)
 # Services learn of revoked tokens within a few seconds.

@@ -15,8 +15,8 @@ from servicekit.outbox.publishing import NewEvent, publish, unit_of_work
 
 from board_web.accounts.limits import TooMany
 from board_web.accounts.models import User
+from board_web.markup import picture_addresses
 from board_web.moderation.models import COPY_KEPT, Kind, Report, ReportedPicture, ReportedText
-from board_web.pictures import addresses
 from board_web.pictures.models import Picture
 
 WINDOW = timedelta(days=1)
@@ -78,7 +78,7 @@ def _copy(kind: Kind, subject_id: int, subject: dict[str, Any]) -> ReportedText 
     if same := _with_wording(_open().filter(kind=kind, subject_id=subject_id), subject).first():
         return same.text
     text = ReportedText.objects.create(title=subject.get("title", ""), content=subject["content"])
-    ids = {address.id for address in addresses.find(text.content)}
+    ids = {address.id for address in picture_addresses.find(text.content)}
     pictures = Picture.objects.filter(owner_id=subject["writer_id"], id__in=ids)
     ReportedPicture.objects.bulk_create(ReportedPicture(text=text, picture_id=one.id, owner_id=one.owner_id) for one in pictures)
     return text

@@ -8,8 +8,8 @@ from datetime import timedelta
 from django.core import signing
 
 from board_web.accounts.models import User
+from board_web.clients.board import Json
 from board_web.moderation.models import Kind
-from board_web.pages.board import Json
 
 FIELD = "shown"
 # An older form reports the present text, so that a page left open cannot bring back what was erased long ago.

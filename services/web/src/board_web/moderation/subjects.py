@@ -5,10 +5,11 @@ from http import HTTPStatus
 from django.conf import settings
 
 from board_web.accounts.models import User
+from board_web.clients import board
+from board_web.clients.board import Json
+from board_web.clients.http import Refused, ask
 from board_web.moderation.models import Kind
-from board_web.pages import board, people
-from board_web.pages.board import Json
-from board_web.pages.upstream import Refused, ask
+from board_web.ui import people
 
 # What staff do -> the state that it sets or clears.
 SETS = {"hide": "hidden", "lock": "locked", "pin": "pinned"}

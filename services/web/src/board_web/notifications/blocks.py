@@ -14,10 +14,10 @@ from django.db import Error, connection, transaction
 from servicekit.problems import Unavailable
 
 from board_web.accounts.models import User
+from board_web.clients.http import Refused
 from board_web.moderation.blocks import ids_blocked_by
 from board_web.notifications import service
 from board_web.notifications.models import ChangedBlocks
-from board_web.pages.upstream import Refused
 
 log = logging.getLogger(__name__)
 RETRY_SECONDS = 2.0

@@ -3,8 +3,8 @@
 from django.conf import settings
 
 from board_web.accounts.models import User
-from board_web.pages.board import Json
-from board_web.pages.upstream import ask
+from board_web.clients.board import Json
+from board_web.clients.http import ask
 
 
 def _ask(user: User, method: str, path: str, *, query: Json | None = None, body: Json | None = None) -> Json:

@@ -16,14 +16,14 @@ from servicekit.fields import parse_id
 from servicekit.problems import Unavailable
 
 from board_web.accounts.models import User
+from board_web.clients.board import Json
+from board_web.clients.http import Refused
 from board_web.moderation.blocks import ids_blocked_by
 from board_web.moderation.views.modlog import ACTIONS
 from board_web.notifications import blocks, service
-from board_web.pages import people
-from board_web.pages.board import Json
-from board_web.pages.upstream import Refused
-from board_web.pages.views.answers import see_other
-from board_web.pages.views.signed_in import signed_in
+from board_web.ui import people
+from board_web.ui.responses import see_other
+from board_web.ui.signed_in import signed_in
 
 LIST, MUTES = "/notifications", "/notifications/muted"
 ROWS = 30

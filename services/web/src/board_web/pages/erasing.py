@@ -9,7 +9,7 @@ from servicekit.erasing.batches import batches
 from servicekit.sqlite_turns import turn
 
 from board_web.accounts.expiry import sweep
-from board_web.pages import own_writes
+from board_web.ui import own_writes
 
 
 def forget_writes(began: datetime) -> None:

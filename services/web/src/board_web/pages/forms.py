@@ -1,142 +1,18 @@
-"""Forms: what people type, and the errors next to it, also those that another service found."""
+"""The forms for accounts, posts and comments."""
 
 import uuid
 from typing import Any
 
 from django import forms
 from django.conf import settings
-from django.utils.timezone import localtime
-from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
-from servicekit.decisions.models import REASON_MAX
-from servicekit.normalizing import MARKS_MAX, TooManyMarks, nfc
-from servicekit.problems import BadInput, Unavailable
+from servicekit.problems import BadInput
 
 from board_web.accounts import services
-from board_web.accounts.limits import TooMany
-from board_web.accounts.models import EMAIL_MAX, User
+from board_web.accounts.models import User
 from board_web.accounts.names import TYPED_MAX
-from board_web.pages.direction import one_line
-from board_web.pages.upstream import Refused
 from board_web.text_limits import COMMENT_MAX, CONTENT_MAX, TITLE_MAX
-
-REQUIRED = {
-    "name": _("Enter a name."),
-    "password": _("Enter your password."),
-    "new_password": _("Enter a new password."),
-    "title": _("Enter a title."),
-    "reason": _("Give a reason."),
-    "content": _("Enter some text."),
-}
-TOO_LONG = _("At most %(limit_value)d characters are allowed; this has %(show_value)d.")
-
-
-class Form(forms.Form):
-    """A form that can show what a service refused."""
-
-    # Seconds until the person may post again, when that is why the form was refused.
-    retry_after: int | None = None
-
-    def __init__(self, *args: Any, **options: Any) -> None:
-        super().__init__(*args, **options)
-        for name, field in self.fields.items():
-            field.error_messages["max_length"] = TOO_LONG
-            if name in REQUIRED:
-                field.error_messages["required"] = REQUIRED[name]
-
-    def add_refusal(self, refusal: Refused | Unavailable) -> None:
-        """Show each error beside its field, in the reader's language; what belongs to none stands above the form."""
-        self.is_valid()  # so that there are errors to add to
-        if isinstance(refusal, Unavailable):
-            self.add_error(None, gettext("Your text cannot be saved right now. It has been kept; please try again in a moment."))
-            return
-        if refusal.retry_after is not None:
-            self.retry_after = refusal.retry_after
-            text = gettext("You have posted a lot in a short time. Your text has been kept; you can post it in %(time)s.")
-            self.add_error(None, text % {"time": _waiting_time(refusal.retry_after)})
-            return
-        errors = refusal.problem.get("errors") or [{"code": refusal.problem.get("code", "")}]
-        for error in errors:
-            field = error.get("field")
-            self.add_error(field if field in self.fields else None, explain(error.get("code", ""), error.get("problem", "")))
-
-    def add_suspension(self, error: services.Suspended) -> None:
-        if error.until is None:
-            text = gettext("This account has been suspended permanently. Reason: %(reason)s")
-        else:
-            text = gettext("This account is suspended until %(time)s. Reason: %(reason)s")
-        time = error.until and f"{localtime(error.until):%Y-%m-%d %H:%M %Z}"
-        self.add_error(None, text % {"time": time, "reason": one_line(error.reason)})
-
-    def add_too_many(self, error: TooMany) -> None:
-        minutes = -(-error.seconds // 60)
-        text = ngettext(
-            "Too many attempts. Please try again in %(count)d minute.",
-            "Too many attempts. Please try again in %(count)d minutes.",
-            minutes,
-        )
-        self.add_error(None, text % {"count": minutes})
-
-
-def _waiting_time(seconds: int) -> str:
-    """Rounded up, so that who waits for so long is not refused again."""
-    minutes, hours = -(-seconds // 60), -(-seconds // 3600)
-    if minutes < 120:
-        return ngettext("%(count)d minute", "%(count)d minutes", minutes) % {"count": minutes}
-    return ngettext("%(count)d hour", "%(count)d hours", hours) % {"count": hours}
-
-
-def explain(code: str, problem: str = "") -> str:
-    """What a service's error code means for the one who typed."""
-    sentence = {
-        "blank": _("Enter some text."),
-        "required": _("Enter some text."),
-        "max_length": _("This is too long."),
-        "name_taken": _("This name is already taken. Please choose another one."),
-        "name_similar": _("This name looks like one that is already taken. Please choose another one."),
-        "name_reserved": _("This name is reserved. Please choose another one."),
-        "name_length": _("Enter a name of 2 to 20 characters."),
-        "name_letters": _("Use only Hangul, letters, digits, _ and -, without spaces, and start with a letter."),
-        "conflict": _("This text has been changed in the meantime."),
-        "article_locked": _("This post is locked."),
-        "too_many_pinned": _("This board has as many pinned posts as it can have. Unpin one first."),
-        "hidden": _("This comment was hidden by staff."),
-        "permission_denied": _("Only the author can do this."),
-        "not_found": _("This no longer exists."),
-        "does_not_exist": _("This no longer exists."),
-    }.get(code)
-    if sentence is not None:
-        return str(sentence)
-    return gettext("Your text was not accepted: %(problem)s") % {"problem": problem or code}
-
-
-class WholeField(forms.CharField):
-    """A text that people paste. Without `maxlength`: browsers would drop the rest of it, without a word."""
-
-    def widget_attrs(self, widget: forms.Widget) -> dict[str, Any]:
-        return {"dir": "auto"}
-
-    def to_python(self, value: Any) -> str:
-        """As the services count and store it: a Mac may send each syllable as three characters."""
-        try:
-            return nfc(str(super().to_python(value)))
-        except TooManyMarks as error:
-            text = gettext("At most %(count)d accents or other marks are allowed on one letter.")
-            raise forms.ValidationError(text % {"count": MARKS_MAX}) from error
-
-
-class TextField(WholeField):
-    """A text of several lines, kept as it was typed; spaces alone are none."""
-
-    def __init__(self, *, label: Any, max_length: int, rows: int) -> None:
-        super().__init__(label=label, max_length=max_length, strip=False, widget=forms.Textarea({"rows": rows}))
-
-    def to_python(self, value: Any) -> str:
-        """Browsers end lines with two characters, and count them as one."""
-        return str(super().to_python(value)).replace("\r\n", "\n")
-
-    def validate(self, value: Any) -> None:
-        super().validate(value.strip())
+from board_web.ui.forms import EmailField, Form, TextField, WholeField, explain
 
 
 class ContentField(TextField):
@@ -150,30 +26,6 @@ class ContentField(TextField):
 class _OptionalTextarea(forms.Textarea):
     def use_required_attribute(self, initial: Any) -> bool:
         return False
-
-
-class LineField(WholeField):
-    """A short text that is shown in one line. It is typed into a box, where Enter presses none of the form's buttons."""
-
-    def __init__(self, **options: Any) -> None:
-        super().__init__(widget=forms.Textarea({"rows": 2}), required=False, **options)
-
-    def to_python(self, value: Any) -> str:
-        return " ".join(super().to_python(value).split())
-
-
-class EmailField(forms.EmailField):
-    """The optional address for a forgotten password."""
-
-    def __init__(self) -> None:
-        super().__init__(
-            label=_("E-mail address (optional)"),
-            required=False,
-            max_length=EMAIL_MAX,
-            help_text=_("Only for a link when you forget your password. Nobody else sees it."),
-            error_messages={"invalid": _("Enter an address such as name@example.org, or leave the field empty.")},
-            widget=forms.EmailInput({"autocomplete": "email"}),
-        )
 
 
 class SignUpForm(Form):
@@ -212,20 +64,6 @@ class SignUpForm(Form):
         password: str = self.cleaned_data["password"]
         services.check_password_rules(password, User(name=(self["name"].value() or "")[:TYPED_MAX]))
         return password
-
-
-class LogInForm(Form):
-    name = forms.CharField(
-        label=_("Name"),
-        max_length=TYPED_MAX,
-        widget=forms.TextInput({"autocomplete": "username", "autocapitalize": "none", "spellcheck": "false"}),
-    )
-    password = forms.CharField(
-        label=_("Password"),
-        strip=False,
-        max_length=services.PASSWORD_MAX,
-        widget=forms.PasswordInput({"autocomplete": "current-password"}),
-    )
 
 
 class PasswordForm(Form):
@@ -286,17 +124,3 @@ class CommentEditForm(Form):
     # Pages of the release before have none.
     version = forms.IntegerField(widget=forms.HiddenInput, min_value=1, required=False)
     content = ContentField(label=_("Text"), max_length=COMMENT_MAX, rows=4)
-
-
-class ReasonForm(Form):
-    """Why staff decide something."""
-
-    reason = LineField(
-        label=_("Reason"),
-        max_length=REASON_MAX,
-        help_text=_("Everybody can read it in the moderation log. Do not quote the text or name anybody."),
-    )
-
-    def __init__(self, data: Any, *, is_required: bool = False, **options: Any) -> None:
-        super().__init__(data, **options)
-        self.fields["reason"].required = is_required

@@ -1,18 +1,16 @@
 """What every answer of the pages has in common, and what happens when another service refuses or is down."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from django.db import InterfaceError, OperationalError
 from django.http import HttpRequest, HttpResponse, HttpResponseBase
 from django.middleware.gzip import GZipMiddleware
 from django.utils.translation import override
-from servicekit.aliases import moved
 from servicekit.headers import FORMS
 from servicekit.problems import Unavailable
 
-from board_web.pages.upstream import Refused
-from board_web.pages.views import errors
+from board_web.clients.http import Refused
+from board_web.ui import errors
 
 POLICY = "default-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'; object-src 'none'"
 
@@ -49,7 +47,3 @@ class PagesMiddleware:
         if isinstance(exception, Unavailable | OperationalError | InterfaceError):
             return errors.unavailable(request)
         return None
-
-
-if not TYPE_CHECKING:
-    __getattr__ = moved(__name__, UnknownProxyMiddleware="board_web.pages.proxy_problems.ProxyProblemsMiddleware")

@@ -9,9 +9,9 @@ from django.http import HttpRequest
 from servicekit.problems import Unavailable
 
 from board_web.accounts.models import User
-from board_web.pages import board
-from board_web.pages.upstream import Refused
-from board_web.visits.noting import Seen, visits
+from board_web.clients import board
+from board_web.clients.http import Refused
+from board_web.visits.recording import Seen, visits
 
 Json = dict[str, Any]
 # In an address: the visit goes on, on another page of its thread, and what was new at its beginning still is.

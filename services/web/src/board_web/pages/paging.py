@@ -10,7 +10,7 @@ from urllib.parse import urlencode
 
 from django.http import Http404, QueryDict
 
-from board_web.pages.board import NEWEST
+from board_web.clients.board import NEWEST
 
 # Further back by cursor alone: counting rows would cost more with every page.
 NUMBERED_PAGES = 10

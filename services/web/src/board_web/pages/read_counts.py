@@ -7,7 +7,7 @@ from servicekit.plain_sql import places, rows
 from board_web.accounts.models import User
 from board_web.counting import selectors
 from board_web.pages import new_comments
-from board_web.visits.noting import Seen, visits
+from board_web.visits.recording import Seen, visits
 
 
 def add_views(articles: list[dict[str, Any]], reader: User | None = None) -> None:

@@ -7,9 +7,9 @@ class PersonalConfig(AppConfig):
     name = "board_web.personal"
     label = "personal"
     worker_components = (
-        "board_web.personal.clearing.make_clearer",
-        "board_web.personal.tending.make_tender",
+        "board_web.personal.account_eraser.make_clearer",
+        "board_web.personal.retry_sweeper.make_tender",
         "servicekit.task_runner.make_task_runner",
     )
-    after_purge = ("board_web.personal.kept_exports.erase",)
-    after_lost_tasks = ("board_web.personal.tending.renew_all",)
+    after_purge = ("board_web.personal.export_files.erase",)
+    after_lost_tasks = ("board_web.personal.retry_sweeper.renew_all",)

@@ -23,16 +23,16 @@ from servicekit.problems import Unavailable
 
 from board_web.accounts import limits
 from board_web.accounts.models import User
+from board_web.clients import board
+from board_web.clients.board import Json
+from board_web.clients.http import Refused, pages_of
+from board_web.markup.picture_addresses import MEDIA_TYPES
 from board_web.moderation.models import Block, Report
-from board_web.pages import board
-from board_web.pages.board import Json
-from board_web.pages.upstream import Refused, pages_of
 from board_web.personal import writings
-from board_web.pictures.addresses import MEDIA_TYPES
 from board_web.pictures.models import Picture
 from board_web.saved.models import SavedPost
 from board_web.visits.models import Visit
-from board_web.visits.noting import visits
+from board_web.visits.recording import visits
 
 POST = ("id", "board_id", "title", "content", "created_at", "modified_at", "like_count", "hidden_reason")
 COMMENT = ("id", "article_id", "parent_id", "content", "created_at", "modified_at", "hidden_reason")

@@ -7,7 +7,8 @@ from servicekit.decisions.models import REASON_MAX
 
 from board_web.accounts import limits, services
 from board_web.accounts.models import EMAIL_MAX, User
-from board_web.pages.forms import EmailField, Form, PasswordForm
+from board_web.pages.forms import PasswordForm
+from board_web.ui.forms import EmailField, Form
 
 
 class ForgotForm(Form):

@@ -30,7 +30,7 @@ from board_web import deployment
 from board_web.accounts import limits
 from board_web.accounts.models import User
 from board_web.accounts.names import SHAPE, fold
-from board_web.personal import errands, resetting
+from board_web.personal import resetting, task_rows
 from board_web.personal.models import ResetMail
 from board_web.site.current import current
 from board_web.smtp import URL_VARIABLE
@@ -108,7 +108,7 @@ def deliver(request: ResetMail) -> None:
         try:
             with translation.override(request.language):
                 _send(user)
-        except errands.TryAgain as error:
+        except task_rows.TryAgain as error:
             failure = error
         else:
             left.remove(user.id)
@@ -120,7 +120,7 @@ def deliver(request: ResetMail) -> None:
         row.delete()
 
 
-RESET_MAILS = errands.Kind("board_web.tasks.send_reset_mail", ResetMail, deliver, PATIENCE)
+RESET_MAILS = task_rows.Kind("board_web.tasks.send_reset_mail", ResetMail, deliver, PATIENCE)
 
 
 def _is_within_limit(user: User) -> bool:
@@ -167,14 +167,14 @@ def _send(user: User) -> None:
     """Returns also when the server will never take this mail. errands.TryAgain."""
     failed = f"the reset link for user {user.id} was not sent through {URL_VARIABLE}"
     if settings.SMTP is None:
-        raise errands.TryAgain(f"{failed}: the worker lacks that variable")
+        raise task_rows.TryAgain(f"{failed}: the worker lacks that variable")
     backend = _Backend(**settings.SMTP)
     try:
         backend.open()
         backend.send_messages([_message(user)])
     except OSError as error:
         if not _is_final(error):
-            raise errands.TryAgain(f"{failed}: {_cause(error)}") from None
+            raise task_rows.TryAgain(f"{failed}: {_cause(error)}") from None
         log.error("%s: %s", failed, _cause(error))
     except (ValueError, MessageError):
         log.error("%s: the address cannot be written in a mail", failed)

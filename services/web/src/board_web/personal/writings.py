@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from django.conf import settings
 
 from board_web.accounts.models import User
-from board_web.pages.board import Json
-from board_web.pages.upstream import pages_of
+from board_web.clients.board import Json
+from board_web.clients.http import pages_of
 
 # A page of the longest posts has about 5 MB.
 ARTICLES_PAGE, PAGE = 25, 100

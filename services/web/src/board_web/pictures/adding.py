@@ -17,11 +17,12 @@ from django.utils.crypto import salted_hmac
 from servicekit.outbox.publishing import now
 from servicekit.problems import Unavailable
 
+from board_web import picture_sizes
 from board_web.accounts import limits
 from board_web.accounts.models import User
-from board_web.pages.upstream import Refused
-from board_web.pictures import converting, removing, sizes
-from board_web.pictures.addresses import ID_LENGTH
+from board_web.clients.http import Refused
+from board_web.markup.picture_addresses import ID_LENGTH
+from board_web.pictures import converting, removing
 from board_web.pictures.models import Picture
 from board_web.pictures.refusals import NotTaken
 
@@ -34,7 +35,7 @@ _storing = threading.Lock()
 
 def picture_add(owner: User, upload: "UploadedFile[Any]", key: str | None = None) -> Picture:
     """The same file with the same `key` is the same picture, as when a form is sent twice. NotTaken."""
-    if (upload.size or 0) > sizes.BYTES_MAX:
+    if (upload.size or 0) > picture_sizes.BYTES_MAX:
         raise NotTaken("too_large")
     assert upload.file is not None, "an upload is open until its request ends"
     kind, picture_id = converting.kind_of(upload.file), _id_for(owner, upload, key)

@@ -16,8 +16,10 @@ from servicekit.pagination import CursorField, PageQuery, listed, page
 from servicekit.parsing import body_of, query_of
 from servicekit.problems import IDEMPOTENCY_HEADER, NotFound
 
+from board_web import picture_sizes
 from board_web.accounts.models import User
-from board_web.pictures import adding, addresses, receiving, removing, sizes
+from board_web.markup import picture_addresses
+from board_web.pictures import adding, receiving, removing
 from board_web.pictures.models import Picture
 from board_web.pictures.refusals import NotTaken
 
@@ -35,7 +37,9 @@ class BodyParser(FileUploadParser):
 
 
 class AltQuery(serializers.Serializer[Any]):
-    alt = StringField(required=False, allow_blank=True, max_length=sizes.ALT_MAX, help_text="Alternative text, for `markdown`.")
+    alt = StringField(
+        required=False, allow_blank=True, max_length=picture_sizes.ALT_MAX, help_text="Alternative text, for `markdown`."
+    )
 
 
 class PictureInput(AltQuery):
@@ -45,7 +49,7 @@ class PictureInput(AltQuery):
 class PictureOutput(serializers.Serializer[Any]):
     id = serializers.CharField()
     url = serializers.CharField(source="address.path", help_text="A path. For those who may read a text of the owner with it.")
-    page_url = serializers.CharField(source="address.page_path", help_text=f"At most {sizes.PAGE_WIDTH} pixels wide.")
+    page_url = serializers.CharField(source="address.page_path", help_text=f"At most {picture_sizes.PAGE_WIDTH} pixels wide.")
     width = serializers.IntegerField()
     height = serializers.IntegerField()
     stored_bytes = serializers.IntegerField(help_text="What it takes of the quota.")
@@ -57,7 +61,7 @@ class PictureOutput(serializers.Serializer[Any]):
 
 
 class PictureQuery(PageQuery):
-    cursor = CursorField(addresses.ID, str)
+    cursor = CursorField(picture_addresses.ID, str)
 
 
 class PictureListOutput(serializers.Serializer[Any]):

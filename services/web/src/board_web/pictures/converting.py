@@ -16,9 +16,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import IO, Any
 
-from board_web.pictures.places import RETRY_SECONDS, Places
+from board_web.picture_sizes import Size
 from board_web.pictures.refusals import NotTaken
-from board_web.pictures.sizes import Size
+from board_web.pictures.slots import RETRY_SECONDS, Places
 
 log = logging.getLogger(__name__)
 # The first bytes choose the one decoder that sees the file. Its name and its declared type say nothing.

@@ -17,8 +17,8 @@ from typing import IO, Any
 
 from PIL import ExifTags, Image, ImageCms, ImageSequence
 
-from board_web.pictures import sizes
-from board_web.pictures.sizes import Size
+from board_web import picture_sizes
+from board_web.picture_sizes import Size
 
 # A photo of 200 megapixels needs 1.3 GB as a progressive JPEG without subsampling, and 0.2 GB as phones write it.
 MEMORY_BYTES, CPU_SECONDS = 1536 << 20, 60
@@ -51,15 +51,15 @@ def convert(source: IO[bytes], kind: str, whole: IO[bytes], page: IO[bytes]) -> 
     if kind == "HEIF":
         return _write_still(_read_heif(source), kind, whole, page)
     image = Image.open(source, formats=[kind])
-    _check_pixels(image.size, sizes.PHOTO_MEGAPIXELS_MAX if kind == "JPEG" else sizes.MEGAPIXELS_MAX)
+    _check_pixels(image.size, picture_sizes.PHOTO_MEGAPIXELS_MAX if kind == "JPEG" else picture_sizes.MEGAPIXELS_MAX)
     # The further pictures in a JPEG (MPO) are previews, depth maps and gain maps.
     if kind != "JPEG" and getattr(image, "is_animated", False):
         return _write_animation(image, whole)
     # A JPEG is decoded at a half or a quarter of its size, where that is nearly what is kept.
-    width, height = sizes.fit(image.size)
+    width, height = picture_sizes.fit(image.size)
     image.draft(None, (math.ceil(0.9 * width), math.ceil(0.9 * height)))
     image.load()
-    return _write_still(_upright(_pixels(image, sizes.fit(image.size)), _orientation(image)), kind, whole, page)
+    return _write_still(_upright(_pixels(image, picture_sizes.fit(image.size)), _orientation(image)), kind, whole, page)
 
 
 def _check_pixels(size: Size, megapixels: int) -> None:
@@ -73,16 +73,16 @@ def _read_heif(source: IO[bytes]) -> Image.Image:
 
     pillow_heif.options.DECODE_THREADS = 1
     heif = pillow_heif.open_heif(source, remove_stride=False)
-    _check_pixels(heif.size, sizes.PHOTO_MEGAPIXELS_MAX)
+    _check_pixels(heif.size, picture_sizes.PHOTO_MEGAPIXELS_MAX)
     data, stride, (width, height) = memoryview(heif.data), heif.stride, heif.size
-    factor = max(1, int(1.1 * width / sizes.fit(heif.size)[0]))
+    factor = max(1, int(1.1 * width / picture_sizes.fit(heif.size)[0]))
     image = Image.new("RGBA" if heif.has_alpha else "RGB", (math.ceil(width / factor), math.ceil(height / factor)))
     for top in range(0, height, STRIP_ROWS * factor):
         size = width, min(STRIP_ROWS * factor, height - top)
         strip = Image.frombytes(heif.mode, size, data[top * stride :], "raw", heif.mode, stride)
         image.paste(_eight_bits(strip).convert(image.mode).reduce(factor), (0, top // factor))
     image.info["icc_profile"] = heif.info.get("icc_profile")
-    return _pixels(image, sizes.fit(image.size))
+    return _pixels(image, picture_sizes.fit(image.size))
 
 
 def _pixels(image: Image.Image, size: Size) -> Image.Image:
@@ -139,7 +139,7 @@ def _write_still(image: Image.Image, kind: str, whole: IO[bytes], page: IO[bytes
     if name == "PNG" and len(encoded) > DRAWING_BYTES_FREE + DRAWING_BYTES_PER_PIXEL * math.prod(image.size):
         name, encoded = "WEBP", _encoded(image, "WEBP")
     whole.write(encoded)
-    if (size := sizes.for_page(image.size)) != image.size:
+    if (size := picture_sizes.for_page(image.size)) != image.size:
         page.write(_encoded(image.resize(size, Image.Resampling.LANCZOS), name))
     return {"size": image.size, "ending": ENDINGS[name]}
 
@@ -155,14 +155,14 @@ def _write_animation(image: Image.Image, whole: IO[bytes]) -> dict[str, Any]:
     count: int = getattr(image, "n_frames", 1)
     # A GIF that does not say is played once.
     loop, orientation = image.info.get("loop", 1), _orientation(image)
-    width = sizes.PAGE_WIDTH * image.width // image.height if orientation in (5, 6, 7, 8) else sizes.PAGE_WIDTH
-    size = sizes.fit(image.size, min(sizes.KEPT_PIXELS, ANIMATION_PIXELS_KEPT // count), max(1, width))
+    width = picture_sizes.PAGE_WIDTH * image.width // image.height if orientation in (5, 6, 7, 8) else picture_sizes.PAGE_WIDTH
+    size = picture_sizes.fit(image.size, min(picture_sizes.KEPT_PIXELS, ANIMATION_PIXELS_KEPT // count), max(1, width))
     # An animated PNG may begin with a picture for programs that cannot animate.
     first = int(bool(image.info.get("default_image")))
     frames, durations = [], []
     for frame in ImageSequence.Iterator(image):
         # A later frame of a GIF may be larger than the first.
-        if count > sizes.FRAMES_MAX or count * math.prod(frame.size) > sizes.ANIMATION_MEGAPIXELS_MAX * 10**6:
+        if count > picture_sizes.FRAMES_MAX or count * math.prod(frame.size) > picture_sizes.ANIMATION_MEGAPIXELS_MAX * 10**6:
             raise Refused("too_long")
         frames.append(_upright(_pixels(frame, size), orientation))
         durations.append(round(frame.info.get("duration", 0)) or FRAME_MS)

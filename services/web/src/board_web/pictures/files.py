@@ -10,17 +10,9 @@ from typing import Any
 from django.core.files.storage import FileSystemStorage
 from django.core.files.uploadedfile import UploadedFile
 from django.core.files.uploadhandler import FileUploadHandler
-from django.http import HttpRequest
 
 # Pictures leave so much of the disk to the brokers and the databases.
 FREE_BYTES_MIN = 256 << 20
-# In the environment of a request that Django gets only the beginning of: the code of the refusal.
-CUT = "board.cut"
-
-
-def has_lost_files(request: HttpRequest) -> bool:
-    """Whether files came with it that no text has got."""
-    return bool(request.FILES or request.META.get(CUT))
 
 
 class NamelessUploadHandler(FileUploadHandler):

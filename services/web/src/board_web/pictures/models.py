@@ -3,7 +3,7 @@
 from django.conf import settings
 from django.db import models
 
-from board_web.pictures.addresses import ID_LENGTH, PREFIX, Address
+from board_web.markup.picture_addresses import ID_LENGTH, PREFIX, Address
 
 DIRECTORY = "pictures"
 

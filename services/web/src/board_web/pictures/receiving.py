@@ -22,22 +22,21 @@ from rest_framework.exceptions import AuthenticationFailed
 from rest_framework.request import Request
 from servicekit.identity import TokenAuthentication
 
+from board_web import picture_sizes
 from board_web.asgi import Message, Receive, Scope, Send, refuse
-from board_web.pages.views.errors import API
-from board_web.pictures import sizes
-from board_web.pictures.files import CUT
-from board_web.pictures.places import RETRY_SECONDS, Places
 from board_web.pictures.refusals import NotTaken
+from board_web.pictures.slots import RETRY_SECONDS, Places
 from board_web.request_threads import BODY_SECONDS, TOO_SLOW, Environ, RequestThreads, environ_of
+from board_web.ui.errors import API, CUT
 
 PATHS = re.compile(r"/v1/pictures|/pictures|/b/[^/]+/new|/a/\d+/(edit|comments)|/c/\d+/edit")
 # Room for the longest text and the other fields of a form.
 BEGINNING_BYTES = 1 << 20
-REQUEST_BYTES_MAX = sizes.BYTES_MAX + BEGINNING_BYTES
+REQUEST_BYTES_MAX = picture_sizes.BYTES_MAX + BEGINNING_BYTES
 # A body gets a second more for each so many bytes that have come: a weak mobile connection.
 BYTES_PER_SECOND_MIN = 16_000
 # So much of a refused body is read and dropped. A browser shows no answer before it has sent everything.
-DROPPED_BYTES_MAX = 10 * sizes.BYTES_MAX
+DROPPED_BYTES_MAX = 10 * picture_sizes.BYTES_MAX
 
 
 def require_whole(request: HttpRequest | Request) -> None:

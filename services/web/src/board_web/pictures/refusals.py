@@ -6,7 +6,7 @@ from django.conf import settings
 from django.utils.translation import gettext as _
 from servicekit.problems import BadInput
 
-from board_web.pictures import sizes
+from board_web import picture_sizes
 
 # Of the others, the file is the cause.
 STATUSES = {
@@ -46,10 +46,10 @@ def _reason(code: str) -> str:
         "logged_out": _("You have been logged out. Log in, and add the picture again."),
     }
     return reasons[code] % {
-        "megabytes": sizes.MEGABYTES_MAX,
-        "photo": sizes.PHOTO_MEGAPIXELS_MAX,
-        "other": sizes.MEGAPIXELS_MAX,
-        "frames": sizes.FRAMES_MAX,
-        "animation": sizes.ANIMATION_MEGAPIXELS_MAX,
+        "megabytes": picture_sizes.MEGABYTES_MAX,
+        "photo": picture_sizes.PHOTO_MEGAPIXELS_MAX,
+        "other": picture_sizes.MEGAPIXELS_MAX,
+        "frames": picture_sizes.FRAMES_MAX,
+        "animation": picture_sizes.ANIMATION_MEGAPIXELS_MAX,
         "quota": settings.PICTURE_QUOTA_MB,
     }

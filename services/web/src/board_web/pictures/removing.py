@@ -18,11 +18,11 @@ from servicekit.outbox.publishing import now
 from servicekit.problems import Unavailable
 
 from board_web.accounts.models import Departure, User
+from board_web.clients import board
+from board_web.clients.http import Refused
+from board_web.markup.picture_addresses import ID_LENGTH
 from board_web.moderation.models import ReportedPicture
-from board_web.pages import board
-from board_web.pages.upstream import Refused
 from board_web.pictures import uses
-from board_web.pictures.addresses import ID_LENGTH
 from board_web.pictures.models import DIRECTORY, Picture
 
 log = logging.getLogger(__name__)

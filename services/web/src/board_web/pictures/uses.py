@@ -15,9 +15,9 @@ from servicekit.problems import Unavailable
 from servicekit.sqlite_turns import turn
 
 from board_web.accounts.models import User
-from board_web.pages import board
-from board_web.pages.upstream import Refused, pages_of
-from board_web.pictures import addresses
+from board_web.clients import board
+from board_web.clients.http import Refused, pages_of
+from board_web.markup import picture_addresses
 from board_web.pictures.models import Picture
 
 ARTICLES, COMMENTS = KINDS = ("articles", "comments")
@@ -72,12 +72,12 @@ def _shows(kind: str, text_id: int, picture: Picture, reader: User | None) -> bo
 
 
 def ids_in(text: str) -> set[str]:
-    return {address.id for address in addresses.find(text)}
+    return {address.id for address in picture_addresses.find(text)}
 
 
 def ids_used_by(owner: User) -> set[str]:
     """The pictures in all texts of this person, hidden ones too. Refused, Unavailable."""
-    texts = (text for kind in KINDS for page in _pages(kind, owner, addresses.PREFIX) for text in page)
+    texts = (text for kind in KINDS for page in _pages(kind, owner, picture_addresses.PREFIX) for text in page)
     return {picture_id for text in texts for picture_id in ids_in(text["content"])}
 
 

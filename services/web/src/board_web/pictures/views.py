@@ -11,12 +11,13 @@ from rest_framework.request import Request
 from servicekit.identity import TokenAuthentication
 
 from board_web.accounts.models import User
+from board_web.markup import picture_addresses
 from board_web.moderation.models import ReportedPicture
-from board_web.pages.views.signed_in import user_of
-from board_web.pictures import addresses, attaching, receiving, uses
+from board_web.pictures import attaching, receiving, uses
 from board_web.pictures.adding import picture_add
 from board_web.pictures.models import Picture, file_name
 from board_web.pictures.refusals import NotTaken
+from board_web.ui.signed_in import user_of
 
 PIECE_BYTES = 1 << 17
 
@@ -24,7 +25,7 @@ PIECE_BYTES = 1 << 17
 @require_safe
 def show(request: HttpRequest, name: str) -> HttpResponseBase:
     """Browsers keep it and ask again each time, so it goes as soon as its text does. A hidden one is like one that never was."""
-    address = addresses.parse(request.path)
+    address = picture_addresses.parse(request.path)
     if address is None or (owner_id := _owner_if_visible(address, _reader(request))) is None:
         raise Http404
     tag = f'"{name}"'
@@ -34,13 +35,13 @@ def show(request: HttpRequest, name: str) -> HttpResponseBase:
             file = default_storage.open(file_name(owner_id, request.path))
         except FileNotFoundError as error:
             raise Http404 from error
-        response = FileResponse(file, content_type=addresses.MEDIA_TYPES[address.ending])
+        response = FileResponse(file, content_type=picture_addresses.MEDIA_TYPES[address.ending])
         response.block_size = PIECE_BYTES
     response["ETag"] = tag
     return response
 
 
-def _owner_if_visible(address: addresses.Address, reader: User | None) -> int | None:
+def _owner_if_visible(address: picture_addresses.Address, reader: User | None) -> int | None:
     """The id of the picture's owner, if this reader may see it. Staff see a reported one after its deletion too. Unavailable."""
     if reader is not None and reader.is_staff and (reported := ReportedPicture.objects.filter(picture_id=address.id).first()):
         return reported.owner_id

@@ -8,12 +8,13 @@ from django.views.decorators.http import require_http_methods, require_safe
 from servicekit.fields import parse_id
 
 from board_web.accounts.models import User
+from board_web.clients import board
 from board_web.moderation.blocks import ids_blocked_by
-from board_web.pages import board, people
-from board_web.pages.own_writes import OwnWrites
-from board_web.pages.views.answers import see_other
-from board_web.pages.views.signed_in import signed_in
 from board_web.saved import posts
+from board_web.ui import people
+from board_web.ui.own_writes import OwnWrites
+from board_web.ui.responses import see_other
+from board_web.ui.signed_in import signed_in
 
 ROWS = 40
 

@@ -14,8 +14,8 @@ from django.utils.safestring import SafeString, mark_safe
 from django.utils.translation import get_language, gettext_lazy
 
 from board_web.console import maps
-from board_web.console.looks import LAG_SECONDS, Look
-from board_web.console.telling import clock, iso, trouble
+from board_web.console.descriptions import clock, iso, trouble
+from board_web.console.snapshots import LAG_SECONDS, Look
 from board_web.live.parts import noted
 from board_web.pages.templatetags.board import number
 

@@ -14,11 +14,11 @@ from board_web.accounts.selectors import user_by_name
 from board_web.moderation import removals
 from board_web.moderation.forms import CHOOSE, SuspendForm
 from board_web.moderation.models import Removal
-from board_web.pages.forms import ReasonForm
-from board_web.pages.own_writes import OwnWrites
-from board_web.pages.views.answers import form_page, see_other
-from board_web.pages.views.errors import nobody
-from board_web.pages.views.signed_in import for_staff
+from board_web.ui.errors import nobody
+from board_web.ui.forms import ReasonForm
+from board_web.ui.own_writes import OwnWrites
+from board_web.ui.responses import form_page, see_other
+from board_web.ui.signed_in import for_staff
 
 ACCOUNTS = 30
 

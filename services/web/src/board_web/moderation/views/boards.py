@@ -10,11 +10,11 @@ from django.views.decorators.http import require_http_methods, require_POST
 from servicekit.problems import Unavailable
 
 from board_web.accounts.models import User
-from board_web.pages import board
-from board_web.pages.forms import Form, WholeField
-from board_web.pages.upstream import Refused
-from board_web.pages.views.answers import form_page, see_other
-from board_web.pages.views.signed_in import for_staff
+from board_web.clients import board
+from board_web.clients.http import Refused
+from board_web.ui.forms import Form, WholeField
+from board_web.ui.responses import form_page, see_other
+from board_web.ui.signed_in import for_staff
 
 # As the article service has them.
 NAME_MAX = SLUG_MAX = 50

@@ -9,7 +9,7 @@ from board_web.accounts.selectors import user_by_name
 from board_web.moderation import reports, subjects
 from board_web.moderation.models import ReportedText
 from board_web.moderation.views.staff import CASES, page_number
-from board_web.pages.views.signed_in import for_staff
+from board_web.ui.signed_in import for_staff
 
 
 @require_safe

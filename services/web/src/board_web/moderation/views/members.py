@@ -10,15 +10,15 @@ from django.views.decorators.http import require_http_methods, require_safe
 from board_web.accounts.limits import TooMany
 from board_web.accounts.models import User
 from board_web.accounts.selectors import user_by_name
+from board_web.clients.http import Refused
 from board_web.moderation import blocks, reports, shown, subjects
 from board_web.moderation.forms import ReportForm
 from board_web.moderation.models import Kind
 from board_web.notifications.blocks import changing
-from board_web.pages import people
-from board_web.pages.upstream import Refused
-from board_web.pages.views.answers import form_page, see_other
-from board_web.pages.views.errors import nobody
-from board_web.pages.views.signed_in import signed_in
+from board_web.ui import people
+from board_web.ui.errors import nobody
+from board_web.ui.responses import form_page, see_other
+from board_web.ui.signed_in import signed_in
 
 BLOCKS = "/settings/blocks"
 

@@ -15,10 +15,10 @@ from servicekit.decisions import log
 from servicekit.decisions.api import DecisionOutput
 from servicekit.fields import parse_id
 
+from board_web.clients.board import Json
+from board_web.clients.http import ask, part, part_or_none
 from board_web.moderation.subjects import address_of
-from board_web.pages import people
-from board_web.pages.board import Json
-from board_web.pages.upstream import ask, part, part_or_none
+from board_web.ui import people
 
 ROWS = 40
 ACTIONS = {

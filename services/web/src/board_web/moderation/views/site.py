@@ -6,11 +6,11 @@ from django.utils.translation import gettext_lazy as _
 from django.views.decorators.http import require_http_methods, require_safe
 
 from board_web.accounts.models import User
-from board_web.pages.forms import Form, TextField, WholeField
-from board_web.pages.views.answers import form_page, see_other
-from board_web.pages.views.signed_in import for_staff
 from board_web.site.current import current
 from board_web.site.models import NAME_MAX, RULES_MAX, TAGLINE_MAX
+from board_web.ui.forms import Form, TextField, WholeField
+from board_web.ui.responses import form_page, see_other
+from board_web.ui.signed_in import for_staff
 
 
 class SiteForm(Form):

@@ -10,16 +10,17 @@ from servicekit.fields import parse_id
 from servicekit.problems import Unavailable
 
 from board_web.accounts.models import User
+from board_web.clients import board
+from board_web.clients.board import Json
+from board_web.clients.http import Refused, part, part_or_none
 from board_web.moderation import reports, subjects
 from board_web.moderation.forms import CHOOSE
 from board_web.moderation.models import Kind
-from board_web.pages import board, people
-from board_web.pages.board import Json
-from board_web.pages.forms import ReasonForm
-from board_web.pages.own_writes import OwnWrites
-from board_web.pages.upstream import Refused, part, part_or_none
-from board_web.pages.views.answers import form_page, see_other
-from board_web.pages.views.signed_in import for_staff
+from board_web.ui import people
+from board_web.ui.forms import ReasonForm
+from board_web.ui.own_writes import OwnWrites
+from board_web.ui.responses import form_page, see_other
+from board_web.ui.signed_in import for_staff
 
 CASES = 20
 QUEUE = "/mod"

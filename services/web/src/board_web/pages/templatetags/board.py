@@ -19,10 +19,12 @@ from django.utils.translation import get_language, ngettext
 from django.utils.translation import gettext as _
 from lessons.text import PROGRAM
 
-from board_web.pages import direction, people, threads
-from board_web.pages import markdown as texts
-from board_web.pages.remembering import remembered
+from board_web.markup import direction
+from board_web.markup import markdown as texts
+from board_web.memoize import remembered
+from board_web.pages import threads
 from board_web.pages.threads import Entry
+from board_web.ui import people
 
 register = template.Library()
 register.filter("one_line", stringfilter(direction.one_line))

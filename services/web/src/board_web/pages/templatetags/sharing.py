@@ -8,12 +8,11 @@ from django.http import HttpRequest
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString, mark_safe
 
-from board_web.pages import markdown
-from board_web.pages.direction import one_line
-from board_web.pages.origin import origin_of
-from board_web.pages.remembering import remembered
-from board_web.pictures import addresses
+from board_web.markup import markdown, picture_addresses
+from board_web.markup.direction import one_line
+from board_web.memoize import remembered
 from board_web.site.current import current
+from board_web.ui.origin import origin_of
 
 register = template.Library()
 REMEMBERED_BYTES = 1 << 20
@@ -44,7 +43,7 @@ def _post_head(site_name: str, origin: str, post: tuple[str, str, str, str]) -> 
     article_id, title, content, created_at = post
     said = {"og:type": "article", "og:title": title, "og:description": description(content), "article:published_time": created_at}
     shown = _PICTURE.search(markdown.render(content, top_heading=2))
-    if picture := shown and addresses.parse(shown[1]):
+    if picture := shown and picture_addresses.parse(shown[1]):
         width, height = map(str, picture.page_size)
         said |= {"og:image": origin + picture.page_path, "og:image:width": width, "og:image:height": height}
     return _tags(site_name, f"{origin}/a/{article_id}", said)

@@ -19,14 +19,15 @@ from servicekit.problems import BadInput, Unavailable
 
 from board_web.accounts import admission, limits, services
 from board_web.accounts.models import User
-from board_web.pages import board
-from board_web.pages.forms import LogInForm, PasswordForm, SignUpForm, explain
-from board_web.pages.own_writes import OwnWrites
-from board_web.pages.senders import Sender, sender_of
-from board_web.pages.upstream import Refused
-from board_web.pages.views.answers import form_page, see_other
-from board_web.pages.views.errors import kept, not_accepted
-from board_web.pages.views.signed_in import PREFIX, enter, signed_in, user_of
+from board_web.clients import board
+from board_web.clients.http import Refused
+from board_web.pages.forms import PasswordForm, SignUpForm
+from board_web.ui.errors import kept, not_accepted
+from board_web.ui.forms import LogInForm, explain
+from board_web.ui.own_writes import OwnWrites
+from board_web.ui.responses import form_page, see_other
+from board_web.ui.senders import Sender, sender_of
+from board_web.ui.signed_in import PREFIX, enter, signed_in, user_of
 
 log = logging.getLogger(__name__)
 # The address to which a guest is sent who clicks on the heart.

@@ -12,9 +12,9 @@ from servicekit.problems import BadInput
 from board_web.accounts import admission
 from board_web.accounts.models import NOTE_MAX, User
 from board_web.deployment import absolute
-from board_web.pages.forms import Form
-from board_web.pages.views.answers import form_page, see_other
-from board_web.pages.views.signed_in import for_staff
+from board_web.ui.forms import Form
+from board_web.ui.responses import form_page, see_other
+from board_web.ui.signed_in import for_staff
 
 PAGE = "/mod/sign-up"
 MODES = {

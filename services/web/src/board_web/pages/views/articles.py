@@ -11,20 +11,24 @@ from django.views.decorators.http import require_http_methods, require_safe
 from servicekit.problems import Unavailable
 
 from board_web.accounts.models import User
+from board_web.caching import hot_posts
+from board_web.caching.guest_pages import look_of
+from board_web.clients import board
+from board_web.clients.http import Refused, part, part_or_none
 from board_web.counting.reading import readers
 from board_web.moderation import reports
 from board_web.moderation.models import Kind
-from board_web.pages import board, crowds, new_comments, people
-from board_web.pages.forms import ArticleForm, CommentForm, EditForm, Form, ReasonForm
-from board_web.pages.kept_lists import look_of
-from board_web.pages.own_writes import OwnWrites
+from board_web.pages import new_comments
+from board_web.pages.forms import ArticleForm, CommentForm, EditForm
 from board_web.pages.read_counts import add_views
 from board_web.pages.templatetags.board import name
-from board_web.pages.upstream import Refused, part, part_or_none
-from board_web.pages.views.answers import DELETED, form_page, see_other
-from board_web.pages.views.signed_in import signed_in, user_of
 from board_web.pictures.attaching import attach, note_posted
 from board_web.saved.posts import saved_and_blocked
+from board_web.ui import people
+from board_web.ui.forms import Form, ReasonForm
+from board_web.ui.own_writes import OwnWrites
+from board_web.ui.responses import DELETED, form_page, see_other
+from board_web.ui.signed_in import signed_in, user_of
 
 COMMENTS = 100
 # Before a post is deleted, so many pages of its thread are searched for a comment of another member.
@@ -38,7 +42,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     user, cursor, own = user_of(request), request.GET.get("after"), OwnWrites(request.session)
     if own.has_deleted(article_id):
         raise Refused(HTTPStatus.GONE, {})
-    visit = crowds.Visit(article_id, cursor)
+    visit = hot_posts.Visit(article_id, cursor)
     article, comments = _read(visit, article_id, cursor, user, own)
     if not article.get("hidden_reason"):
         readers.reads(request, article_id)
@@ -72,7 +76,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
 
 
 def _read(
-    visit: crowds.Visit, article_id: int, cursor: str | None, user: User | None, own: OwnWrites
+    visit: hot_posts.Visit, article_id: int, cursor: str | None, user: User | None, own: OwnWrites
 ) -> tuple[board.Json, board.Json | None]:
     """The article and a page of its comments, which is None while their service is down. Refused, Unavailable."""
     comments = visit.comments()

@@ -13,18 +13,21 @@ from django.views.decorators.http import require_http_methods, require_safe
 from servicekit.problems import Unavailable
 
 from board_web.accounts.models import User
+from board_web.clients import board
+from board_web.clients.http import Refused
 from board_web.moderation import reports
 from board_web.moderation.models import Kind
-from board_web.pages import board, new_comments, people
-from board_web.pages.forms import CommentEditForm, CommentForm, ReasonForm
-from board_web.pages.own_writes import OwnWrites
+from board_web.pages import new_comments
+from board_web.pages.forms import CommentEditForm, CommentForm
 from board_web.pages.read_counts import seen_by
-from board_web.pages.upstream import Refused
-from board_web.pages.views.answers import form_page, see_other
 from board_web.pages.views.articles import COMMENTS, PREVIEW, preview_of
-from board_web.pages.views.errors import HIDDEN, is_about_the_post
-from board_web.pages.views.signed_in import signed_in, user_of
 from board_web.pictures.attaching import attach, note_posted
+from board_web.ui import people
+from board_web.ui.errors import HIDDEN, is_about_the_post
+from board_web.ui.forms import ReasonForm
+from board_web.ui.own_writes import OwnWrites
+from board_web.ui.responses import form_page, see_other
+from board_web.ui.signed_in import signed_in, user_of
 
 # Says that no page has both the comment and the one it answers.
 ALONE = "alone"

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from datetime import date, timedelta
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from urllib.parse import urlencode
 
 from django.http import Http404, HttpRequest, HttpResponse
@@ -10,22 +10,22 @@ from django.shortcuts import render
 from django.utils import timezone
 from django.utils.translation import gettext_lazy as _
 from django.views.decorators.http import require_safe
-from servicekit.aliases import moved
 from servicekit.fields import ID_MAX, parse_id
 
 from board_web.accounts.models import User
 from board_web.accounts.selectors import user_by_name
+from board_web.caching.guest_pages import kept_for_guests
+from board_web.clients import board
+from board_web.clients.http import part, part_or_none
 from board_web.moderation.blocks import ids_blocked_by
-from board_web.pages import board, people
-from board_web.pages.kept_lists import kept_for_guests
 from board_web.pages.new_comments import leave_out
-from board_web.pages.own_writes import OwnWrites
 from board_web.pages.paging import Place
 from board_web.pages.read_counts import add_views
-from board_web.pages.upstream import part, part_or_none
-from board_web.pages.views.answers import see_other
-from board_web.pages.views.errors import nobody
-from board_web.pages.views.signed_in import user_of
+from board_web.ui import people
+from board_web.ui.errors import nobody
+from board_web.ui.own_writes import OwnWrites
+from board_web.ui.responses import see_other
+from board_web.ui.signed_in import user_of
 
 HOME_POPULAR = 5
 HOME_NEWEST = 25
@@ -251,7 +251,3 @@ def popular(request: HttpRequest, day: str | None = None) -> HttpResponse:
         points = LIKE_POINTS * item["like_count"], COMMENT_POINTS * item["comment_count"], item["view_count"]
         item["sum"] = "+".join(map(str, points))
     return render(request, "pages/popular.html", {"items": items, "days": days, "shown": shown, "today": today})
-
-
-if not TYPE_CHECKING:
-    __getattr__ = moved(__name__, NUMBERED_PAGES="board_web.pages.paging.NUMBERED_PAGES")

@@ -6,9 +6,9 @@ from django.shortcuts import render
 from django.views.decorators.csrf import csrf_exempt
 from django.views.decorators.http import require_http_methods, require_safe
 
-from board_web.pages.context import CHOICES
 from board_web.pages.views.accounts import safe_next
-from board_web.pages.views.answers import see_other
+from board_web.ui.context import CHOICES
+from board_web.ui.responses import see_other
 
 YEAR_SECONDS = 365 * 24 * 3600
 

@@ -15,11 +15,13 @@ from django.views.decorators.http import require_safe
 from servicekit.problems import Unavailable
 
 from board_web.accounts import selectors
+from board_web.clients import board
+from board_web.clients.board import Json
+from board_web.clients.http import Refused
+from board_web.markup import direction
 from board_web.moderation.blocks import ids_blocked_by
-from board_web.pages import board, direction, people
-from board_web.pages.board import Json
-from board_web.pages.upstream import Refused
-from board_web.pages.views.signed_in import user_of
+from board_web.ui import people
+from board_web.ui.signed_in import user_of
 
 ROWS = 20
 # The service reads so many characters. A Hangul syllable that is not composed has up to three.

@@ -8,11 +8,11 @@ from servicekit.outbox.publishing import now
 
 from board_web.accounts import limits
 from board_web.accounts.models import User
-from board_web.pages.views.answers import see_other
-from board_web.pages.views.signed_in import signed_in
-from board_web.personal import kept_exports
+from board_web.personal import export_files
 from board_web.personal.export import response_with
 from board_web.personal.views.data import too_many_downloads
+from board_web.ui.responses import see_other
+from board_web.ui.signed_in import signed_in
 
 PATH = "/settings/export"
 # The page loads itself again only at first, when most files are done: it would interrupt a screen reader.
@@ -25,11 +25,11 @@ REFRESH_SECONDS, REFRESHING_SECONDS = 2, 10
 def export(request: HttpRequest, user: User) -> HttpResponse:
     if request.method == "POST":
         try:
-            kept_exports.request(user)
+            export_files.request(user)
         except limits.TooMany as error:
             return too_many_downloads(request, error)
         return see_other(PATH)
-    found = kept_exports.latest(user)
+    found = export_files.latest(user)
     response = render(request, "personal/export.html", {"export": found})
     if found is not None and found.due_at and (now() - found.created_at).total_seconds() < REFRESHING_SECONDS:
         response["Refresh"] = str(REFRESH_SECONDS)
@@ -39,5 +39,5 @@ def export(request: HttpRequest, user: User) -> HttpResponse:
 @require_safe
 @signed_in
 def file(request: HttpRequest, user: User) -> HttpResponse:
-    stored = kept_exports.open_file(user)
+    stored = export_files.open_file(user)
     return see_other(PATH) if stored is None else response_with(user, stored)  # type: ignore[return-value]  # as in `data`

@@ -15,12 +15,12 @@ from django.views.decorators.http import require_http_methods, require_safe
 from board_web.accounts import limits
 from board_web.accounts.models import User
 from board_web.accounts.selectors import user_by_name
-from board_web.pages.views.answers import form_page, see_other
-from board_web.pages.views.errors import nobody
-from board_web.pages.views.signed_in import for_staff, user_of
 from board_web.personal import mail, resetting
 from board_web.personal.forms import ForgotForm, ResetForm
 from board_web.personal.views.notices import notice
+from board_web.ui.errors import nobody
+from board_web.ui.responses import form_page, see_other
+from board_web.ui.signed_in import for_staff, user_of
 
 KEY = "reset_key"
 

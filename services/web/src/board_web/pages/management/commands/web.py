@@ -9,8 +9,8 @@ from servicekit import revocations
 from servicekit.processes import CannotListen, port_number
 
 from board_web.accounts import keys
-from board_web.pages.server import serve
-from board_web.visits.noting import visits
+from board_web.server.process import serve
+from board_web.visits.recording import visits
 
 
 class Command(BaseCommand):

@@ -1,0 +1,93 @@
+"""Posts that a crowd is reading: what the services answered to one reader serves the others for a second.
+
+Services note each change of a post or its comments in Valkey before they answer its writer (`servicekit.outbox.changes`), and
+nothing is taken from here, or put here, while there is such a note or Valkey does not answer. Only what everybody may read is
+kept. Names, blocks and what a reader may do are added for each page.
+"""
+
+import threading
+import time
+from collections.abc import Callable, Hashable
+from dataclasses import dataclass
+
+from cachetools import LRUCache
+from django.http import HttpResponse
+from servicekit.outbox.changes import changes
+
+from board_web.accounts.models import User
+from board_web.clients import like_cache
+from board_web.clients.board import Json
+
+# Shorter than a note lasts (`changes.NOTED_SECONDS`), so that no note comes and goes unseen.
+KEPT_SECONDS = 1.0
+# So many views within that time. Fewer cost little, and show at once when a service is down.
+CROWD = 5
+PAGES_MAX = 16
+
+
+@dataclass
+class _Page:
+    """The views of a page within one KEPT_SECONDS. `answers`: the article and its comments."""
+
+    until: float
+    is_crowded: bool
+    views: int = 0
+    answers: tuple[Json, Json] | None = None
+    # The page that the last guest got, and what else it was made of.
+    for_guests: tuple[Hashable, bytes] | None = None
+
+
+_pages = LRUCache[tuple[int, str | None], _Page](PAGES_MAX)
+_lock = threading.Lock()
+
+
+class Visit:
+    """One view of a page of a post. Make it before any service is asked."""
+
+    def __init__(self, article_id: int, cursor: str | None) -> None:
+        with _lock:
+            page, now = _pages.get((article_id, cursor)), time.monotonic()
+            if page is None or now >= page.until:
+                goes_on = page is not None and page.views >= CROWD and now < page.until + KEPT_SECONDS
+                page = _pages[article_id, cursor] = _Page(now + KEPT_SECONDS, is_crowded=goes_on)
+            page.views += 1
+        self._page = page
+        self._is_shared = (page.is_crowded or page.views >= CROWD) and changes.is_quiet(str(article_id))
+        self._answers = page.answers if self._is_shared and time.monotonic() < page.until else None
+
+    def article(self, user: User | None) -> Json | None:
+        """None when it has to be asked for: also for a member of whom it is not known whether they like it."""
+        if self._answers is None:
+            return None
+        article = self._answers[0]
+        if user is None:
+            return article | {"liked": None}
+        known = like_cache.find(user.id, int(article["id"]))
+        return article | {"liked": known[1]} if known is not None and known[0] == article["like_version"] else None
+
+    def comments(self) -> Json | None:
+        """None when they have to be asked for."""
+        return _copy(self._answers[1]) if self._answers is not None else None
+
+    def share(self, article: Json, comments: Json, user: User | None) -> None:
+        """Offer what the services answered to this reader, before anything is added to it."""
+        if not self._is_shared or self._page.answers is not None or article.get("event") is None:
+            return
+        # They get the comments of a hidden post. While read-view is behind, that refusal is all that keeps others out.
+        if user is not None and (user.is_staff or str(user.id) == article["writer_id"]):
+            return
+        if not any(one.get("hidden_reason") for one in (article, *comments["items"])):
+            self._page.answers = dict(article), _copy(comments)
+
+    def page_for_guest(self, made_of: Hashable, render: Callable[[], HttpResponse]) -> HttpResponse:
+        """`made_of`: all that the page shows besides the services' answers."""
+        if self._answers is None:
+            return render()
+        kept = self._page.for_guests
+        if kept is None or kept[0] != made_of:
+            kept = self._page.for_guests = made_of, render().content
+        return HttpResponse(kept[1])
+
+
+def _copy(comments: Json) -> Json:
+    return comments | {"items": [dict(item) for item in comments["items"]]}

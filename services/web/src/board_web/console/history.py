@@ -1,0 +1,155 @@
+"""Makes looks of what the cluster says, one after another: each has what happened, and how far groups were behind."""
+
+from collections import defaultdict
+from collections.abc import Iterable
+from dataclasses import replace
+
+from tinykraft_cluster.changes import (
+    Change,
+    GroupStateChanged,
+    IsrChanged,
+    LeaderChanged,
+    MemberJoined,
+    MemberLeft,
+    PartitionCreated,
+    PartitionDeleted,
+    changes,
+)
+from tinykraft_cluster.values import METADATA_LAG_MAX, Broker, Cluster, Quorum
+
+from board_web.console.snapshots import LAG_SECONDS, LAGS_MAX, Happening, Look
+
+HAPPENINGS_MAX = 30
+# Up to this number changes of a kind are happenings of their own; of others, the number says enough.
+ALIKE_MAX = 2
+# Replicas join the ISR one after another. Within this time it is one happening.
+TOGETHER_MS = 5000
+GAP_MS = 15_000
+# What happened is shown as long as looks are kept.
+HAPPENINGS_MS = LAGS_MAX * LAG_SECONDS * 1000
+
+
+def following(quorum: Quorum, cluster: Cluster) -> tuple[int, ...]:
+    """The voters that follow. One that is a broker as well is alive with it."""
+    alive = {voter.node_id for voter in quorum.voters if voter.lag <= METADATA_LAG_MAX}
+    return tuple(sorted(alive - (cluster.brokers.keys() - {*cluster.alive})))
+
+
+def is_news(before: Look, after: Look) -> bool:
+    """The metadata log grows by itself, and so does the age of what a group has not read: these alone are none."""
+    old, new = before.cluster, after.cluster
+    same_groups = old.groups is new.groups or _positions(old) == _positions(new)
+    return not same_groups or _told(old) != _told(new) or before.happenings != after.happenings
+
+
+def _told(cluster: Cluster) -> tuple[object, ...]:
+    quorum = cluster.quorum
+    voters = None if quorum is None else (quorum.leader, quorum.epoch, following(quorum, cluster))
+    transactions = cluster.transactions, cluster.transactions_complete
+    return voters, cluster.brokers, cluster.partitions, cluster.groups_complete, transactions, cluster.share_groups
+
+
+def _positions(cluster: Cluster) -> list[tuple[object, ...]]:
+    """Groups without ages."""
+    return [
+        (
+            name,
+            (group.state, group.type, group.epoch),
+            group.members,
+            [(one.topic, one.partition, one.committed, one.log_end, one.lag) for one in group.positions],
+        )
+        for name, group in cluster.groups.items()
+    ]
+
+
+def next_look(last: Look | None, now_ms: int, cluster: Cluster | None, *, hangs: bool = False) -> Look:
+    """`cluster` is None when no broker answers: the last picture stays, and no broker in it is alive. `hangs` as in `Broker`."""
+    before = last.cluster if last is not None else Cluster()
+    if cluster is None:
+        silent = {node_id: replace(broker, answers=False, hangs=hangs) for node_id, broker in before.brokers.items()}
+        found, seen_ms = replace(before, brokers=silent), last.seen_ms if last is not None else 0
+    else:
+        # The groups of a coordinator that is lost stay as they were until another one has loaded them.
+        groups = cluster.groups if cluster.groups_complete else {**before.groups, **cluster.groups}
+        shared = cluster.share_groups if cluster.groups_complete else {**before.share_groups, **cluster.share_groups}
+        found, seen_ms = replace(cluster, brokers=_brokers(before, cluster), groups=groups, share_groups=shared), now_ms
+    happened = [one for one in last.happenings if now_ms - one.at_ms <= HAPPENINGS_MS] if last is not None else []
+    quorum = found.quorum
+    # What has changed while nobody looked did not happen now.
+    if last is not None and before.brokers and now_ms - last.at_ms <= GAP_MS:
+        # During an election nobody knows the quorum.
+        known = before.quorum or last.known_quorum
+        quorum = quorum or known
+        for happening in condensed(now_ms, changes(replace(before, quorum=known), found)):
+            _add(happened, happening)
+    lags = _lags(last, now_ms, found if cluster is None else cluster)
+    return Look(now_ms, found, seen_ms, tuple(happened[-HAPPENINGS_MAX:]), lags, quorum)
+
+
+def _brokers(before: Cluster, after: Cluster) -> dict[int, Broker]:
+    """One that has hung answers again before the controller takes it back. It was never down, so until then it still hangs."""
+    hung = {node_id for node_id, one in before.brokers.items() if one.hangs}
+    return {
+        node_id: replace(one, hangs=True) if node_id in hung and one.answers and one.fenced else one
+        for node_id, one in after.brokers.items()
+    }
+
+
+def condensed(now_ms: int, found: Iterable[Change]) -> list[Happening]:
+    """Changes that are alike become one happening when there are many."""
+    alike: dict[object, list[Change]] = defaultdict(list)
+    for change in found:
+        # Other states of a group follow from what its members do.
+        if not isinstance(change, GroupStateChanged) or None in (change.before, change.after):
+            alike[_kind(change)].append(change)
+    happenings = []
+    for same in alike.values():
+        if len(same) <= ALIKE_MAX and not isinstance(same[0], IsrChanged):
+            happenings += [Happening(now_ms, one) for one in same]
+        else:
+            happenings.append(Happening(now_ms, same[0], len(same)))
+    return happenings
+
+
+def _kind(change: Change) -> object:
+    """Equal for changes that are alike."""
+    match change:
+        case LeaderChanged():
+            return type(change), change.before, change.after
+        case IsrChanged():
+            return type(change), change.left, change.joined
+        case PartitionCreated() | PartitionDeleted():
+            return type(change), change.topic
+        case MemberJoined() | MemberLeft():
+            return type(change), change.group
+    return change
+
+
+def _add(happened: list[Happening], new: Happening) -> None:
+    """Replicas that follow others into the ISR, or out of it, are counted there."""
+    for place, one in reversed(list(enumerate(happened))):
+        if not isinstance(new.change, IsrChanged) or new.at_ms - one.at_ms > TOGETHER_MS:
+            break
+        if _kind(one.change) == _kind(new.change):
+            happened[place] = replace(one, count=one.count + new.count)
+            return
+        if isinstance(one.change, IsrChanged) and (one.change.left, one.change.joined) == (new.change.joined, new.change.left):
+            # It has gone the other way since, so this is a second time.
+            break
+    happened.append(new)
+
+
+def _lags(last: Look | None, now_ms: int, cluster: Cluster) -> dict[str, tuple[int | None, ...]]:
+    """With the present lag in the present span."""
+    spans = 0 if last is None else now_ms // 1000 // LAG_SECONDS - last.at_ms // 1000 // LAG_SECONDS
+    earlier = {} if last is None else last.lags
+    found = {}
+    # While a coordinator does not answer, its groups are still there.
+    for name in cluster.groups if cluster.groups_complete else {**earlier, **cluster.groups}:
+        group, known = cluster.groups.get(name), earlier.get(name, ())
+        lag = None if group is None else sum(position.lag or 0 for position in group.positions)
+        if known and spans <= 0:
+            found[name] = (*known[:-1], max((one for one in (known[-1], lag) if one is not None), default=None))
+        else:
+            found[name] = (*known, *(None,) * min(spans - 1, LAGS_MAX), lag)[-LAGS_MAX:]
+    return found

@@ -1,0 +1,121 @@
+"""The cluster as the pages show it: now, or at a moment of the last ten minutes.
+
+A look is complete by itself: it also has what happened before it, so that a page needs only one.
+"""
+
+import json
+import time
+import zlib
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from functools import cache, lru_cache
+
+from django.conf import settings
+from django.core.exceptions import BadRequest
+from django.http import HttpRequest
+from redis import Redis, RedisError
+from servicekit.problems import Unavailable
+from tinykraft_cluster.changes import Change
+from tinykraft_cluster.encoding import change_of, cluster_of, plain
+from tinykraft_cluster.values import Cluster, Quorum
+
+from board_web.console import snapshot_store
+
+# Lags are kept as the most in each span of this length, for the last ten minutes.
+LAG_SECONDS = 5
+LAGS_MAX = 120
+# A look that is older than this is one of the past.
+CURRENT_MS = 3000
+DECODED = 4
+
+
+@dataclass(frozen=True)
+class Happening:
+    """A change, and how many like it there were at that moment, such as one for each partition."""
+
+    at_ms: int
+    change: Change
+    count: int = 1
+
+
+@dataclass(frozen=True)
+class Look:
+    """A cluster at a moment, in milliseconds since the epoch.
+
+    `seen_ms` is when it was last seen like this: long before `at_ms` while no broker answers. `lags` has the most records that
+    each group was behind in each of the last spans; None where nobody looked. `known_quorum` is the last one that was known: the
+    sampler compares the next one with it, and does not keep it.
+    """
+
+    at_ms: int
+    cluster: Cluster
+    seen_ms: int = 0
+    happenings: tuple[Happening, ...] = ()
+    lags: Mapping[str, tuple[int | None, ...]] = field(default_factory=dict)
+    known_quorum: Quorum | None = field(default=None, compare=False)
+
+    @property
+    def is_current(self) -> bool:
+        """Whether the cluster looked like this at that moment, as far as anybody knows."""
+        return bool(self.cluster.alive) and self.at_ms - self.seen_ms <= CURRENT_MS
+
+
+def encode(look: Look) -> bytes:
+    text = json.dumps((look.seen_ms, look.cluster, look.happenings, look.lags), default=plain, separators=(",", ":"))
+    return zlib.compress(text.encode(), 1)
+
+
+@lru_cache(DECODED)
+def decode(data: bytes) -> Look:
+    """ValueError when it is something else."""
+    try:
+        seen_ms, cluster, happenings, lags = json.loads(zlib.decompress(data))
+        found = tuple(Happening(at_ms, change_of(change), count) for at_ms, change, count in happenings)
+        return Look(seen_ms, cluster_of(cluster), seen_ms, found, {name: tuple(values) for name, values in lags.items()})
+    except (TypeError, AttributeError, zlib.error) as error:
+        raise ValueError(f"this is no look: {error}") from error
+
+
+@cache
+def _valkey(url: str) -> Redis:
+    return snapshot_store.connect(url)
+
+
+def shown(request: HttpRequest) -> Look:
+    """What this request asks for: `?at=` a time in milliseconds, or, when it is negative, that much before now.
+
+    Unavailable when there is no look at all, BadRequest for another text.
+    """
+    now_ms = int(time.time() * 1000)
+    at_ms = _moment(request.GET.get("at", ""), now_ms)
+    valkey = _valkey(settings.VALKEY_URL)
+    try:
+        found = snapshot_store.newest(valkey) if at_ms is None else snapshot_store.at(valkey, at_ms)
+        if found is None:
+            raise Unavailable("nobody has looked at the cluster; does the worker of this service run?")
+        look = decode(found.data)
+    except (RedisError, ValueError) as error:
+        raise Unavailable(str(error)) from error
+    # Before the first look nobody knows anything, and nobody knows the future.
+    at_ms = max(now_ms if at_ms is None else min(at_ms, now_ms), found.at_ms)
+    # Without a change a look is good until the next one is due.
+    held_ms = at_ms - found.at_ms
+    return replace(look, at_ms=at_ms, seen_ms=look.seen_ms + (held_ms if held_ms <= snapshot_store.HELD_MS else 0))
+
+
+def past(at_ms: int) -> Look | None:
+    """The cluster at a moment, or at the first one that is known; None when none is."""
+    try:
+        found = snapshot_store.at(_valkey(settings.VALKEY_URL), at_ms)
+        return None if found is None else decode(found.data)
+    except (RedisError, ValueError):
+        return None
+
+
+def _moment(text: str, now_ms: int) -> int | None:
+    if not text:
+        return None
+    digits = text.removeprefix("-")
+    if not (digits.isascii() and digits.isdigit() and len(digits) < 15):
+        raise BadRequest(f"at: {text!r} is no time in milliseconds, as in ?at=1798000000000 or ?at=-10000")
+    return int(text) if text == digits else max(0, now_ms - int(digits))

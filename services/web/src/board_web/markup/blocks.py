@@ -1,0 +1,184 @@
+"""Which lines begin a list, a quotation, a heading or code. Each rule of markdown-it runs only where its mark was meant as one.
+
+What a rule does not take is a paragraph, so it is shown. No rule drops text, however deep or irregular it is.
+"""
+
+import re
+from collections.abc import Callable
+from itertools import takewhile
+
+from markdown_it import MarkdownIt, rules_block
+from markdown_it.common.utils import mdTrim
+from markdown_it.parser_block import RuleFuncBlockType
+from markdown_it.rules_block import StateBlock
+from markdown_it.rules_block.table import escapedSplit
+
+from board_web.markup.budget import spend
+
+# Of open elements; a list takes two. Deeper marks are text. The parser drops all that is beyond its own bound.
+DEPTH_MAX = 24
+PARSER_DEPTH_MAX = DEPTH_MAX + 3
+TITLE_MAX = 60
+SUM_LINES_MAX = 10
+# Reading so many characters with a regular expression counts as a step.
+CHARACTERS_PER_STEP = 200
+
+_ITEM = re.compile(r"(?:[-*+]|(?:0|[1-9][0-9]{0,2})[.)])[ \t]+\S")
+# 12. 25. 모임, - 홍길동 - and - _ - 졸려
+_NO_ITEM = re.compile(r"[0-9]+\.[ \t]+[0-9]{1,2}\.(?![0-9])|([-*+])[ \t](?:.*[ \t]\1$|[._ㄱ-ㅣ] \1 )")
+_OPERATION = re.compile(r"[-+*=][ \t]+[0-9]")
+# 12. 25 모임, and 3. 1절
+_NO_FIRST_ITEM = re.compile(r"(?!1[.)])[0-9]+[.)][ \t]+[0-9]")
+# As in "# 맛집 # 서울".
+_TAGS = re.compile(r"# [^\s#]+(?: # [^\s#]+)+")
+_QUOTATION = re.compile(r""">+(?:[ \t]|[^\W_]|-[ ]|["'“‘*`\[])""")
+_SENTENCE_END = re.compile(r"[.!?~,…^;다요죠까ㄱ-ㅣ]$")
+_STRING_OR_COMMENT = re.compile(r""""[^"]*"|'[^']*'|(?:#|//).*""")
+_HANGUL = re.compile("[가-힣ㄱ-ㅣ]")
+_CODE = re.compile(r" = |[{}]$|[\w)];$|\w\([^(]*\):?$|^\$ ")
+_DEFINITION = re.compile(r"\[[^\[\]]+\]:[ \t]*\S")
+
+
+def install(parser: MarkdownIt) -> None:
+    """Put these rules in place of the parser's own. `alt` names the blocks that a rule can end."""
+    ruler, all_blocks = parser.block.ruler, ["paragraph", "blockquote", "list"]
+    ruler.at("code", _only(_is_code, rules_block.code))
+    ruler.at("fence", _only(_is_fence, rules_block.fence), {"alt": all_blocks})
+    ruler.at("blockquote", _only(_is_quotation, rules_block.blockquote), {"alt": all_blocks})
+    ruler.at("list", _only(_is_list, rules_block.list_block), {"alt": ["paragraph", "blockquote"]})
+    ruler.at("heading", _only(_has_words, rules_block.heading), {"alt": ["paragraph", "blockquote"]})
+    ruler.at("lheading", _only(_is_underlined, rules_block.lheading))
+    ruler.at("reference", _definition)
+    ruler.at("table", _table, {"alt": ["paragraph"]})
+    ruler.before("table", "count", _count, {"alt": all_blocks})
+    ruler.after("count", "end_of_list", _ends_list, {"alt": ["list"]})
+    ruler.after("count", "end_of_quotation_or_table", _ends_quotation_or_table, {"alt": ["blockquote"]})
+
+
+def _only(is_meant: Callable[[StateBlock, int], bool], rule: RuleFuncBlockType) -> RuleFuncBlockType:
+    return lambda state, line, end, silent: is_meant(state, line) and rule(state, line, end, silent)
+
+
+def _text(state: StateBlock, line: int) -> str:
+    """Without indentation, and without the marks of the blocks around it."""
+    if not 0 <= line < state.lineMax:
+        return ""
+    return state.src[state.bMarks[line] + state.tShift[line] : state.eMarks[line]].rstrip(" \t")
+
+
+def _count(state: StateBlock, line: int, end: int, silent: bool) -> bool:
+    spend(state.env, 1 + (state.eMarks[line] - state.bMarks[line]) // CHARACTERS_PER_STEP)
+    return False
+
+
+def _is_item(text: str) -> bool:
+    return bool(_ITEM.match(text)) and not _NO_ITEM.match(text)
+
+
+def _is_list(state: StateBlock, line: int) -> bool:
+    text = _text(state, line)
+    if not _is_item(text):
+        return False
+    if state.sCount[line] < state.blkIndent:
+        # The next item of a list that has begun.
+        return True
+    if text.startswith("+"):
+        # Alone it means "and one more thing".
+        following = _text(state, line + 1) or _text(state, line + 2)
+        if state.level == 0 and not following.startswith("+"):
+            return False
+    return state.level < DEPTH_MAX and not _NO_FIRST_ITEM.match(text) and not _is_sum(state, line)
+
+
+def _is_sum(state: StateBlock, line: int) -> bool:
+    """Lines of numbers behind different signs: as a bullet, a minus would be lost."""
+
+    def is_operation(other: int) -> bool:
+        return bool(_OPERATION.match(_text(state, other))) and state.sCount[other] == state.sCount[line]
+
+    signs = set()
+    for lines in (range(line, line + SUM_LINES_MAX), range(line, line - SUM_LINES_MAX, -1)):
+        signs |= {_text(state, one)[0] for one in takewhile(is_operation, lines)}
+    return len(signs) > 1
+
+
+def _ends_list(state: StateBlock, line: int, end: int, silent: bool) -> bool:
+    return silent and not _is_item(_text(state, line))
+
+
+def _is_quotation(state: StateBlock, line: int) -> bool:
+    text = _text(state, line)
+    if state.level >= DEPTH_MAX or not _QUOTATION.match(text) or text.endswith(" <"):
+        return False
+    # One line after >> is an arrow, and >>> is Python's prompt.
+    is_arrow = text.startswith(">>> ") or (text.startswith(">>") and not _text(state, line + 1).startswith(">"))
+    return state.level > 0 or not is_arrow
+
+
+def _ends_quotation_or_table(state: StateBlock, line: int, end: int, silent: bool) -> bool:
+    """A line without > answers a quotation. A table would cut a long row off, and fill a short one up without a bound."""
+    if not silent or state.parentType != "table":
+        return silent
+    text, columns = _text(state, line), state.env["columns"]
+    spend(state.env, columns)
+    return "|" not in text or not _cells(text) <= columns <= len(text)
+
+
+def _table(state: StateBlock, line: int, end: int, silent: bool) -> bool:
+    if not rules_block.table(state, line, end, True):
+        return False
+    state.env["columns"] = _cells(_text(state, line))
+    spend(state.env, state.env["columns"])
+    return silent or rules_block.table(state, line, end, False)
+
+
+def _cells(row: str) -> int:
+    cells = escapedSplit(mdTrim(row))
+    return len(cells) - (cells[0] == "") - (cells[-1] == "")
+
+
+def _has_words(state: StateBlock, line: int) -> bool:
+    text = _text(state, line)
+    return bool(text.strip("# \t")) and not _TAGS.fullmatch(text)
+
+
+def _is_underlined(state: StateBlock, line: int) -> bool:
+    """A title with a line of its own width below it. Other lines of - or = divide a text. Hangul is twice as wide."""
+    title, below = _text(state, line), _text(state, line + 1)
+    is_line = len(below) >= len("---") and below[0] in "-=" and not below.strip(below[0])
+    fits = len(title) <= min(len(below), TITLE_MAX) and len(below) <= 2 * len(title) + 2
+    return is_line and fits and not _SENTENCE_END.search(title)
+
+
+def _is_code(state: StateBlock, line: int) -> bool:
+    """People indent paragraphs too, and word processors do it with a tab."""
+    if not state.is_code_block(line):
+        return False
+    text = _text(state, line)
+    if _is_item(text) or "://" in text.partition(" ")[0] or _HANGUL.search(_STRING_OR_COMMENT.sub("", text)):
+        return False
+    if text.startswith(('"', "'")):
+        return False
+    is_after_tab = state.src[state.bMarks[line] + state.tShift[line] - 1] == "\t"
+    return bool(_CODE.search(text)) or not (is_after_tab or (text[-1] in ".!?" and " " in text))
+
+
+def _is_fence(state: StateBlock, line: int) -> bool:
+    """Tildes are mostly ornaments: they begin code only as three, and when it has an end."""
+    text = _text(state, line)
+    if not text.startswith("~"):
+        return text.startswith("`") and line + 1 < state.lineMax
+    return bool(re.fullmatch("~~~ ?[a-z]*", text)) and state.src.find("~~~", state.eMarks[line]) >= 0
+
+
+def _definition(state: StateBlock, line: int, end: int, silent: bool) -> bool:
+    """`[name]: address` in one line. Its token keeps the line, which is shown if no link uses it."""
+    text, line_max = _text(state, line), state.lineMax
+    if not _DEFINITION.match(text):
+        return False
+    state.lineMax = line + 1
+    is_definition = rules_block.reference(state, line, end, silent)
+    state.lineMax = line_max
+    if is_definition:
+        state.tokens[-1].content = text
+    return is_definition

@@ -1,0 +1,73 @@
+"""Which `*`, `_` and `~~` begin or end an emphasis: those around words, not those in `2*3*4`, `홍*동`, `-_-` or `안녕~~`.
+
+Unlike in CommonMark, a particle may follow the marks: `**굵게(bold)**은`.
+"""
+
+import unicodedata
+
+from markdown_it import MarkdownIt
+from markdown_it.rules_inline import StateInline, emphasis, strikethrough
+
+from board_web.markup.budget import spend
+
+RUN_MAX = 3
+_BEFORE_WORDS = "([{\"'“‘「『《〈<:,*_~"
+_WORD_BEGINS = "([\"'`<#$@*"
+_FAMILY_NAMES = "김이박최정강조윤장임오서신권황송류홍"
+_WORD_ENDS = ")]\"'`>.,!?:%+#*~"
+
+
+def install(parser: MarkdownIt) -> None:
+    """Put this rule in place of the parser's own two; pairing the marks is left to the parser."""
+    parser.inline.ruler.at("emphasis", _marks)
+    parser.inline.ruler.at("strikethrough", lambda state, silent: False)
+
+
+def _marks(state: StateInline, silent: bool) -> bool:
+    source, start = state.src, state.pos
+    mark, end = source[start], start
+    if silent or mark not in "*_~":
+        return False
+    while end < state.posMax and source[end] == mark:
+        end += 1
+    run, before, after = source[start:end], source[max(0, start - 2) : start].rjust(2), source[end : end + 1] or " "
+    is_mark = run == "~~" if mark == "~" else len(run) <= RUN_MAX
+    opens, closes = is_mark and _opens(run, before, after), is_mark and _closes(run, before[-1], after)
+    if not (opens or closes):
+        state.append_pending(run)
+        state.pos = end
+        return True
+    spend(state.env, len(run) - 1)
+    known = len(state.delimiters)
+    (strikethrough if mark == "~" else emphasis).tokenize(state, False)
+    for one in state.delimiters[known:]:
+        one.open, one.close = opens, closes
+    return True
+
+
+def _opens(run: str, before: str, after: str) -> bool:
+    """`before` has two characters."""
+    begins_word = after.isalnum() or after in _WORD_BEGINS or not (after.isascii() or after.isspace())
+    is_bold = run.startswith("**")
+    if before[-1].isspace() or before[-1] in _BEFORE_WORDS:
+        return begins_word or (is_bold and after in "-+.~_")
+    if not is_bold:
+        return False
+    if not before[-1].isalnum():
+        return after.isalpha() or (begins_word and before[-1] not in ")]")
+    # Within a word: 이것은**중요**, but not the hidden name 김**, nor the power x**2.
+    follows_word = before.isalpha() or (_is_cjk(before[-1]) and before[-1] not in _FAMILY_NAMES and after not in "님씨")
+    return follows_word and (after.isalpha() or (begins_word and _is_cjk(before[-1])))
+
+
+def _closes(run: str, before: str, after: str) -> bool:
+    if before.isspace():
+        return False
+    if run.startswith(("**", "~~")):
+        return True
+    ends_word = before.isalnum() or before in _WORD_ENDS or not before.isascii()
+    return ends_word and (not after.isalnum() or (run == "*" and _is_cjk(after)))
+
+
+def _is_cjk(letter: str) -> bool:
+    return unicodedata.east_asian_width(letter) in "WF" and letter.isalpha()

@@ -1,0 +1,194 @@
+"""What happens to a parsed text before it is written: links are found, and what HTML would drop or renumber is kept."""
+
+import re
+from collections.abc import Iterator
+from typing import Any
+
+from markdown_it import MarkdownIt
+from markdown_it.rules_core import StateCore
+from markdown_it.token import Token
+from servicekit.masks import unmask
+from servicekit.mentions import MENTION, is_address
+
+from board_web.accounts.names import NAME_MIN
+from board_web.markup import links
+from board_web.markup import picture_addresses as pictures
+from board_web.markup.budget import spend
+from board_web.markup.direction import RIGHT_TO_LEFT, direction_of
+
+HEADING_MAX = 6
+# Finding the end of an address takes a step for so many characters.
+CHARACTERS_PER_STEP = 4
+_LANGUAGE = re.compile(
+    "[a-z][A-Za-z0-9+#._-]{0,19}"
+    "|(?i:python|java|javascript|typescript|js|ts|kotlin|go|rust|ruby|php|swift|r|c|c[+][+]|c#|json|yaml|toml|xml|sql|html|css"
+    "|bash|shell|powershell|dockerfile|makefile)"
+)
+
+
+def install(parser: MarkdownIt) -> None:
+    """Add these steps to the parser's."""
+    parser.core.ruler.after("inline", "definitions", _definitions)
+    for step in (_inlines, _mentions, _fences, _numbers, _headings, _directions):
+        parser.core.ruler.push(step.__name__, step)
+
+
+def _definitions(state: StateCore) -> None:
+    """`[출처]: https://…` is a paragraph, unless a link uses it."""
+    used = {token.meta.get("label") for block in state.tokens for token in block.children or []}
+    tokens = []
+    for token in state.tokens:
+        if token.type != "definition":
+            tokens.append(token)
+        elif token.meta["id"] in used:
+            # A second definition of this name has no effect.
+            used.remove(token.meta["id"])
+        else:
+            line = Token("inline", "", 0, content=token.content, children=[Token("text", "", 0, content=token.content)])
+            tokens += [Token("paragraph_open", "p", 1, block=True), line, Token("paragraph_close", "p", -1, block=True)]
+    state.tokens[:] = tokens
+
+
+def _inlines(state: StateCore) -> None:
+    addresses = 0
+    for block in state.tokens:
+        if block.children:
+            block.children = list(_with_links(block.children, state.env))
+            addresses += sum(len(str(value)) for token in block.children for value in token.attrs.values())
+            state.env["budget"].check_html(addresses)
+
+
+def _with_links(tokens: list[Token], env: Any) -> Iterator[Token]:
+    """Images from elsewhere become links, because pages load none; within a link, as badges are, their text alone."""
+    link, depth = None, 0
+    for index, token in enumerate(tokens):
+        depth += token.nesting
+        if token.nesting > 0:
+            # Whoever reads HTML looks through all open elements for each new one.
+            spend(env, depth - 1)
+        token.content = unmask(token.content)
+        if "title" in token.attrs:
+            token.attrs["title"] = unmask(str(token.attrs["title"]))
+        if token.type == "link_open":
+            link = token
+        if token.type == "link_close" and link is not None:
+            if tokens[index - 1] is link or (tokens[index - 2] is link and tokens[index - 1].content.isspace()):
+                yield _text(str(link.attrs["href"]))
+            link = None
+        if token.type == "image" and (picture := pictures.parse(str(token.attrs["src"]))):
+            yield from _picture(picture, token, is_in_link=link is not None)
+        elif token.type == "image":
+            address = str(token.attrs["src"])
+            text = token.content.strip() or address
+            yield from [_text(text)] if link is not None else _link(text, address, token.attrs.get("title"))
+        elif token.type == "text" and link is None:
+            yield from _bare_links(token.content, env)
+        else:
+            yield token
+
+
+def _picture(picture: pictures.Address, token: Token, *, is_in_link: bool) -> list[Token]:
+    """The version for pages, which leads to the whole one; not without a text, which is the name of that link."""
+    (width, height), alt = picture.page_size, token.content.strip()
+    token.attrs |= {"src": picture.page_path, "width": width, "height": height, "loading": "lazy"}
+    token.children = [_text(alt)]
+    if is_in_link or not alt:
+        return [token]
+    return [Token("link_open", "a", 1, attrs={"href": picture.path}), token, Token("link_close", "a", -1)]
+
+
+def _bare_links(text: str, env: Any) -> Iterator[Token]:
+    done = 0
+    for start, end in links.find(text, lambda length: spend(env, 1 + length // CHARACTERS_PER_STEP)):
+        address = links.target(text[start:end])
+        if links.is_allowed(address):
+            yield _text(text[done:start])
+            yield from _link(text[start:end], address)
+            done = end
+    yield _text(text[done:])
+
+
+def _mentions(state: StateCore) -> None:
+    """`@name` outside of code and links is marked. It is no link: rendering asks no database whether somebody has the name."""
+    for block in state.tokens:
+        # From the source, where an escaped one still has its backslash.
+        words = {found["word"] for found in MENTION.finditer(unmask(block.content))} if block.children else None
+        if words:
+            block.children = list(_with_mentions(block.children or [], words))
+
+
+def _with_mentions(tokens: list[Token], words: set[str]) -> Iterator[Token]:
+    is_in_link = False
+    for token in tokens:
+        is_in_link = token.type == "link_open" or (is_in_link and token.type != "link_close")
+        if token.type != "text" or is_in_link:
+            yield token
+            continue
+        done = 0
+        for found in MENTION.finditer(token.content):
+            word, start, end = found["word"], found.start(), found.end("word")
+            if word in words and len(word) >= NAME_MIN and word[0].isalpha() and not is_address(found):
+                yield from (_text(token.content[done:start]), Token("mention_open", "span", 1, attrs={"class": "mention"}))
+                yield from (_text(token.content[start:end]), Token("mention_close", "span", -1))
+                done = end
+        yield _text(token.content[done:])
+
+
+def _text(content: str) -> Token:
+    return Token("text", "", 0, content=content)
+
+
+def _link(text: str, address: str, title: Any = None) -> list[Token]:
+    attributes: dict[str, Any] = {"href": address, "title": title} if title else {"href": address}
+    return [Token("link_open", "a", 1, attrs=attributes), _text(text), Token("link_close", "a", -1)]
+
+
+def _fences(state: StateCore) -> None:
+    """What follows ``` in its line is the first line of the code, unless it names a language."""
+    for token in state.tokens:
+        if token.type in ("fence", "code_block"):
+            first = unmask(token.info).strip()
+            is_text = first and not (token.content and _LANGUAGE.fullmatch(first))
+            token.content, token.info = (f"{first}\n" if is_text else "") + unmask(token.content), ""
+
+
+def _numbers(state: StateCore) -> None:
+    """An item keeps the number that was typed. Only 1. 1. 1. is counted, as writers of Markdown expect; 1. 5 is a date."""
+    lists: list[tuple[int, int]] = []
+    for index, token in enumerate(state.tokens):
+        if token.type == "ordered_list_open":
+            lists.append((int(token.attrs.get("start", 1)),) * 2)
+            if token.markup == ")":
+                token.attrs["class"] = "parenthesis"
+        elif token.type == "ordered_list_close":
+            lists.pop()
+        elif token.type == "list_item_open" and token.info:
+            (first, counted), number = lists[-1], int(token.info)
+            is_date = any(one.content[:1].isdigit() for one in state.tokens[index + 2 : index + 3])
+            if number == first <= 1 and not is_date:
+                number = counted
+            if number != counted:
+                token.attrs["value"] = number
+            lists[-1] = (first if int(token.info) == first else -1), number + 1
+
+
+def _headings(state: StateCore) -> None:
+    """Headings begin below those of the page, and leave no level out, so that the page has one outline."""
+    level = state.env["top_heading"] - 1
+    for token in state.tokens:
+        if token.type == "heading_open":
+            level = min(state.env["top_heading"] + int(token.tag[1]) - 1, level + 1, HEADING_MAX)
+        if token.type in ("heading_open", "heading_close"):
+            token.tag = f"h{level}"
+
+
+def _directions(state: StateCore) -> None:
+    """Each block has the direction of its first text. With `dir="auto"` a list would not look into items that have one."""
+    if not RIGHT_TO_LEFT.search(state.src):
+        return
+    direction = "ltr"
+    for token in reversed(state.tokens):
+        if token.type == "inline":
+            direction = direction_of(token.content)
+        elif token.nesting > 0 and token.tag not in ("thead", "tbody", "tr"):
+            token.attrs["dir"] = direction

@@ -1,0 +1,129 @@
+"""Removes the pictures, comments, likes and posts of people who have left. A component of the worker.
+
+A round can be repeated and interrupted anywhere: what is left to do is what the services still have. Rounds come again, at
+intervals that double, until the person's last token has expired. They find what was on its way when the account was deleted, and
+what a service accepted before it had heard of the revocation.
+"""
+
+import logging
+import threading
+from collections.abc import Iterator
+from datetime import timedelta
+from http import HTTPStatus
+
+from django.conf import settings
+from django.contrib.auth import SESSION_KEY
+from django.contrib.sessions.models import Session
+from django.db import DatabaseError, InterfaceError, connection
+from servicekit import plain_sql
+from servicekit.outbox.publishing import now
+from servicekit.problems import Unavailable
+
+from board_web.accounts import revoking
+from board_web.accounts.models import Departure, User
+from board_web.clients.board import Json
+from board_web.clients.http import Refused, ask
+from board_web.personal import export_files, writings
+from board_web.pictures.removing import remove_files_of
+
+log = logging.getLogger(__name__)
+POLL_SECONDS = 1.0
+# After a failure, and between the first two rounds.
+PAUSE = timedelta(seconds=5)
+# A round that fails for longer needs the operator.
+PATIENCE = timedelta(minutes=10)
+
+
+class Clearer:
+    """Works through the departures that are due, the longest waiting first."""
+
+    name = "departures"
+
+    def __init__(self) -> None:
+        # User id -> what the operator has to know, if anything.
+        self._failing: dict[int, str | None] = {}
+
+    def run(self, stop: threading.Event) -> None:
+        while not stop.is_set():
+            try:
+                if plain_sql.rows(f"SELECT 1 FROM {Departure._meta.db_table} WHERE due_at IS NOT NULL LIMIT 1"):
+                    self.clear_due(stop)
+            except (DatabaseError, InterfaceError) as error:
+                log.warning("failed to read or write the departures, will retry: %s", error)
+                connection.close()
+                stop.wait(PAUSE.total_seconds())
+            stop.wait(POLL_SECONDS)
+
+    def clear_due(self, stop: threading.Event) -> None:
+        """One round for each. DatabaseError."""
+        for departure in Departure.objects.filter(due_at__lte=now()).order_by("due_at"):
+            age = now() - departure.left_at
+            try:
+                if any(stop.is_set() for _ in _round(departure)):
+                    return
+            except (Refused, Unavailable, OSError) as error:
+                text = f"what user {departure.user_id} wrote may not all be removed yet, will retry: {error}"
+                if departure.user_id not in self._failing:
+                    log.warning(text)
+                self._failing[departure.user_id] = text if age > PATIENCE and not departure.is_done else None
+                departure.due_at = now() + PAUSE
+            else:
+                self._failing.pop(departure.user_id, None)
+                departure.is_done = True
+                departure.due_at = now() + max(age, PAUSE) if age <= revoking.LIFETIME_MAX else None
+            departure.save()
+
+    def problem(self) -> str | None:
+        return None
+
+    def warning(self) -> str | None:
+        return next(filter(None, list(self._failing.values())), None)
+
+
+def _round(departure: Departure) -> Iterator[None]:
+    """Yields after each step. Refused, Unavailable, OSError."""
+    remove_files_of(departure.user_id)
+    export_files.remove_strays()
+    user = User(id=departure.user_id, name="-", token_generation=revoking.generation_of(departure.user_id))
+    # First: a post that has comments afterwards has those of others.
+    yield from _remove_all(user, f"{settings.COMMENT_URL}/v1/writers/{user.id}/comments")
+    yield from _remove_all(user, f"{settings.ARTICLE_URL}/v1/writers/{user.id}/likes")
+    for page in writings.articles(user):
+        commented = _commented(user, page) if page else set()
+        for article in page:
+            _remove_article(user, article["id"], keeps_shell=article["id"] in commented)
+            yield
+    if not departure.is_done:
+        _delete_sessions(user)
+
+
+def _remove_all(user: User, url: str) -> Iterator[None]:
+    while ask("DELETE", url, user=user).body["remaining"]:
+        yield
+
+
+def _commented(user: User, articles: list[Json]) -> set[str]:
+    query = {"ids": ",".join(article["id"] for article in articles)}
+    counts = ask("GET", f"{settings.COMMENT_URL}/v1/comment-counts", user=user, query=query).body["items"]
+    return {one["article_id"] for one in counts if one["comment_count"] or one.get("withheld")}
+
+
+def _remove_article(user: User, article_id: str, *, keeps_shell: bool) -> None:
+    url = f"{settings.ARTICLE_URL}/v1/articles/{article_id}"
+    try:
+        ask("DELETE", f"{url}/text" if keeps_shell else url, user=user)
+    except Refused as refusal:
+        # Staff have deleted it meanwhile.
+        if refusal.status != HTTPStatus.NOT_FOUND:
+            raise
+
+
+def _delete_sessions(user: User) -> None:
+    """They ended with the account, but their rows remember the titles of the last posts."""
+    theirs = [one.pk for one in Session.objects.iterator() if one.get_decoded().get(SESSION_KEY) == str(user.id)]
+    for key in theirs:
+        Session.objects.filter(pk=key).delete()
+
+
+def make_clearer() -> Clearer:
+    return Clearer()

@@ -1,0 +1,66 @@
+"""Looks after the rows of `errands`: renews lost tasks, and removes what has ended. A component of the worker."""
+
+import logging
+import threading
+from datetime import timedelta
+
+from django.db import DatabaseError, InterfaceError, connection
+from servicekit.outbox import tasks
+from servicekit.outbox.publishing import now, unit_of_work
+
+from board_web.personal import export_files
+from board_web.personal.export_files import EXPORTS
+from board_web.personal.mail import RESET_MAILS
+from board_web.personal.models import ResetMail
+
+log = logging.getLogger(__name__)
+INTERVAL_SECONDS = 60.0
+# A task that is this late counts as lost. One that was only slow ends without effect.
+OVERDUE = timedelta(minutes=15)
+KINDS = (RESET_MAILS, EXPORTS)
+
+
+class Tender:
+    """It waits before its first turn, so that a worker that was stopped for long first does the tasks that it finds."""
+
+    name = "errands"
+
+    def __init__(self) -> None:
+        self._late_mails = 0
+
+    def run(self, stop: threading.Event) -> None:
+        while not stop.wait(INTERVAL_SECONDS):
+            try:
+                self.tend()
+            except (DatabaseError, InterfaceError, OSError) as error:
+                log.warning("failed to look after mails and exports, will retry: %s", error)
+                connection.close()
+
+    def tend(self) -> None:
+        """DatabaseError, OSError."""
+        self._late_mails = ResetMail.objects.filter(due_at__isnull=False, created_at__lt=now() - OVERDUE).count()
+        if (given_up := ResetMail.objects.filter(due_at__isnull=True)).exists():
+            with unit_of_work():
+                given_up.delete()
+        # While the relay is behind, a late task may not have left the outbox yet.
+        if not tasks.is_stuck(now() - OVERDUE):
+            for kind in KINDS:
+                if count := kind.renew(due_at__lt=now() - OVERDUE):
+                    log.warning("%d tasks %s were overdue, and are enqueued again", count, kind.task)
+        export_files.remove_expired()
+
+    def problem(self) -> str | None:
+        return None
+
+    def warning(self) -> str | None:
+        return f"{self._late_mails} reset mails are late; see the log of this worker" if self._late_mails else None
+
+
+def renew_all() -> None:
+    """When the queue may have been lost."""
+    for kind in KINDS:
+        kind.renew()
+
+
+def make_tender() -> Tender:
+    return Tender()

@@ -1,0 +1,150 @@
+"""One's own writes are visible at once, although lists and numbers come from events that may still be on their way.
+
+Owns what a visitor's session remembers of their writes for KEPT_SECONDS, and how lists and articles are completed with it, for
+this visitor alone: a new article stands on top of its list and is marked, an edited one has its new title, a deleted one is left
+out, a like counts, and staff see what they have decided. Versions say which of the two is newer, so nothing is counted twice.
+Popular articles are never completed: their order is made of events.
+"""
+
+import json
+import time
+import uuid
+from typing import Any
+
+from django.contrib.sessions.backends.base import SessionBase
+
+from board_web.ui.people import EMPTY_TITLE
+
+Json = dict[str, Any]
+KEY = "writes"
+KEPT_SECONDS = 60
+COMMENT = "comment"
+# The same comment at the same place once more within this time is an accident.
+SAME_COMMENT_SECONDS = 600
+# Old enough to tell its writer that the event is still on its way.
+LATE_SECONDS = 5
+WRITES_MAX = 20
+LIKES = ("like_count", "like_version", "liked")
+ROW = ("id", "board_id", "title", "writer_id", "created_at", "version", "like_count", "like_version")
+# What staff decide without a new version of the article.
+MODERATION = ("locked", "pinned", "moderation_version")
+
+
+def _row(article: Json) -> Json:
+    row = {name: article[name] for name in (*ROW, *MODERATION) if name in article}
+    return row | {"is_hidden": bool(article.get("hidden_reason"))}
+
+
+def _all_of(writer_id: int | str) -> str:
+    """Stands in the place of an article's id, for all articles of a writer."""
+    return f"writer {writer_id}"
+
+
+class OwnWrites:
+    """What this visitor wrote within the last minute: article id -> its row, its likes, or that it is gone."""
+
+    def __init__(self, session: SessionBase) -> None:
+        self._session = session
+        oldest = time.time() - KEPT_SECONDS
+        self._writes: dict[str, Json] = {
+            article_id: write for article_id, write in session.get(KEY, {}).items() if write["at"] > oldest
+        }
+
+    def wrote(self, article: Json) -> None:
+        """An article as its own service answered it."""
+        self._note(article["id"], row=_row(article))
+
+    def decided(self, article: Json) -> None:
+        """An article as its own service answered it to staff who have hidden, shown, locked, pinned or moved it."""
+        self._note(article["id"], row=_row(article), is_decision=True)
+
+    def removed_all_of(self, writer_id: int) -> None:
+        self._note(_all_of(writer_id), is_deleted=True)
+
+    def deleted(self, article_id: int) -> None:
+        self._note(str(article_id), row=None, is_deleted=True)
+
+    def liked(self, likes: Json) -> None:
+        """What the article service answered to a like."""
+        self._note(likes["article_id"], likes={name: likes[name] for name in LIKES})
+
+    def comment_key(self, said: list[Any], key: str) -> str:
+        """The key of the form that has sent the same comment before, else this one.
+
+        After "back" the browser shows the text that was sent, in a new form.
+        """
+        text = str(uuid.uuid5(uuid.NAMESPACE_URL, json.dumps(said)))
+        before = self._session.get(COMMENT, {})
+        if before.get("text") == text and time.time() - before["at"] < SAME_COMMENT_SECONDS:
+            return str(before["key"])
+        self._session[COMMENT] = {"text": text, "key": key, "at": time.time()}
+        return key
+
+    def comment_edited(self) -> None:
+        """What it said before may be said again."""
+        self._session.pop(COMMENT, None)
+
+    def _note(self, article_id: str, **what: Any) -> None:
+        before = self._writes.pop(article_id, {})
+        self._writes[article_id] = before | what | {"at": time.time()}
+        self._session[KEY] = dict(list(self._writes.items())[-WRITES_MAX:])
+
+    def has_deleted(self, article_id: int) -> bool:
+        return bool(self._writes.get(str(article_id), {}).get("is_deleted"))
+
+    def version_of(self, article_id: int, name: str = "version") -> int | None:
+        """The version that this visitor has seen of an article that they changed."""
+        row = self._writes.get(str(article_id), {}).get("row") or {}
+        return row.get(name) or None
+
+    def is_late(self, article_id: int) -> bool:
+        """Whether the visitor wrote this article long enough ago to wonder."""
+        write = self._writes.get(str(article_id))
+        return write is not None and not write.get("is_decision") and time.time() - write["at"] > LATE_SECONDS
+
+    def complete(self, item: Json) -> Json:
+        """An article of a list or a page, with what this visitor changed since."""
+        write = self._writes.get(item["id"], {})
+        row, likes = write.get("row"), write.get("likes")
+        if row and row["version"] > item["version"]:
+            item = item | {name: row.get(name) for name in ("title", "board_id", "version", "is_hidden")}
+            if row["title"] == EMPTY_TITLE and "excerpt" in item:
+                item["excerpt"] = ""
+        if row and row.get("moderation_version", 0) > item.get("moderation_version", 0):
+            item = item | {name: row[name] for name in MODERATION}
+        if row and item.get("event", row) is None:
+            # read-view has it from the article service, and still waits for its event.
+            item = item | {"on_its_way": True}
+        if likes and likes["like_version"] > item["like_version"]:
+            item = item | likes
+        if likes and item.get("liked", likes) is None:
+            item = item | {"liked": likes["liked"]}
+        return item
+
+    def complete_list(self, items: list[Json], board_id: str | None) -> list[Json]:
+        """The newest articles of a board, or of all boards. What is not among them yet comes first, and has `on_its_way`."""
+        # What is older than the last row belongs to another page, and is no news.
+        oldest = min((int(item["id"]) for item in items), default=0)
+        waiting = [row for row in self._missing_from(items) if int(row["id"]) > oldest]
+        return self.complete_items(waiting + items, board_id)
+
+    def complete_pinned(self, items: list[Json], board_id: str) -> list[Json]:
+        """Those of these articles, and of the ones that this visitor changed, that are pinned to a board; each once."""
+        pinned = self.complete_items(items + self._missing_from(items), board_id)
+        return list({item["id"]: item for item in pinned if item.get("pinned")}.values())
+
+    def _missing_from(self, items: list[Json]) -> list[Json]:
+        """The articles that this visitor changed and a list lacks, the last change first."""
+        known = {item["id"] for item in items}
+        rows = [write["row"] for write in reversed(self._writes.values()) if write.get("row")]
+        return [row | {"comment_count": 0, "on_its_way": True} for row in rows if row["id"] not in known]
+
+    def complete_items(self, items: list[Json], board_id: str | None = None) -> list[Json]:
+        """The articles of any list, without those that this visitor deleted, hid, or moved away from its board."""
+        gone = {key for key, write in self._writes.items() if write.get("is_deleted")}
+        left = [self.complete(item) for item in items if gone.isdisjoint((item["id"], _all_of(item["writer_id"])))]
+        return [item for item in left if not item.get("is_hidden") and board_id in (None, item["board_id"])]
+
+    def any_late(self, items: list[Json]) -> bool:
+        """Whether an event has been on its way long enough for its writer to wonder."""
+        return any(self.is_late(int(item["id"])) for item in items if item.get("on_its_way"))

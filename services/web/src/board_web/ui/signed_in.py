@@ -1,0 +1,75 @@
+"""Who may write. Guests log in first, and nothing that was typed is lost on the way."""
+
+from collections.abc import Callable
+from functools import wraps
+from typing import Concatenate, ParamSpec
+from urllib.parse import urlencode
+
+from django.conf import settings
+from django.contrib.auth import login
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.utils.translation import gettext as _
+
+from board_web.accounts import limits, services
+from board_web.accounts.models import User
+from board_web.ui.errors import kept, staff_only
+from board_web.ui.forms import LogInForm
+
+P = ParamSpec("P")
+PREFIX = "login"
+
+
+def user_of(request: HttpRequest) -> User | None:
+    """Who is logged in; None for guests."""
+    return request.user if isinstance(request.user, User) else None
+
+
+def enter(request: HttpRequest, form: LogInForm) -> User | None:
+    """Log in with what is in the form, into a session with a new key; None when the form now says why not."""
+    if not form.is_valid():
+        return None
+    try:
+        user = services.log_in(**form.cleaned_data, address=request.META["REMOTE_ADDR"])
+    except services.Suspended as error:
+        form.add_suspension(error)
+        return None
+    except services.WrongPassword:
+        form.add_error(None, _("The name or password is incorrect."))
+        return None
+    except limits.TooMany as error:
+        form.add_too_many(error)
+        return None
+    login(request, user)
+    return user
+
+
+def signed_in(
+    view: Callable[Concatenate[HttpRequest, User, P], HttpResponse],
+) -> Callable[Concatenate[HttpRequest, P], HttpResponse]:
+    """The view gets the person as well. A guest who sends a form gets it back with fields to log in beside it."""
+
+    @wraps(view)
+    def guarded(request: HttpRequest, /, *args: P.args, **kwargs: P.kwargs) -> HttpResponse:
+        user = user_of(request)
+        if user is None and request.method != "POST":
+            return HttpResponseRedirect(f"{settings.LOGIN_URL}?{urlencode({'next': request.get_full_path()})}")
+        if user is None:
+            form = LogInForm(request.POST if f"{PREFIX}-name" in request.POST else None, prefix=PREFIX)
+            user = enter(request, form) if form.is_bound else None
+            if user is None:
+                return kept(request, _("You have been logged out."), form)
+        return view(request, user, *args, **kwargs)
+
+    return guarded
+
+
+def for_staff(
+    view: Callable[Concatenate[HttpRequest, User, P], HttpResponse],
+) -> Callable[Concatenate[HttpRequest, P], HttpResponse]:
+    """As `signed_in`; members are told that this is for staff."""
+
+    @wraps(view)
+    def guarded(request: HttpRequest, user: User, /, *args: P.args, **kwargs: P.kwargs) -> HttpResponse:
+        return view(request, user, *args, **kwargs) if user.is_staff else staff_only(request)
+
+    return signed_in(guarded)

@@ -1,0 +1,59 @@
+"""Guests share a list for as long as it is right."""
+
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import pytest
+from board_services import BoardServices
+from board_web.caching import guest_pages
+from board_web.live.update_counter import heard
+
+
+@pytest.fixture(autouse=True)
+def _news() -> Iterator[None]:
+    """They are heard in this process, as they are once it serves."""
+    heard.more()
+    yield
+    heard.no_more()
+
+
+def test_a_list_is_kept_until_there_is_news(guest: Any, services: BoardServices) -> None:
+    services.article(title="하나")
+    first = guest.get("/b/free")
+    services.article(title="둘")
+    assert guest.get("/b/free").html == first.html
+    heard.more()
+    assert "둘" in guest.get("/b/free").text
+
+
+def test_a_list_is_kept_for_a_moment_only(guest: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(guest_pages, "KEPT_SECONDS", 0)
+    services.article(title="하나")
+    guest.get("/b/free")
+    services.article(title="둘")
+    assert "둘" in guest.get("/b/free").text
+
+
+def test_without_news_nothing_is_kept(guest: Any, services: BoardServices) -> None:
+    heard.no_more()
+    guest.get("/b/free")
+    services.article(title="하나")
+    assert "하나" in guest.get("/b/free").text
+
+
+def test_each_address_and_each_choice_has_a_list_of_its_own(guest: Any, services: BoardServices) -> None:
+    services.article(title="하나", like_count=1)
+    pages = {guest.get(path).html for path in ("/", "/b/free", "/b/free?sort=liked", "/popular")}
+    guest.client.cookies["theme"] = "dark"
+    pages.add(guest.get("/b/free").html)
+    guest.client.cookies["language"] = "en"
+    pages.add(guest.get("/b/free").html)
+    assert len(pages) == 6
+
+
+def test_who_is_logged_in_gets_an_own_list(join: Callable[..., Any], guest: Any, services: BoardServices) -> None:
+    minji = join("민지")
+    services.article(title="하나")
+    assert "민지" not in guest.get("/b/free").text and "민지" in minji.get("/b/free").text
+    services.article(title="둘")
+    assert "둘" in minji.get("/b/free").text and "둘" not in guest.get("/b/free").text

@@ -1,0 +1,122 @@
+"""What is kept of a post between its views is never out of date, and never another reader's."""
+
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import pytest
+from board_services import BoardServices
+from board_web.accounts.models import User
+from board_web.caching import hot_posts
+from board_web.clients import comment_cache
+from board_web.clients.http import Answer
+from board_web.personal import leaving
+from cachetools import LRUCache
+from page_visitor import Visitor
+from peers.valkey import ValkeyServer
+from servicekit.outbox import changes
+
+Join = Callable[..., Visitor]
+
+
+@pytest.fixture(autouse=True)
+def _time_stands_still(server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    settings.VALKEY_URL = server.url
+    for module, name in ((hot_posts, "KEPT_SECONDS"), (changes, "NOTED_SECONDS"), (changes, "TIMEOUT_SECONDS")):
+        monkeypatch.setattr(module, name, 600)
+    monkeypatch.setattr(hot_posts, "_pages", LRUCache(hot_posts.PAGES_MAX))
+    monkeypatch.setattr(hot_posts, "changes", changes.Changes())
+    yield
+    with server.client() as client:
+        client.flushall()
+
+
+def crowd(visitor: Visitor, services: BoardServices, post: dict[str, Any]) -> str:
+    for _ in range(hot_posts.CROWD):
+        visitor.get(f"/a/{post['id']}")
+    services.asked.clear()
+    return f"/a/{post['id']}"
+
+
+def test_a_crowd_shares_the_answers_until_a_change(guest: Visitor, services: BoardServices) -> None:
+    post = services.article()
+    comment = services.comment(post["id"], content="before")
+    path = crowd(guest, services, post)
+    assert "before" in guest.get(path).text and services.asked == []
+    comment["content"] = "after"
+    changes.Changes().note(post["id"])
+    assert "after" in guest.get(path).text
+    post["hidden_reason"] = "spam"
+    assert guest.get(path).status == 403
+
+
+def test_guests_share_a_page_in_their_language_and_without_who_has_left(join: Join, services: BoardServices) -> None:
+    guest, minji, post = Visitor(), join("minji"), services.article()
+    services.comment(post["id"], content="secret", writer_id=minji.id)
+    path = crowd(guest, services, post)
+    assert "Log in to comment" in Visitor("en").get(path).text
+    first, second = guest.get(path), guest.get(path)
+    assert first.html == second.html and "secret" in second.text and "Log in to comment" not in second.text
+    assert first.response.templates and not second.response.templates and "Cookie" in second.response["Vary"]
+    leaving.account_delete(User.objects.get(id=minji.id), by=None)
+    assert "secret" not in guest.get(path).html and services.asked == []
+
+
+def test_nothing_is_shared_without_valkey(guest: Visitor, services: BoardServices, server: ValkeyServer) -> None:
+    path = crowd(guest, services, services.article())
+    with server.client() as client:
+        client.execute_command("ACL SETUSER default -exists")
+        guest.get(path)
+        client.execute_command("ACL SETUSER default +exists")
+    assert len(services.asked) == 2
+
+
+def test_each_reader_has_their_own_likes_blocks_and_links(join: Join, guest: Visitor, services: BoardServices) -> None:
+    minji, jun, post = join("minji"), join("jun"), services.article()
+    comment = services.comment(post["id"], content="by minji", writer_id=minji.id)
+    jun.post("/u/minji/block", form_at="/u/minji")
+    services.now.likes.add((post["id"], minji.id))
+    path = crowd(minji, services, post)
+    mine, of_guest = minji.get(path).html, guest.get(path).html
+    assert services.asked == []
+    assert 'class="liked"' in mine and f"/c/{comment['id']}/edit" in mine
+    assert "by minji" in of_guest and f"/c/{comment['id']}/edit" not in of_guest
+    for html in (jun.get(path).html, jun.get(path).html):
+        assert 'class="liked"' not in html and "by minji" not in html
+    assert [service for service, _, _ in services.asked] == ["read-view"]
+
+
+def test_what_is_hidden_is_not_shared(join: Join, guest: Visitor, services: BoardServices) -> None:
+    boss, post, hidden = join("boss", is_staff=True), services.article(), services.article(hidden_reason="spam")
+    minji = join("minji")
+    services.comment(post["id"], content="secret", hidden_reason="spam", writer_id=minji.id)
+    for reader in (boss, minji):
+        path = crowd(reader, services, post)
+        assert "secret" in reader.get(path).text
+    assert "secret" not in guest.get(path).html
+    assert guest.get(crowd(boss, services, hidden)).status == 403
+
+
+def test_a_page_of_comments_is_used_again_when_its_service_says_so(database: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    pages = [{"items": [{"content": "one"}]}, None, {"items": [{"content": "two"}]}, None]
+    answers, sent = iter(zip(pages, "aabb", strict=True)), []
+
+    def ask(*_: str, headers: dict[str, str] | None, **__: Any) -> Answer:
+        sent.append(headers and headers["If-None-Match"])
+        body, tag = next(answers)
+        return Answer(body, {"ETag": tag, "Content-Length": "30"})
+
+    monkeypatch.setattr(comment_cache, "ask", ask)
+    monkeypatch.setattr(comment_cache, "_kept", LRUCache(1))
+    found = [comment_cache.ask_for_page("comments", None, {})["items"][0].pop("content") for _ in pages]
+    assert (found, sent) == (["one", "one", "two", "two"], [None, "a", "a", "b"])
+
+
+def test_who_may_read_a_hidden_post_does_not_share_it_while_read_view_is_behind(
+    join: Join, guest: Visitor, services: BoardServices
+) -> None:
+    minji = join("minji")
+    for reader in (minji, join("boss", is_staff=True)):
+        post = services.article(writer_id=minji.id)
+        services.hold()
+        post["hidden_reason"] = "spam"
+        assert guest.get(crowd(reader, services, post)).status == 403

@@ -1,0 +1,68 @@
+"""Services that do not answer are left alone."""
+
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+import urllib3
+from board_web.clients import http
+from servicekit.problems import Unavailable
+
+URL = "http://comment.example/v1/comments"
+
+
+class Service:
+    """Hangs as long as `hangs`."""
+
+    def __init__(self) -> None:
+        self.hangs = True
+        self.asked = 0
+
+    def request(self, *args: Any, **kwargs: Any) -> Any:
+        self.asked += 1
+        if self.hangs:
+            raise urllib3.exceptions.ReadTimeoutError(None, URL, "too slow")  # type: ignore[arg-type]
+        return SimpleNamespace(status=200, data=b"{}", headers={})
+
+
+@pytest.fixture
+def service(monkeypatch: pytest.MonkeyPatch) -> Service:
+    service = Service()
+    monkeypatch.setattr(http, "_http", service)
+    monkeypatch.setattr(http, "_silence", http.Silence())
+    return service
+
+
+def unanswered(questions: int, method: str = "GET") -> int:
+    count = 0
+    for _ in range(questions):
+        try:
+            http.ask(method, URL)
+        except Unavailable:
+            count += 1
+    return count
+
+
+def test_a_silent_service_is_tried_by_one_question_at_a_time(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:
+    clock = SimpleNamespace(monotonic=lambda: now)
+    monkeypatch.setattr(http, "time", clock)
+    now = 100.0
+    assert unanswered(20) == 20 and service.asked == http.UNANSWERED_MAX
+    now += http.REST_SECONDS
+    assert unanswered(20) == 20 and service.asked == http.UNANSWERED_MAX + 1
+    service.hangs = False
+    assert unanswered(1) == 1
+    now += http.REST_SECONDS
+    assert unanswered(20) == 0
+
+
+def test_what_somebody_wrote_is_sent_nevertheless(service: Service) -> None:
+    unanswered(20)
+    service.hangs = False
+    assert unanswered(1) == 1 and unanswered(1, "POST") == 0 and unanswered(1) == 0
+
+
+def test_one_failure_concerns_one_question(service: Service) -> None:
+    unanswered(1)
+    service.hangs = False
+    assert unanswered(1) == 0

@@ -1,0 +1,140 @@
+"""Looks in a real Valkey, as pages ask for them, and a sampler that works only while somebody does."""
+
+import threading
+import time
+from collections.abc import Iterator
+from typing import Any, Self
+
+import pytest
+from board_web.console import sampler, snapshot_store, snapshots
+from board_web.console.history import next_look
+from board_web.console.sampler import Sampler
+from board_web.console.snapshots import Look, encode, shown
+from board_web.live.feed import CLUSTER_NEWS
+from django.core.exceptions import BadRequest
+from django.test import RequestFactory
+from peers.valkey import ValkeyServer
+from redis import Redis
+from servicekit.problems import Unavailable
+from tinykraft_cluster.look import NoAnswer
+from tinykraft_cluster.values import Broker, Cluster
+from waiting import TIMEOUT_SECONDS, wait_until
+
+
+def cluster(end: int = 0) -> Cluster:
+    return Cluster(str(end), {1: Broker(1, "localhost", 1, fenced=False, answers=True)})
+
+
+def ask(query: str = "") -> Look:
+    return shown(RequestFactory().get(f"/console{query}"))
+
+
+@pytest.fixture
+def client(server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Redis]:
+    settings.VALKEY_URL = server.url
+    # A busy machine may need long for the first look.
+    monkeypatch.setattr(snapshot_store, "TIMEOUT_SECONDS", 2 * TIMEOUT_SECONDS)
+    monkeypatch.setattr(snapshot_store, "WAIT_MS", int(1000 * TIMEOUT_SECONDS))
+    with snapshot_store.connect(server.url) as found:
+        monkeypatch.setattr(snapshots, "_valkey", lambda url: found)
+        found.flushall()
+        yield found
+
+
+class FakeWatch:
+    """A cluster that looks different each time, or does not answer."""
+
+    looks = 0
+    answers = True
+
+    def __init__(self, bootstrap_servers: str, security: object) -> None:
+        import asyncio
+
+        self.disturbed = asyncio.Event()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *error: object) -> None:
+        """Nothing is open."""
+
+    async def overview(self) -> Cluster:
+        return cluster()
+
+    async def look(self) -> Cluster:
+        if not FakeWatch.answers:
+            raise NoAnswer("silence")
+        FakeWatch.looks += 1
+        return cluster(FakeWatch.looks)
+
+
+@pytest.fixture
+def sampling(client: Redis, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    monkeypatch.setattr(sampler, "Watch", FakeWatch)
+    monkeypatch.setattr(sampler, "IDLE_SECONDS", 0.05)
+    monkeypatch.setattr(FakeWatch, "looks", 0)
+    monkeypatch.setattr(FakeWatch, "answers", True)
+    stop = threading.Event()
+    thread = threading.Thread(target=Sampler().run, args=(stop,))
+    thread.start()
+    yield
+    stop.set()
+    thread.join(30)
+    assert not thread.is_alive()
+
+
+@pytest.mark.usefixtures("sampling")
+@pytest.mark.full
+def test_it_looks_only_while_somebody_wants_to_see_it(client: Redis, monkeypatch: pytest.MonkeyPatch) -> None:
+    with client.pubsub() as news:
+        news.subscribe(CLUSTER_NEWS)
+        # It says which brokers are up, and has not looked.
+        wait_until(lambda: (news.get_message() or {}).get("type") == "message", "news")
+    assert FakeWatch.looks == 0
+    assert ask().cluster.brokers == cluster().brokers
+    wait_until(lambda: FakeWatch.looks > 2, "more looks")
+    client.delete(f"{snapshot_store.PREFIX}wanted")
+    wait_until(lambda: not client.exists(f"{snapshot_store.PREFIX}working"), "rest")
+    looked = FakeWatch.looks
+    assert int(ask().cluster.cluster_id) > looked
+
+
+@pytest.mark.full
+@pytest.mark.usefixtures("sampling")
+def test_the_last_picture_when_no_broker_answers() -> None:
+    assert ask().is_current
+    FakeWatch.answers = False
+    wait_until(lambda: not ask().cluster.alive, "a look without an answer")
+    found = ask()
+    assert not found.is_current and found.cluster.brokers[1].host == "localhost"
+
+
+def test_one_can_go_back(client: Redis) -> None:
+    started = int(time.time() * 1000) - 100_000
+    for number in range(3):
+        client.xadd(
+            f"{snapshot_store.PREFIX}kept",
+            {"look": encode(next_look(None, started + number, cluster(number)))},
+            id=f"{started + number * 10_000}",
+        )
+    assert [ask(f"?at={started + at}").cluster.cluster_id for at in (-5, 0, 9_999, 10_000, 99_999)] == ["0", "0", "0", "1", "2"]
+    assert [ask(f"?at={started + at}").at_ms - started for at in (-5, 10_500)] == [0, 10_500]
+    assert ask(f"?at={started + 10**9}").at_ms <= time.time() * 1000
+    assert ask(f"?at=-{'9' * 14}").at_ms == started
+    assert ask("?at=-3000").at_ms == pytest.approx(time.time() * 1000 - 3000, abs=60_000)
+
+
+@pytest.mark.parametrize("at", ["soon", "-", "1.5", "9" * 20, "٣"])
+def test_another_time_is_refused(client: Redis, at: str) -> None:
+    with pytest.raises(BadRequest, match=r"at: .* is no time in milliseconds"):
+        ask(f"?at={at}")
+
+
+def test_without_a_sampler_there_is_no_page(client: Redis, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(snapshot_store, "WAIT_MS", 1)
+    with pytest.raises(Unavailable, match="does the worker of this service run"):
+        ask()
+    client.xadd(f"{snapshot_store.PREFIX}kept", {"look": b"what another release wrote"})
+    with pytest.raises(Unavailable, match="this is no look"):
+        ask()
+    assert snapshots.LAGS_MAX * snapshots.LAG_SECONDS == 600

@@ -1,0 +1,148 @@
+"""Whatever is typed: no word disappears, and neither the work nor the HTML grows faster than the text."""
+
+import random
+import re
+import sys
+import tracemalloc
+from html import unescape
+from typing import Any
+
+import pytest
+from board_web.markup import markdown
+from board_web.memoize import remembered
+
+# Without the cache.
+render: Any = markdown.render.__wrapped__  # type: ignore[attr-defined]
+MARKS = [
+    *(
+        "\n",
+        "\n",
+        "\n\n",
+        "\r\n",
+        " ",
+        " ",
+        "\t",
+        "    ",
+        "- ",
+        "+ ",
+        "* ",
+        "1. ",
+        "2026. ",
+        "> ",
+        ">",
+        "# ",
+        "---",
+        "===",
+        "```",
+        "~~~",
+    ),
+    *(
+        "*",
+        "**",
+        "_",
+        "__",
+        "~~",
+        "`",
+        "\\",
+        "[",
+        "]",
+        "](",
+        "(",
+        ")",
+        "![",
+        "]: ",
+        "<",
+        "|",
+        "\n-|-\n",
+        "&",
+        ";",
+        '"',
+        "\u202e",
+        "ع",
+        "\u3000",
+    ),
+    *("https://a.kr/", "www.a.kr", "a@b.kr", "](https://a.kr)", "\n\n[a]: /b\n", "[a]", "- " * 15, "> " * 30),
+]
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_no_word_disappears(seed: int) -> None:
+    """A word that became part of a link's address or title is there as well."""
+    draw = random.Random(seed)
+    for _ in range(150):
+        marks = draw.sample(MARKS, 8)
+        text = "".join(f"W{index}W" if draw.random() < 0.3 else draw.choice(marks) for index in range(40))
+        html = render(text)
+        assert set(re.findall(r"W\d+W", text)) == set(re.findall(r"W\d+W", unescape(html))), repr(text)
+
+
+def work(text: str) -> int:
+    """Lines of Python that rendering takes; it also holds the HTML to its bound."""
+    lines = 0
+
+    def count(*_: Any) -> Any:
+        nonlocal lines
+        lines += 1
+        return count
+
+    before = sys.gettrace()
+    sys.settrace(count)
+    try:
+        html = render(text)
+    finally:
+        sys.settrace(before)
+    assert len(html) <= 4000 + 10 * len(text)
+    return lines
+
+
+COSTLY = {
+    "a long address, used often": lambda n: f"[a]: http://e.example/{'가' * (n // 2)}\n\n" + "[a] " * (n // 8),
+    "a wide table of short rows": lambda n: "a|" * (n // 8) + "\n" + "-|" * (n // 8) + "\n" + "a|\n" * (n // 6),
+    "quotations that end at once": lambda n: "> ```\na\n" * (n // 8),
+    "a title without an end": lambda n: '[a]: /b "\n' + "a\n" * (n // 2),
+    "emphasis within emphasis": lambda n: "*a " * (n // 6) + "a* " * (n // 6),
+    "a long host name": lambda n: f"[a](http://{''.join(chr(0x4E00 + index) for index in range(n))})",
+    "addresses without spaces": lambda n: "a.kr/a에" * (n // 7),
+    "brackets": lambda n: "[" * (n // 2) + "]" * (n // 2),
+}
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("kind", COSTLY)
+def test_costly_kinds_take_linear_work(kind: str) -> None:
+    text = COSTLY[kind](4000)
+    assert work(text) < 400 * len(text)
+
+
+@pytest.mark.parametrize("seed", [*range(8), *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(8, 300))])
+def test_repeated_marks_take_linear_work(seed: int) -> None:
+    draw = random.Random(seed)
+    parts = ("".join(draw.choices([*MARKS, "a", "가"], k=draw.randint(1, 4))) for _ in range(2))
+    text = "".join((part * 1500)[:1500] for part in parts)
+    assert work(text) < 600 * len(text), repr(text)
+
+
+def test_a_text_over_its_budget_is_shown_whole() -> None:
+    text = COSTLY["a long address, used often"](32_000) + "<b>"
+    assert render(text) == f'<p class="plain-text" dir="auto">{text.replace("<b>", "&lt;b&gt;")}</p>'
+
+
+def test_long_lists_tables_and_many_links_are_within_the_budget() -> None:
+    html = render("- 사과\n" * 500 + "\n| 가 | 나 |\n|-|-|\n" + "| 1 | 2 |\n" * 500 + "\n" + "https://a.kr/docs에서 " * 500)
+    assert (html.count("<li>"), html.count("<td>"), html.count("<a ")) == (500, 1000, 500)
+
+
+def test_a_cache_holds_no_more_bytes_than_it_was_given() -> None:
+    calls = []
+
+    @remembered(100_000)
+    def first(texts: tuple[str]) -> str:
+        calls.append(texts[0][:3])
+        return texts[0][:3]
+
+    tracemalloc.start()
+    for number in [*range(100, 200), 199]:
+        first((str(number) * 10_000,))
+    held, _ = tracemalloc.get_traced_memory()
+    tracemalloc.stop()
+    assert held < 150_000 and len(calls) == 100

@@ -1,0 +1,115 @@
+"""The web process as it runs: uvicorn, static files, bounds, and a clean end."""
+
+import os
+import re
+import socket
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+import requests
+from board_services import BoardServices
+from board_web.request_threads import REQUESTS_MAX
+from django.core.management import call_command
+from peers.valkey import valkey
+from service_suite import Database, ServiceProcess
+
+pytestmark = pytest.mark.full
+MANAGE = Path(__file__).resolve().parents[2] / "manage.py"
+
+
+@pytest.fixture
+def web(database: Database, services: BoardServices, tmp_path: Path) -> ServiceProcess:
+    return ServiceProcess(MANAGE, "web", tmp_path / "web.log", PYTHONWARNINGS="error")
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_pages_and_static_files(web: ServiceProcess, services: BoardServices) -> None:
+    services.article(title="글")
+    with web:
+        assert web.ready().json() == {"status": "ok", "problems": {}}
+        home = requests.get(f"{web.url}/", timeout=30)
+        assert home.ok and "글" in home.text and home.headers["Content-Encoding"] == "gzip"
+        files = re.findall(r'(?:href|src)="(/static/[^"]+)"', home.text)
+        assert len(files) == 3
+        for path in files:
+            answer = requests.get(f"{web.url}{path}", timeout=30)
+            assert answer.ok and "immutable" in answer.headers["Cache-Control"]
+        assert requests.get(f"{web.url}/static/../settings.py", timeout=30).status_code == 404
+    assert "Traceback" not in web.log_text()
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_a_body_has_a_bound_and_slow_ones_hold_nobody_up(web: ServiceProcess) -> None:
+    with web:
+        assert requests.post(f"{web.url}/v1/accounts", data=b"x" * (2 << 20), timeout=30).status_code == 413
+        slow = [socket.create_connection(("127.0.0.1", web.port), timeout=30) for _ in range(40)]
+        for connection in slow:
+            connection.sendall(b"POST /login HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100\r\n\r\nname=")
+        assert requests.get(f"{web.url}/login", timeout=30).ok
+        for connection in slow:
+            connection.close()
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_a_taken_port_is_one_line(web: ServiceProcess, capsys: pytest.CaptureFixture[str]) -> None:
+    with web, pytest.raises(Exception, match="cannot listen on"):
+        call_command("web", "--port", str(web.port))
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_behind_a_proxy_everything_is_https(database: Database, services: BoardServices, tmp_path: Path) -> None:
+    with ServiceProcess(MANAGE, "web", tmp_path / "web.log", BOARD_PROXY="127.0.0.1") as web:
+        plain = requests.get(f"{web.url}/login", timeout=30, allow_redirects=False)
+        assert (plain.status_code, plain.headers["Location"]) == (301, f"{web.url}/login".replace("http", "https"))
+        proxied = requests.get(f"{web.url}/login", timeout=30, headers={"X-Forwarded-Proto": "https"})
+        assert proxied.ok and "Strict-Transport-Security" in proxied.headers and "Secure" in proxied.headers["Set-Cookie"]
+
+
+@pytest.mark.parametrize("proxy", ["", "10.0.0.2"])
+def test_django_finds_nothing_to_say_about_a_deployment(proxy: str) -> None:
+    command = [sys.executable, str(MANAGE), "check", "--deploy", "--fail-level", "WARNING"]
+    done = subprocess.run(command, env={**os.environ, "BOARD_PROXY": proxy}, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    ("variables", "is_public"),
+    [
+        ({}, False),
+        ({"BOARD_COMPOSE_ADDRESS": "127.0.0.1"}, True),
+        ({"BOARD_COMPOSE_ADDRESS": "0.0.0.0"}, False),
+        ({"BOARD_COMPOSE_ADDRESS": "127.0.0.1", "BOARD_CONSOLE": "staff"}, False),
+        ({"BOARD_COMPOSE_ADDRESS": "127.0.0.1", "BOARD_PROXY": "10.0.0.2"}, False),
+        ({"BOARD_COMPOSE_ADDRESS": "192.168.0.5", "BOARD_CONSOLE": "everybody"}, True),
+    ],
+)
+def test_the_console_is_public_on_the_loopback_interface_or_when_that_is_said(variables: dict[str, str], is_public: bool) -> None:
+    command = [sys.executable, "-c", "from board_web import settings; print(settings.CONSOLE_IS_PUBLIC)"]
+    environment = {**os.environ, "BOARD_CONSOLE": "", **variables}
+    assert subprocess.run(command, env=environment, capture_output=True, text=True, check=True).stdout.strip() == str(is_public)
+
+
+def test_a_bad_proxy_is_named() -> None:
+    command = [sys.executable, str(MANAGE), "check"]
+    done = subprocess.run(command, env={**os.environ, "BOARD_PROXY": "nginx"}, capture_output=True, text=True, check=False)
+    assert done.returncode == 2 and "BOARD_PROXY='nginx' is not allowed" in done.stderr
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_the_stream_of_news_holds_nobody_up(database: Database, services: BoardServices, tmp_path: Path) -> None:
+    """More open pages than requests at a time, and the process still ends at once."""
+    with valkey(tmp_path) as server, ServiceProcess(MANAGE, "web", tmp_path / "web.log", VALKEY_URL=server.url) as web:
+        assert requests.get(f"{web.url}/live?age=soon", timeout=30).status_code == 400
+        assert requests.post(f"{web.url}/live", timeout=30).status_code in (403, 404)
+        pages = [requests.get(f"{web.url}/live?age=0", stream=True, timeout=30) for _ in range(REQUESTS_MAX + 1)]
+        assert {page.headers["Content-Type"] for page in pages} == {"text/event-stream"}
+        lines = pages[-1].iter_lines()
+        assert next(lines).startswith(b'data: {"brokers":')
+        assert requests.get(f"{web.url}/login", timeout=30).ok
+    # Open until the process has ended, and no longer: Python complains of forgotten sockets, whenever it finds them.
+    for page in pages:
+        page.close()
+    assert "graceful shutdown exceeded" not in web.log_text() and "Traceback" not in web.log_text()

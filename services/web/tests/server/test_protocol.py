@@ -1,0 +1,102 @@
+"""What a client may do to the web process before its request is known."""
+
+import asyncio
+import socket
+import threading
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+import uvicorn
+from board_web import request_threads
+from board_web.server import protocol
+from waiting import wait_until
+
+GET = b"GET / HTTP/1.1\r\nHost: localhost\r\n"
+POST = b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 10\r\n\r\n"
+
+
+class Answer(list[bytes]):
+    def close(self) -> None:
+        pass
+
+
+def application(environ: dict[str, Any], start_response: Any) -> Answer:
+    body = environ["wsgi.input"].read()
+    start_response("200 OK", [("Content-Length", str(len(body) + 2))])
+    return Answer([b"ok", body])
+
+
+@pytest.fixture
+def port(monkeypatch: pytest.MonkeyPatch) -> Iterator[int]:
+    """Of a server that soon loses patience."""
+    monkeypatch.setattr(protocol, "HEAD_SECONDS", 0.2)
+    monkeypatch.setattr(request_threads, "BODY_SECONDS", 0.2)
+    listener = socket.create_server(("127.0.0.1", 0))
+    threads = request_threads.RequestThreads(application)
+    config = uvicorn.Config(threads, http=protocol.BoundedHeadProtocol, lifespan="off", log_config=None, timeout_keep_alive=60)
+    running = uvicorn.Server(config)
+    thread = threading.Thread(target=lambda: asyncio.run(running.serve([listener])))
+    thread.start()
+    wait_until(lambda: running.started, "the server to start")
+    yield listener.getsockname()[1]
+    running.should_exit = True
+    thread.join()
+
+
+def connect(port: int) -> socket.socket:
+    return socket.create_connection(("127.0.0.1", port), timeout=30)
+
+
+def read(connection: socket.socket) -> bytes:
+    """What comes until the server closes the connection."""
+    found = b""
+    try:
+        while part := connection.recv(65536):
+            found += part
+    except ConnectionError:
+        pass
+    return found
+
+
+def send_lines(connection: socket.socket, count: int) -> int:
+    """Lines of a head, until the server closes the connection; how many it took."""
+    for number in range(count):
+        try:
+            connection.sendall(b"X-Line: " + b"x" * 1000 + b"\r\n")
+        except ConnectionError:
+            return number
+    return count
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("begin", [b"", GET], ids=["silence", "half a head"])
+def test_a_client_that_says_too_little_is_left(begin: bytes, port: int) -> None:
+    with connect(port) as client:
+        client.sendall(begin)
+        assert read(client) == b""
+
+
+def test_a_head_has_an_end(port: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(protocol, "HEAD_SECONDS", 60.0)
+    with connect(port) as client:
+        client.sendall(GET)
+        assert send_lines(client, 100_000) < 100_000
+
+
+def test_a_body_that_does_not_come_is_refused(port: int) -> None:
+    with connect(port) as client:
+        client.sendall(POST + b"half")
+        assert b" 408 " in read(client).splitlines()[0]
+
+
+@pytest.mark.full
+def test_a_connection_that_is_used_stays(port: int) -> None:
+    """Between two requests a client may say nothing for longer than within a head."""
+    with connect(port) as client:
+        for _ in range(2):
+            client.sendall(POST + b"0123456789")
+            found = b""
+            while not found.endswith(b"ok0123456789"):
+                found += client.recv(65536)
+            threading.Event().wait(0.3)

@@ -1,0 +1,135 @@
+"""Own writes are visible at once, while the events are held up and while read-view is down; others see what the events made."""
+
+import re
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+from board_services import BoardServices
+
+Join = Callable[..., Any]
+
+
+@pytest.fixture
+def minji(join: Join) -> Any:
+    return join("minji")
+
+
+def rows(page: Any) -> list[str]:
+    return re.findall(r'<a href="/a/\d+">([^<]*)</a>', page.html)
+
+
+def write(visitor: Any, title: str) -> str:
+    """The path of a new article."""
+    answer = visitor.post("/b/free/new", board="free", title=title, content="내용")
+    assert answer.status == 303
+    return str(answer.location)
+
+
+def test_only_the_newest_list_has_own_posts_on_top(minji: Any, services: BoardServices) -> None:
+    services.article(title="먼저 있던 글")
+    services.hold()
+    path = write(minji, "방금 쓴 글")
+    for sort in ("active", "liked"):
+        assert rows(minji.get(f"/b/free?sort={sort}")) == ["먼저 있던 글"]
+    assert rows(minji.get("/b/free?sort=new")) == ["방금 쓴 글", "먼저 있던 글"]
+    services.release()
+    minji.post(f"{path}/delete")
+    assert rows(minji.get("/b/free?sort=active")) == ["먼저 있던 글"]
+
+
+def test_a_new_post_is_on_top_of_its_list_and_marked(minji: Any, guest: Any, services: BoardServices) -> None:
+    services.article(title="먼저 있던 글")
+    services.hold()
+    path = write(minji, "방금 쓴 글")
+    for page in ("/", "/b/free"):
+        shown = minji.get(page)
+        assert rows(shown)[-2:] == ["방금 쓴 글", "먼저 있던 글"] and "반영 중" in shown.text
+        assert rows(guest.get(page)) == ["먼저 있던 글"]
+    assert rows(minji.get("/b/questions")) == []
+    # Opening it makes read-view ask for it. That is not its event yet.
+    assert "방금 쓴 글" in minji.get(path).text
+    shown, others = minji.get("/b/free"), guest.get("/b/free")
+    assert rows(shown) == rows(others) == ["방금 쓴 글", "먼저 있던 글"]
+    assert "반영 중" in shown.text and "반영 중" not in others.text
+    services.release()
+    shown = minji.get("/b/free")
+    assert rows(shown) == ["방금 쓴 글", "먼저 있던 글"] and "반영 중" not in shown.text
+
+
+def test_after_five_seconds_a_sentence_says_why(minji: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
+    services.hold()
+    write(minji, "글")
+    assert "조금 늦게" not in minji.get("/b/free").text
+    monkeypatch.setattr("board_web.ui.own_writes.LATE_SECONDS", -1)
+    assert "글이 저장되었습니다. 다른 사람에게는 조금 늦게" in minji.get("/b/free").text
+
+
+def test_what_staff_took_away_is_not_on_its_way(minji: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
+    hidden, moved = (services.now.articles[write(minji, title).removeprefix("/a/")] for title in ("숨긴 글", "옮긴 글"))
+    hidden.update(hidden_reason="광고", version=2)
+    moved.update(board_id="2", version=2)
+    monkeypatch.setattr("board_web.ui.own_writes.LATE_SECONDS", -1)
+    for path, titles in (("/b/free", []), ("/b/questions", ["옮긴 글"]), ("/", ["옮긴 글"])):
+        page = minji.get(path)
+        assert set(rows(page)) == set(titles) and "반영 중" not in page.text
+
+
+def test_an_edit_is_visible_at_once(minji: Any, guest: Any, services: BoardServices) -> None:
+    path = write(minji, "처음 제목")
+    services.hold()
+    minji.post(f"{path}/edit", title="고친 제목", content="고친 내용", version=1)
+    assert rows(minji.get("/b/free")) == ["고친 제목"] and rows(guest.get("/b/free")) == ["처음 제목"]
+    page = minji.get(path)
+    assert "고친 제목" in page.text and "고친 내용" in page.text
+
+
+def test_a_deleted_post_is_gone_at_once(minji: Any, guest: Any, services: BoardServices) -> None:
+    path = write(minji, "지울 글")
+    services.hold()
+    minji.post(f"{path}/delete")
+    assert rows(minji.get("/b/free")) == [] and rows(guest.get("/b/free")) == ["지울 글"]
+    page = minji.get(path)
+    assert page.status == 410 and "삭제된 글입니다" in page.text
+
+
+def test_a_like_counts_once(minji: Any, services: BoardServices) -> None:
+    path = f"/a/{services.article(like_count=3, like_version=3)['id']}"
+    services.hold()
+    minji.post(f"{path}/like", form_at=path, liked="1")
+    assert "좋아요 4" in minji.get(path).text and "좋아요 4" in minji.get("/b/free").text
+    services.release()
+    assert "좋아요 4" in minji.get(path).text
+    next(iter(services.now.articles.values())).update(like_count=9, like_version=9)
+    assert "좋아요 9" in minji.get(path).text and "좋아요 9" in minji.get("/b/free").text
+
+
+def test_a_comment_and_its_number_come_from_the_same_place(minji: Any, services: BoardServices) -> None:
+    path = f"/a/{services.article()['id']}"
+    services.hold()
+    minji.post(f"{path}/comments", form_at=path, content="내 댓글", parent_id="")
+    page = minji.get(path)
+    assert "내 댓글" in page.text and "댓글 1" in page.text
+
+
+def test_popular_is_never_faked(minji: Any, services: BoardServices) -> None:
+    path = f"/a/{services.article(title='글')['id']}"
+    services.hold()
+    minji.post(f"{path}/like", form_at=path, liked="1")
+    assert rows(minji.get("/popular")) == []
+
+
+def test_pages_without_read_view(minji: Any, services: BoardServices) -> None:
+    """Its article and its list come from the article service meanwhile."""
+    services.down = {"read-view"}
+    path = write(minji, "글")
+    assert "내용" in minji.get(path).text
+    shown = minji.get("/b/free")
+    assert rows(shown) == rows(minji.get("/")) == ["글"] and "반영 중" in shown.text
+
+
+def test_the_session_forgets(minji: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
+    services.hold()
+    write(minji, "글")
+    monkeypatch.setattr("board_web.ui.own_writes.KEPT_SECONDS", -1)
+    assert rows(minji.get("/b/free")) == []
