@@ -14,7 +14,7 @@ Text = TypeVar("Text", bound=str)
 ENTRY_BYTES = 300
 
 
-def remembered(bytes_max: int) -> Callable[[Callable[P, Text]], Callable[P, Text]]:
+def memoized(bytes_max: int) -> Callable[[Callable[P, Text]], Callable[P, Text]]:
     """As `functools.lru_cache`, for results and arguments of `bytes_max` together."""
 
     def decorate(function: Callable[P, Text]) -> Callable[P, Text]:

@@ -27,7 +27,7 @@ BODY_SECONDS = 30.0
 TOO_SLOW = "요청이 너무 느립니다. This request took too long."
 Headers = list[tuple[str, str]]
 Environ = dict[str, Any]
-Answer = tuple[int, Headers, bytes]
+Response = tuple[int, Headers, bytes]
 # Given an environment and what takes status and headers; the answer can be iterated, and has to be closed.
 WsgiApplication = Callable[[Environ, Any], Any]
 
@@ -63,7 +63,7 @@ class RequestThreads:
         else:
             await self._send_pieces(content, send)
 
-    async def answer(self, environ: Environ) -> Answer:
+    async def render(self, environ: Environ) -> Response:
         """The whole answer, for pages that are rendered without a visitor."""
         status, headers, content = await self.in_thread(self._begin, environ)
         return status, headers, content if isinstance(content, bytes) else await self.in_thread(_whole, content)

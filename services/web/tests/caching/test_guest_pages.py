@@ -6,15 +6,15 @@ from typing import Any
 import pytest
 from board_services import BoardServices
 from board_web.caching import guest_pages
-from board_web.live.update_counter import heard
+from board_web.live.update_counter import updates
 
 
 @pytest.fixture(autouse=True)
 def _news() -> Iterator[None]:
     """They are heard in this process, as they are once it serves."""
-    heard.more()
+    updates.increment()
     yield
-    heard.no_more()
+    updates.disconnect()
 
 
 def test_a_list_is_kept_until_there_is_news(guest: Any, services: BoardServices) -> None:
@@ -22,12 +22,12 @@ def test_a_list_is_kept_until_there_is_news(guest: Any, services: BoardServices)
     first = guest.get("/b/free")
     services.article(title="둘")
     assert guest.get("/b/free").html == first.html
-    heard.more()
+    updates.increment()
     assert "둘" in guest.get("/b/free").text
 
 
 def test_a_list_is_kept_for_a_moment_only(guest: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(guest_pages, "KEPT_SECONDS", 0)
+    monkeypatch.setattr(guest_pages, "TTL_SECONDS", 0)
     services.article(title="하나")
     guest.get("/b/free")
     services.article(title="둘")
@@ -35,7 +35,7 @@ def test_a_list_is_kept_for_a_moment_only(guest: Any, services: BoardServices, m
 
 
 def test_without_news_nothing_is_kept(guest: Any, services: BoardServices) -> None:
-    heard.no_more()
+    updates.disconnect()
     guest.get("/b/free")
     services.article(title="하나")
     assert "하나" in guest.get("/b/free").text

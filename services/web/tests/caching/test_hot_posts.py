@@ -8,7 +8,7 @@ from board_services import BoardServices
 from board_web.accounts.models import User
 from board_web.caching import hot_posts
 from board_web.clients import comment_cache
-from board_web.clients.http import Answer
+from board_web.clients.http import Response
 from board_web.personal import leaving
 from cachetools import LRUCache
 from page_visitor import Visitor
@@ -21,7 +21,7 @@ Join = Callable[..., Visitor]
 @pytest.fixture(autouse=True)
 def _time_stands_still(server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     settings.VALKEY_URL = server.url
-    for module, name in ((hot_posts, "KEPT_SECONDS"), (changes, "NOTED_SECONDS"), (changes, "TIMEOUT_SECONDS")):
+    for module, name in ((hot_posts, "TTL_SECONDS"), (changes, "NOTED_SECONDS"), (changes, "TIMEOUT_SECONDS")):
         monkeypatch.setattr(module, name, 600)
     monkeypatch.setattr(hot_posts, "_pages", LRUCache(hot_posts.PAGES_MAX))
     monkeypatch.setattr(hot_posts, "changes", changes.Changes())
@@ -31,7 +31,7 @@ def _time_stands_still(server: ValkeyServer, settings: Any, monkeypatch: pytest.
 
 
 def crowd(visitor: Visitor, services: BoardServices, post: dict[str, Any]) -> str:
-    for _ in range(hot_posts.CROWD):
+    for _ in range(hot_posts.HOT_VIEWS):
         visitor.get(f"/a/{post['id']}")
     services.asked.clear()
     return f"/a/{post['id']}"
@@ -100,14 +100,14 @@ def test_a_page_of_comments_is_used_again_when_its_service_says_so(database: Any
     pages = [{"items": [{"content": "one"}]}, None, {"items": [{"content": "two"}]}, None]
     answers, sent = iter(zip(pages, "aabb", strict=True)), []
 
-    def ask(*_: str, headers: dict[str, str] | None, **__: Any) -> Answer:
+    def ask(*_: str, headers: dict[str, str] | None, **__: Any) -> Response:
         sent.append(headers and headers["If-None-Match"])
         body, tag = next(answers)
-        return Answer(body, {"ETag": tag, "Content-Length": "30"})
+        return Response(body, {"ETag": tag, "Content-Length": "30"})
 
     monkeypatch.setattr(comment_cache, "ask", ask)
-    monkeypatch.setattr(comment_cache, "_kept", LRUCache(1))
-    found = [comment_cache.ask_for_page("comments", None, {})["items"][0].pop("content") for _ in pages]
+    monkeypatch.setattr(comment_cache, "_cache", LRUCache(1))
+    found = [comment_cache.fetch_page("comments", None, {})["items"][0].pop("content") for _ in pages]
     assert (found, sent) == (["one", "one", "two", "two"], [None, "a", "a", "b"])
 
 

@@ -29,7 +29,7 @@ class Service:
 def service(monkeypatch: pytest.MonkeyPatch) -> Service:
     service = Service()
     monkeypatch.setattr(http, "_http", service)
-    monkeypatch.setattr(http, "_silence", http.Silence())
+    monkeypatch.setattr(http, "_breaker", http.CircuitBreaker())
     return service
 
 
@@ -47,12 +47,12 @@ def test_a_silent_service_is_tried_by_one_question_at_a_time(service: Service, m
     clock = SimpleNamespace(monotonic=lambda: now)
     monkeypatch.setattr(http, "time", clock)
     now = 100.0
-    assert unanswered(20) == 20 and service.asked == http.UNANSWERED_MAX
-    now += http.REST_SECONDS
-    assert unanswered(20) == 20 and service.asked == http.UNANSWERED_MAX + 1
+    assert unanswered(20) == 20 and service.asked == http.FAILURES_MAX
+    now += http.OPEN_SECONDS
+    assert unanswered(20) == 20 and service.asked == http.FAILURES_MAX + 1
     service.hangs = False
     assert unanswered(1) == 1
-    now += http.REST_SECONDS
+    now += http.OPEN_SECONDS
     assert unanswered(20) == 0
 
 

@@ -56,12 +56,12 @@ def log(broker: str, monkeypatch: pytest.MonkeyPatch) -> Log:
     from board_web.clients import http
     from board_web.console import brokers, snapshots
 
-    def shown(request: object) -> snapshots.Look:
+    def shown(request: object) -> snapshots.Snapshot:
         now_ms = int(time.time() * 1000)
-        return snapshots.Look(now_ms, asyncio.run(look(broker, 30.0)), now_ms)
+        return snapshots.Snapshot(now_ms, asyncio.run(look(broker, 30.0)), now_ms)
 
     monkeypatch.setattr(snapshots, "shown", shown)
     # A page leaves out what comes late.
-    monkeypatch.setattr(brokers, "PATIENCE_SECONDS", 30.0)
-    monkeypatch.setattr(http, "PATIENCE_SECONDS", 30.0)
+    monkeypatch.setattr(brokers, "TIMEOUT_SECONDS", 30.0)
+    monkeypatch.setattr(http, "PAGE_TIMEOUT_SECONDS", 30.0)
     return Log(broker)

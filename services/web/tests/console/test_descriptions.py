@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 from board_web.console.descriptions import LINES_MAX, elections, lines, sentence, trouble
-from board_web.console.history import next_look
-from board_web.console.snapshots import Happening, Look
+from board_web.console.history import next_snapshot
+from board_web.console.snapshots import Snapshot, TimedChange
 from board_web.console.templatetags.log import moment
 from django.utils.translation import override
 from tinykraft_cluster.changes import (
@@ -35,27 +35,27 @@ from tinykraft_cluster.values import Broker, Cluster, Member, Partition
 def test_a_sentence_for_each_change(change: Change, count: int, korean: str, english: str) -> None:
     for language, text in (("ko", korean), ("en", english)):
         with override(language):
-            assert sentence(Happening(0, change, count)) == text
+            assert sentence(TimedChange(0, change, count)) == text
 
 
 def test_the_first_has_its_time_and_others_their_distance(settings: Any) -> None:
     stopped = BrokerStopped(2)
-    happenings = tuple(Happening(at_ms, stopped) for at_ms in (14_200, 14_500, 40_000))
+    happenings = tuple(TimedChange(at_ms, stopped) for at_ms in (14_200, 14_500, 40_000))
     with override("en"):
-        found = lines(Look(50_000, Cluster(), happenings=happenings))
+        found = lines(Snapshot(50_000, Cluster(), happenings=happenings))
         assert [one.time for one in found] == ["09:00:14.2 KST", "+0.3 s", "09:00:40.0 KST"]
         assert found[1].at == "1970-01-01T09:00:14.500+09:00"
         # Also when others before it have gone.
-        many = tuple(Happening(14_200 + 400 * number, stopped) for number in range(LINES_MAX + 1))
-        found = lines(Look(50_000, Cluster(), happenings=many))
+        many = tuple(TimedChange(14_200 + 400 * number, stopped) for number in range(LINES_MAX + 1))
+        found = lines(Snapshot(50_000, Cluster(), happenings=many))
         assert [one.time for one in found[:3]] == ["09:00:14.6 KST", "+0.4 s", "+0.8 s"] and len(found) == LINES_MAX
 
 
 def test_elections_are_told_from_the_newest(settings: Any) -> None:
     changes = BrokerStopped(2), ControllerChanged(1, 3, 4, 5), ControllerChanged(3, 2, 5, 7)
-    happenings = tuple(Happening(14_200 + 1000 * place, one) for place, one in enumerate(changes))
+    happenings = tuple(TimedChange(14_200 + 1000 * place, one) for place, one in enumerate(changes))
     with override("en"):
-        assert [(one.time, one.text) for one in elections(Look(50_000, Cluster(), happenings=happenings))] == [
+        assert [(one.time, one.text) for one in elections(Snapshot(50_000, Cluster(), happenings=happenings))] == [
             ("09:00:16.2 KST", "Controller 3 → 2, epoch 5 → 7"),
             ("09:00:15.2 KST", "Controller 1 → 3, epoch 4 → 5"),
         ]
@@ -67,17 +67,17 @@ def test_the_trouble_is_said_with_how_soon_others_led() -> None:
         partitions = {("orders", one): Partition("orders", one, leader, leader or 1, (1, 2), alive) for one in range(4)}
         return Cluster("id", brokers, None, partitions)
 
-    look = next_look(None, 1000, cluster(1, (1, 2)))
+    look = next_snapshot(None, 1000, cluster(1, (1, 2)))
     with override("en"):
-        assert trouble(next_look(None, 1000, None)) == "No broker has answered yet."
+        assert trouble(next_snapshot(None, 1000, None)) == "No broker has answered yet."
         assert trouble(look) == ""
-        look = next_look(look, 1100, cluster(1, (2,)))
+        look = next_snapshot(look, 1100, cluster(1, (2,)))
         assert trouble(look) == "Broker 1 is down."
-        look = next_look(look, 1200, cluster(None, (2,)))
+        look = next_snapshot(look, 1200, cluster(None, (2,)))
         assert trouble(look) == "Broker 1 is down. 4 partitions have no leader."
-        look = next_look(look, 1400, cluster(2, (2,)))
+        look = next_snapshot(look, 1400, cluster(2, (2,)))
         assert trouble(look) == "Broker 1 is down. 4 partitions had a new leader within 0.3 s."
-        assert trouble(next_look(look, 1500, None)) == "No broker answers. This is how the cluster looked at 09:00:01 KST."
+        assert trouble(next_snapshot(look, 1500, None)) == "No broker answers. This is how the cluster looked at 09:00:01 KST."
 
 
 @pytest.mark.parametrize(

@@ -2,8 +2,8 @@
 
 from dataclasses import replace
 
-from board_web.console.history import GAP_MS, HAPPENINGS_MS, is_news, next_look
-from board_web.console.snapshots import LAG_SECONDS, LAGS_MAX, Happening, Look, decode, encode
+from board_web.console.history import CHANGES_MS, GAP_MS, has_changed, next_snapshot
+from board_web.console.snapshots import LAG_SECONDS, LAGS_MAX, Snapshot, TimedChange, decode, encode
 from tinykraft_cluster.changes import BrokerStopped, ControllerChanged, IsrChanged, LeaderChanged
 from tinykraft_cluster.values import Broker, Cluster, Group, Partition, Position, Quorum, Transaction, Voter
 
@@ -22,104 +22,104 @@ def cluster(alive: tuple[int, ...] = (1, 2, 3), lag: int = 0, log_end: int = 50,
 
 
 def test_changes_that_are_alike_are_one_happening() -> None:
-    before = next_look(None, 1000, cluster())
-    after = next_look(before, 1500, cluster(alive=(1, 3)))
+    before = next_snapshot(None, 1000, cluster())
+    after = next_snapshot(before, 1500, cluster(alive=(1, 3)))
     assert before.happenings == ()
     assert [(type(one.change), one.at_ms, one.count) for one in after.happenings] == [
         (BrokerStopped, 1500, 1),
         (LeaderChanged, 1500, 9),
         (IsrChanged, 1500, 9),
     ]
-    few = next_look(next_look(None, 1000, cluster(partitions=1)), 1500, cluster(alive=(1, 3), partitions=1))
-    assert few.happenings[1] == Happening(1500, LeaderChanged("orders", 0, 2, 3, 2, 3))
+    few = next_snapshot(next_snapshot(None, 1000, cluster(partitions=1)), 1500, cluster(alive=(1, 3), partitions=1))
+    assert few.happenings[1] == TimedChange(1500, LeaderChanged("orders", 0, 2, 3, 2, 3))
 
 
 def test_another_controller_is_known_after_its_election() -> None:
-    look, voters = next_look(None, 1000, cluster()), cluster().quorum
+    look, voters = next_snapshot(None, 1000, cluster()), cluster().quorum
     assert voters is not None
     for at_ms in (1500, 2000):
-        look = next_look(look, at_ms, replace(cluster(), quorum=None))
+        look = next_snapshot(look, at_ms, replace(cluster(), quorum=None))
         assert (look.cluster.quorum, look.happenings) == (None, ())
     elected = replace(cluster(), quorum=replace(voters, leader=3, epoch=2))
-    assert next_look(look, 2500, elected).happenings == (Happening(2500, ControllerChanged(1, 3, 1, 2)),)
+    assert next_snapshot(look, 2500, elected).happenings == (TimedChange(2500, ControllerChanged(1, 3, 1, 2)),)
     # Nobody knows when it was.
-    late = next_look(look, 2001 + GAP_MS, replace(cluster(), quorum=None))
-    assert next_look(late, 2002 + GAP_MS, elected).happenings == ()
+    late = next_snapshot(look, 2001 + GAP_MS, replace(cluster(), quorum=None))
+    assert next_snapshot(late, 2002 + GAP_MS, elected).happenings == ()
 
 
 def test_replicas_that_return_one_after_another_are_counted_together() -> None:
-    short, look = cluster(alive=(1, 3)), next_look(None, 1000, cluster(alive=(1, 3)))
+    short, look = cluster(alive=(1, 3)), next_snapshot(None, 1000, cluster(alive=(1, 3)))
     for number in range(3):
         returned = {key: replace(one, isr=(1, 2, 3)) for key, one in short.partitions.items() if key[1] <= number}
-        look = next_look(look, 2000 + number, replace(short, partitions={**short.partitions, **returned}))
-    assert look.happenings == (Happening(2000, IsrChanged("orders", 0, (), (2,)), 3),)
+        look = next_snapshot(look, 2000 + number, replace(short, partitions={**short.partitions, **returned}))
+    assert look.happenings == (TimedChange(2000, IsrChanged("orders", 0, (), (2,)), 3),)
 
 
 def test_what_changed_while_nobody_looked_did_not_happen_now() -> None:
-    before = next_look(None, 1000, cluster())
-    assert next_look(before, 1001 + GAP_MS, cluster(alive=(1, 3))).happenings == ()
+    before = next_snapshot(None, 1000, cluster())
+    assert next_snapshot(before, 1001 + GAP_MS, cluster(alive=(1, 3))).happenings == ()
 
 
 def test_it_is_forgotten_with_the_looks_of_that_time() -> None:
-    look = next_look(next_look(None, 1000, cluster()), 1500, cluster(alive=(1, 3)))
-    for now_ms in range(1500, 1501 + HAPPENINGS_MS, GAP_MS):
-        look = next_look(look, now_ms, cluster(alive=(1, 3)))
+    look = next_snapshot(next_snapshot(None, 1000, cluster()), 1500, cluster(alive=(1, 3)))
+    for now_ms in range(1500, 1501 + CHANGES_MS, GAP_MS):
+        look = next_snapshot(look, now_ms, cluster(alive=(1, 3)))
     assert look.happenings
-    assert next_look(look, 1501 + HAPPENINGS_MS, cluster(alive=(1, 3))).happenings == ()
+    assert next_snapshot(look, 1501 + CHANGES_MS, cluster(alive=(1, 3))).happenings == ()
 
 
 def test_groups_stay_while_nobody_coordinates_them() -> None:
-    before = next_look(None, 1000, cluster(lag=3))
-    lost = next_look(before, 1500, replace(cluster(), groups={}, groups_complete=False))
+    before = next_snapshot(None, 1000, cluster(lag=3))
+    lost = next_snapshot(before, 1500, replace(cluster(), groups={}, groups_complete=False))
     assert (lost.cluster.groups, lost.lags) == (before.cluster.groups, before.lags)
-    assert next_look(lost, 2000, replace(cluster(), groups={})).cluster.groups == {}
+    assert next_snapshot(lost, 2000, replace(cluster(), groups={})).cluster.groups == {}
 
 
 def test_the_last_picture_stays_when_no_broker_answers() -> None:
-    before = next_look(None, 1000, cluster())
-    after = next_look(before, 1500, None)
+    before = next_snapshot(None, 1000, cluster())
+    after = next_snapshot(before, 1500, None)
     assert (after.seen_ms, after.cluster.alive, after.cluster.partitions) == (1000, (), before.cluster.partitions)
     assert before.is_current and not after.is_current
-    assert next_look(None, 1000, None).cluster == Cluster()
+    assert next_snapshot(None, 1000, None).cluster == Cluster()
 
 
 def test_what_grows_by_itself_is_no_news() -> None:
-    before = next_look(None, 1000, cluster())
-    assert not is_news(before, next_look(before, 1500, cluster(log_end=52)))
+    before = next_snapshot(None, 1000, cluster())
+    assert not has_changed(before, next_snapshot(before, 1500, cluster(log_end=52)))
     abandoned = cluster().groups["readers"]
     older = replace(abandoned, positions=(replace(abandoned.positions[0], seconds_behind=7.5),))
-    assert not is_news(before, next_look(before, 1500, replace(cluster(), groups={"readers": older})))
-    assert is_news(before, next_look(before, 1500, cluster(lag=1)))
-    assert is_news(before, next_look(before, 1500, cluster(alive=(1, 3))))
+    assert not has_changed(before, next_snapshot(before, 1500, replace(cluster(), groups={"readers": older})))
+    assert has_changed(before, next_snapshot(before, 1500, cluster(lag=1)))
+    assert has_changed(before, next_snapshot(before, 1500, cluster(alive=(1, 3))))
 
 
 def test_lags_are_the_most_of_each_span() -> None:
     span = LAG_SECONDS * 1000
-    look = next_look(None, span, cluster(lag=1))
+    look = next_snapshot(None, span, cluster(lag=1))
     for at_ms, lag in ((span + 1, 7), (span + 2, 2), (2 * span, 3), (5 * span, 4)):
-        look = next_look(look, at_ms, cluster(lag=lag))
+        look = next_snapshot(look, at_ms, cluster(lag=lag))
     assert look.lags == {"readers": (7, 3, None, None, 4)}
-    assert len(next_look(look, span * 10_000, cluster()).lags["readers"]) == LAGS_MAX
+    assert len(next_snapshot(look, span * 10_000, cluster()).lags["readers"]) == LAGS_MAX
 
 
 def test_a_group_keeps_its_line_while_its_coordinator_moves() -> None:
     span, found = LAG_SECONDS * 1000, cluster(lag=2)
-    look = next_look(None, span, found)
+    look = next_snapshot(None, span, found)
     for at_ms in (span + 1, 2 * span):
-        look = next_look(look, at_ms, replace(found, groups={}, groups_complete=False))
-    assert next_look(look, 3 * span, found).lags == {"readers": (2, None, 2)}
-    assert next_look(look, 3 * span, replace(found, groups={})).lags == {}
+        look = next_snapshot(look, at_ms, replace(found, groups={}, groups_complete=False))
+    assert next_snapshot(look, 3 * span, found).lags == {"readers": (2, None, 2)}
+    assert next_snapshot(look, 3 * span, replace(found, groups={})).lags == {}
 
 
 def test_a_look_comes_back_as_it_was() -> None:
-    look: Look = next_look(next_look(None, 1000, cluster(lag=3)), 1500, cluster(alive=(1, 3)))
+    look: Snapshot = next_snapshot(next_snapshot(None, 1000, cluster(lag=3)), 1500, cluster(alive=(1, 3)))
     assert decode(encode(look)) == look
 
 
 def test_a_replica_that_leaves_twice_is_told_twice() -> None:
-    look = next_look(None, 1000, cluster())
+    look = next_snapshot(None, 1000, cluster())
     for at_ms, alive in ((1500, (1, 2)), (2000, (1, 2, 3)), (2500, (1, 2))):
-        look = next_look(look, at_ms, cluster(alive))
+        look = next_snapshot(look, at_ms, cluster(alive))
     told = [(one.change.left, one.count) for one in look.happenings if isinstance(one.change, IsrChanged)]
     assert told == [((3,), 9), ((), 9), ((3,), 9)]
 
@@ -128,15 +128,15 @@ def test_a_broker_that_has_hung_is_not_down_before_it_is_back() -> None:
     def with_broker(**state: bool) -> Cluster:
         return replace(cluster(), brokers={**cluster().brokers, 3: Broker(3, "localhost", 9003, **state)})
 
-    hung = next_look(None, 1000, with_broker(fenced=True, hangs=True))
-    resumed = next_look(hung, 1500, with_broker(fenced=True, answers=True))
+    hung = next_snapshot(None, 1000, with_broker(fenced=True, hangs=True))
+    resumed = next_snapshot(hung, 1500, with_broker(fenced=True, answers=True))
     assert resumed.cluster.brokers[3].hangs
-    assert not next_look(resumed, 2000, cluster()).cluster.brokers[3].hangs
-    assert not next_look(hung, 1500, with_broker(fenced=True)).cluster.brokers[3].hangs
+    assert not next_snapshot(resumed, 2000, cluster()).cluster.brokers[3].hangs
+    assert not next_snapshot(hung, 1500, with_broker(fenced=True)).cluster.brokers[3].hangs
 
 
 def test_a_transaction_that_begins_is_news() -> None:
-    before = next_look(None, 1000, cluster())
+    before = next_snapshot(None, 1000, cluster())
     opened = replace(cluster(), transactions={"writer": Transaction("writer", "Ongoing", 1, 7, 0, 1200, 60_000)})
-    after = next_look(before, 1500, opened)
-    assert is_news(before, after) and not is_news(after, next_look(after, 2000, opened))
+    after = next_snapshot(before, 1500, opened)
+    assert has_changed(before, after) and not has_changed(after, next_snapshot(after, 2000, opened))

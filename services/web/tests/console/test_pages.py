@@ -448,7 +448,7 @@ def test_a_post_leads_to_its_record(log: Any, settings: Any, guest: Visitor, ser
 
 def test_a_broker_that_hangs_costs_its_part(monkeypatch: pytest.MonkeyPatch) -> None:
     """Nothing answers at one, and nothing listens at the other."""
-    monkeypatch.setattr(brokers, "PATIENCE_SECONDS", 0.1)
+    monkeypatch.setattr(brokers, "TIMEOUT_SECONDS", 0.1)
     silent = socket.create_server(("127.0.0.1", 0))
     ports = {1: silent.getsockname()[1], 2: 1}
     cluster = Cluster(brokers={one: Broker(one, "127.0.0.1", port, fenced=False) for one, port in ports.items()})

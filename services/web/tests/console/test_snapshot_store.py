@@ -7,10 +7,10 @@ from typing import Any, Self
 
 import pytest
 from board_web.console import sampler, snapshot_store, snapshots
-from board_web.console.history import next_look
+from board_web.console.history import next_snapshot
 from board_web.console.sampler import Sampler
-from board_web.console.snapshots import Look, encode, shown
-from board_web.live.feed import CLUSTER_NEWS
+from board_web.console.snapshots import Snapshot, encode, shown
+from board_web.live.feed import CLUSTER_CHANNEL
 from django.core.exceptions import BadRequest
 from django.test import RequestFactory
 from peers.valkey import ValkeyServer
@@ -25,7 +25,7 @@ def cluster(end: int = 0) -> Cluster:
     return Cluster(str(end), {1: Broker(1, "localhost", 1, fenced=False, answers=True)})
 
 
-def ask(query: str = "") -> Look:
+def ask(query: str = "") -> Snapshot:
     return shown(RequestFactory().get(f"/console{query}"))
 
 
@@ -87,7 +87,7 @@ def sampling(client: Redis, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 @pytest.mark.full
 def test_it_looks_only_while_somebody_wants_to_see_it(client: Redis, monkeypatch: pytest.MonkeyPatch) -> None:
     with client.pubsub() as news:
-        news.subscribe(CLUSTER_NEWS)
+        news.subscribe(CLUSTER_CHANNEL)
         # It says which brokers are up, and has not looked.
         wait_until(lambda: (news.get_message() or {}).get("type") == "message", "news")
     assert FakeWatch.looks == 0
@@ -114,7 +114,7 @@ def test_one_can_go_back(client: Redis) -> None:
     for number in range(3):
         client.xadd(
             f"{snapshot_store.PREFIX}kept",
-            {"look": encode(next_look(None, started + number, cluster(number)))},
+            {"look": encode(next_snapshot(None, started + number, cluster(number)))},
             id=f"{started + number * 10_000}",
         )
     assert [ask(f"?at={started + at}").cluster.cluster_id for at in (-5, 0, 9_999, 10_000, 99_999)] == ["0", "0", "0", "1", "2"]

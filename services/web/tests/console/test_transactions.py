@@ -39,7 +39,7 @@ def test_a_transaction_from_its_first_record_to_its_marker(log: Any, guest: Visi
 
 
 def show(monkeypatch: pytest.MonkeyPatch, cluster: Cluster) -> None:
-    monkeypatch.setattr(snapshots, "shown", lambda request: snapshots.Look(100_000, cluster, 100_000))
+    monkeypatch.setattr(snapshots, "shown", lambda request: snapshots.Snapshot(100_000, cluster, 100_000))
 
 
 def test_coordinators_that_do_not_tell_are_not_taken_for_idle(guest: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:

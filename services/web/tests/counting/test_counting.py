@@ -62,7 +62,7 @@ def test_a_reader_counts_once_per_article_in_a_while(client: Redis, counter: wri
 
 def test_open_pages_hear_of_new_sums(client: Redis, counter: writing.ViewCounter) -> None:
     with client.pubsub(ignore_subscribe_messages=False) as subscription:
-        subscription.subscribe(valkey.NEWS)
+        subscription.subscribe(valkey.UPDATES_CHANNEL)
         assert subscription.get_message(timeout=30)["type"] == "subscribe"
         valkey.see(client, ARTICLE, "a")
         counter.write_batch()

@@ -101,7 +101,7 @@ def looked(monkeypatch: pytest.MonkeyPatch) -> Any:
     from board_web.console import snapshots
 
     def say(*alive: int) -> None:
-        monkeypatch.setattr(snapshots, "shown", lambda _request: snapshots.Look(0, cluster(*alive)))
+        monkeypatch.setattr(snapshots, "shown", lambda _request: snapshots.Snapshot(0, cluster(*alive)))
 
     say(1, 2, 3)
     return say

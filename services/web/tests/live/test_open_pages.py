@@ -66,7 +66,7 @@ def test_one_rendering_for_all_and_only_what_is_new() -> None:
             site.rendered.clear()
             for number in range(4):
                 site.html["map"] = f"{number}"
-                pages.hear()
+                pages.wake_up()
                 assert await told(one) == await told(other) == {"map": f"{number}"}
             # Each has a turn, so that each is checked.
             assert site.rendered == ["a", "b", "a", "b"]
@@ -85,7 +85,7 @@ def test_languages_staff_and_readers_of_the_console_have_pages_of_their_own() ->
             await told(last)
             site.rendered.clear()
             site.html["map"] = "two"
-            pages.hear()
+            pages.wake_up()
             assert await told(last) == {"map": "two"}
             assert sorted(site.rendered) == ["a", "b", "c", "d"]
 
@@ -99,7 +99,7 @@ def test_a_viewer_who_may_no_longer_see_it_leaves() -> None:
             await told(other)
             site.refused["a"] = 403
             site.html["map"] = "two"
-            pages.hear()
+            pages.wake_up()
             assert await told(other) == {"map": "two"}
             assert await told(one) is None
 
@@ -112,12 +112,12 @@ def test_trouble_passes_and_a_slow_page_holds_no_other_up() -> None:
             await told(one)
             await told(slow)
             site.refused["a"], site.slow["b"] = 503, asyncio.Event()
-            pages.hear()
+            pages.wake_up()
             async with site.stuck:
                 await site.stuck.wait()
             site.refused.clear()
             site.html["map"] = "two"
-            pages.hear()
+            pages.wake_up()
             assert await told(one) == {"map": "two"}
             site.slow.pop("b").set()
             assert await told(slow) == {"map": "two"}
@@ -136,13 +136,13 @@ def test_viewers_leave_a_page_that_stays_in_trouble(lasts: bool, monkeypatch: py
             site.refused["a"], site.slow["a"] = 503, asyncio.Event()
             site.slow["a"].set()
             for _ in range(2):
-                pages.hear()
+                pages.wake_up()
                 async with site.stuck:
                     await site.stuck.wait()
             if not lasts:
                 site.refused.clear()
                 site.html["map"] = "two"
-                pages.hear()
+                pages.wake_up()
             assert await told(one) == (None if lasts else {"map": "two"})
 
     play(scenario)

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 from board_web.markup import markdown
-from board_web.memoize import remembered
+from board_web.memoize import memoized
 
 # Without the cache.
 render: Any = markdown.render.__wrapped__  # type: ignore[attr-defined]
@@ -135,7 +135,7 @@ def test_long_lists_tables_and_many_links_are_within_the_budget() -> None:
 def test_a_cache_holds_no_more_bytes_than_it_was_given() -> None:
     calls = []
 
-    @remembered(100_000)
+    @memoized(100_000)
     def first(texts: tuple[str]) -> str:
         calls.append(texts[0][:3])
         return texts[0][:3]

@@ -56,7 +56,7 @@ def test_one_step_removes_everything(join: Join, services: BoardServices, monkey
     # The worker goes on, also when who decided is no longer staff.
     services.down.clear()
     User.objects.filter(id=staff.id).update(is_staff=False)
-    while removals.go_on():
+    while removals.resume_all():
         pass
     User.objects.filter(id=staff.id).update(is_staff=True)
     assert comment["deleted"] and list(services.now.articles) == [good]
@@ -68,10 +68,10 @@ def test_one_step_removes_everything(join: Join, services: BoardServices, monkey
         monkeypatch.setattr(revoking, "announce", announce)
         Removal.objects.update(watch_until=timezone.now())
         services.article(writer_id=spammer.id)
-        removals.go_on()
+        removals.resume_all()
         assert list(services.now.articles) == [good]
         services.asked.clear()
-        removals.go_on()
+        removals.resume_all()
         assert bool(services.asked) == is_watching
 
 
@@ -80,7 +80,7 @@ def test_a_removal_ends_with_its_suspension(join: Join, services: BoardServices,
     services.article(writer_id=member.id)
     # As with more posts than a request has time for.
     with monkeypatch.context() as patch:
-        patch.setattr(removals, "TURN_SECONDS", 0)
+        patch.setattr(removals, "ROUND_SECONDS", 0)
         assert "The rest is being removed" in staff.get(staff.post("/mod/u/minji", **REMOVE).location).text
     User.objects.filter(id=member.id).update(suspended_until=timezone.now())
-    assert not removals.go_on() and len(services.now.articles) == 1 and not Removal.objects.exists()
+    assert not removals.resume_all() and len(services.now.articles) == 1 and not Removal.objects.exists()

@@ -11,7 +11,7 @@ from board_web.live import badges as module
 from board_web.live import feed as feeds
 from board_web.live.badges import badges
 from board_web.live.feed import Feed
-from board_web.live.stream import NEWS_PATH, Streams
+from board_web.live.stream import UPDATES_PATH, Streams
 from django.db import connections
 from page_visitor import Visitor
 from peers.valkey import ValkeyServer
@@ -41,7 +41,7 @@ class Stream:
 
     def __init__(self, feed: Feed, visitor: Visitor) -> None:
         cookies = "; ".join(f"{name}={cookie.value}" for name, cookie in visitor.client.cookies.items())
-        scope = {"path": NEWS_PATH, "method": "GET", "query_string": b"age=0", "headers": [(b"cookie", cookies.encode())]}
+        scope = {"path": UPDATES_PATH, "method": "GET", "query_string": b"age=0", "headers": [(b"cookie", cookies.encode())]}
         self._sent: asyncio.Queue[Any] = asyncio.Queue()
         nothing: Any = None
         self.task = asyncio.create_task(Streams(nothing, feed, nothing)(scope, asyncio.Queue[Any]().get, self._sent.put))

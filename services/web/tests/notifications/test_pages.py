@@ -27,10 +27,10 @@ def test_a_block_takes_effect_at_once_and_the_service_is_told_later(join: Join, 
     for name, blocked in (("jun", "1"), ("olga", "1"), ("olga", "0")):
         assert minji.post(f"/u/{name}/block", f"/u/{name}", blocked=blocked).status == 303
     assert "jun" in minji.get("/settings/blocks").text
-    assert not blocks.tell_all() and ChangedBlocks.objects.count() == 1
+    assert not blocks.send_all() and ChangedBlocks.objects.count() == 1
     told: list[Any] = []
     monkeypatch.setattr(service, "blocks_set", lambda user, ids: told.append((str(user.id), ids)))
-    assert blocks.tell_all() and blocks.tell_all()
+    assert blocks.send_all() and blocks.send_all()
     assert told == [(minji.id, [jun.id])]
 
 

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 from board_services import BoardServices
-from board_web.live.update_counter import heard
+from board_web.live.update_counter import updates
 from page_visitor import Visitor
 
 Join = Callable[..., Visitor]
@@ -13,9 +13,9 @@ Join = Callable[..., Visitor]
 
 @pytest.fixture(autouse=True)
 def _guests_share_lists() -> Iterator[None]:
-    heard.more()
+    updates.increment()
     yield
-    heard.no_more()
+    updates.disconnect()
 
 
 def menu(visitor: Visitor) -> list[str]:

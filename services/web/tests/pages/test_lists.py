@@ -204,7 +204,7 @@ def test_a_board_without_its_service_waits_for_nobody(
 def test_a_page_waits_for_other_services_at_the_same_time_and_not_for_ever(
     guest: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("board_web.clients.http.PATIENCE_SECONDS", 0.05)
+    monkeypatch.setattr("board_web.clients.http.PAGE_TIMEOUT_SECONDS", 0.05)
     services.delay_seconds = 0.5
     page = guest.get("/")
     assert page.status == 200 and "지금은 새 글을 불러올 수 없습니다" in page.text

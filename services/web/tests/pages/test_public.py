@@ -140,7 +140,7 @@ def test_nor_in_the_stream(settings: Any, is_hidden: bool, brokers: dict[str, bo
 
     async def first_message() -> Any:
         feed = Feed(1)
-        feed._hear(b'{"brokers": {"1": true}}')
+        feed._on_update(b'{"brokers": {"1": true}}')
         with feed.viewer(0) as viewer:
             return json.loads((await viewer.next()).removeprefix(b"data: "))
 

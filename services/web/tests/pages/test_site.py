@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator
 
 import pytest
-from board_web.live.update_counter import heard
+from board_web.live.update_counter import updates
 from board_web.site.current import current
 from board_web.site.models import RULES_MAX, Site
 from django.db import connection
@@ -22,11 +22,11 @@ GIVEN = {
 def _forget_the_site() -> Iterator[None]:
     yield
     current.site = Site()
-    heard.no_more()
+    updates.disconnect()
 
 
 def test_staff_name_the_board_and_every_page_follows_at_once(join: Join, guest: Visitor) -> None:
-    heard.more()  # lists are kept for guests
+    updates.increment()  # lists are kept for guests
     assert "<title>board</title>" in guest.get("/").html and "규칙이 없습니다" in guest.get("/rules").text
     staff = join("olga", is_staff=True)
     assert staff.post("/mod/site", **GIVEN).status == 303

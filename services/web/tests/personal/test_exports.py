@@ -61,13 +61,13 @@ def test_a_person_has_one_file_and_may_not_ask_for_ever(join: Join, directory: P
 
 def test_a_file_goes_after_a_day_with_a_purge_and_with_its_account(join: Join, directory: Path) -> None:
     minji = prepared(join("minji"))
-    Export.objects.update(created_at=now() - export_files.KEPT)
+    Export.objects.update(created_at=now() - export_files.RETENTION)
     assert name_in_file(minji) is None
-    retry_sweeper.Tender().tend()
+    retry_sweeper.RetrySweeper().sweep()
     assert not Export.objects.exists() and not list(directory.iterdir())
 
     prepared(minji)
-    export_files.erase(now() + export_files.KEPT)
+    export_files.erase(now() + export_files.RETENTION)
     assert name_in_file(minji) is None and not list(directory.iterdir())
 
     prepared(minji)
@@ -80,7 +80,7 @@ def test_a_file_that_a_purge_overtakes_is_written_again(join: Join, directory: P
     minji = join("minji")
     minji.post(PAGE)
     with monkeypatch.context() as patch:
-        patch.setattr(export, "_of_notifications", lambda user: export_files.erase(now() + export_files.KEPT) or {})
+        patch.setattr(export, "_of_notifications", lambda user: export_files.erase(now() + export_files.RETENTION) or {})
         assert run_tasks() == [None]
     assert name_in_file(minji) is None and not list(directory.iterdir())
     assert run_tasks() == [None] and name_in_file(minji) == "minji"

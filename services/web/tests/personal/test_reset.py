@@ -313,24 +313,24 @@ def test_a_mail_ends_with_a_final_refusal_its_account_or_a_day(join: Join, mailb
     assert [pause is not None for pause in run_tasks()] == [False, True, True]
     mailbox.refusals.clear()
     leaving.account_delete(User.objects.get(name="leaver"), by=None)
-    ResetMail.objects.filter(id=ResetMail.objects.latest("id").id).update(created_at=now() - mail.PATIENCE)
+    ResetMail.objects.filter(id=ResetMail.objects.latest("id").id).update(created_at=now() - mail.RETRY_TIMEOUT)
     assert run_tasks(again=True) == [None] * 3 and mailbox.take() == []
-    retry_sweeper.Tender().tend()
+    retry_sweeper.RetrySweeper().sweep()
     assert not ResetMail.objects.exists()
 
 
 def test_a_task_that_was_lost_is_replaced_and_does_nothing_if_it_comes(join: Join, mailbox: Mailbox) -> None:
     give_address(join("minji"), "minji@example.org")
     ask("minji")
-    tender, enqueued = retry_sweeper.Tender(), OutboxEvent.objects.filter(topic=tasks.QUEUE)
+    tender, enqueued = retry_sweeper.RetrySweeper(), OutboxEvent.objects.filter(topic=tasks.QUEUE)
     ResetMail.objects.update(created_at=now() - retry_sweeper.OVERDUE, due_at=now() - retry_sweeper.OVERDUE)
     OutboxEvent.objects.update(created_at=now() - retry_sweeper.OVERDUE)
-    tender.tend()
+    tender.sweep()
     assert enqueued.count() == 1 and "1 reset mails are late" in str(tender.warning())
     # An event that Kafka refuses stays unsent.
     enqueued.update(sent_at=now())
     assert OutboxEvent.objects.filter(sent_at=None).exists()
-    tender.tend()
+    tender.sweep()
     assert enqueued.count() == 2
     tasks.renew_lost()
     assert run_tasks(again=True) == [None] * 3 and len(mailbox.take()) == 1

@@ -149,17 +149,17 @@ class StopsAfter(threading.Event):
         return self._steps <= 0
 
 
-def clear(clearer: account_eraser.Clearer, stop: threading.Event | None = None) -> Departure:
+def clear(clearer: account_eraser.AccountEraser, stop: threading.Event | None = None) -> Departure:
     """The next round, without waiting for it."""
     Departure.objects.update(due_at=now())
-    clearer.clear_due(stop or threading.Event())
+    clearer.erase_due(stop or threading.Event())
     return Departure.objects.get()
 
 
 def test_all_goes_but_the_threads_of_others_whatever_interrupts_it(story: Story, services: BoardServices, settings: Any) -> None:
     leaving.account_delete(story.minji, by=story.minji)
-    Departure.objects.update(left_at=now() - 2 * account_eraser.PATIENCE)
-    clearer, comment_url = account_eraser.Clearer(), settings.COMMENT_URL
+    Departure.objects.update(left_at=now() - 2 * account_eraser.WARN_AFTER)
+    clearer, comment_url = account_eraser.AccountEraser(), settings.COMMENT_URL
     settings.COMMENT_URL, services.down = services.settings["COMMENT_URL"], {"comment"}
     assert not clear(clearer).is_done and f"user {story.minji.id}" in str(clearer.warning())
     settings.COMMENT_URL = comment_url

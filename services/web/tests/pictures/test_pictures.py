@@ -22,7 +22,7 @@ from board_web.personal import account_eraser, leaving
 from board_web.pictures import converting, files, removing
 from board_web.pictures.models import Picture
 from board_web.pictures.refusals import NotTaken
-from board_web.pictures.slots import Places
+from board_web.pictures.slots import Slots
 from django.core.files.uploadedfile import SimpleUploadedFile
 from django.test import Client
 from page_visitor import Page, Visitor
@@ -164,7 +164,7 @@ def test_what_is_no_good_picture_is_refused(mina: Visitor, uploads: Path, data: 
     [
         (picture_sizes, "BYTES_MAX", 100, 413, "too_large"),
         (converting, "RUN_SECONDS", 0, 400, "too_complex"),
-        (converting, "_line", Places(total=0, each=1), 503, "busy"),
+        (converting, "_queue", Slots(total=0, each=1), 503, "busy"),
         (limits, "PICTURES_PER_ACCOUNT", 0, 429, "too_often"),
         (files, "FREE_BYTES_MIN", 1 << 62, 503, "not_stored"),
     ],
@@ -180,7 +180,7 @@ def test_past_each_bound_nothing_is_stored(
 
 
 def test_one_member_cannot_take_all_places() -> None:
-    places = Places(total=2, each=1)
+    places = Slots(total=2, each=1)
     with places.take(1):
         with pytest.raises(NotTaken), places.take(1):
             pass
@@ -280,7 +280,7 @@ def test_unused_pictures_go_after_two_days_and_in_a_purge(
 
     shutil.copy(next(uploads.rglob("*.jpg")), uploads / "pictures" / mina.id / "without-a-row.jpg")
     shutil.copytree(uploads / "pictures" / mina.id, unknown := uploads / "pictures" / "77")
-    monkeypatch.setattr(removing, "now", lambda: now() + removing.KEPT_UNUSED)
+    monkeypatch.setattr(removing, "now", lambda: now() + removing.UNUSED_RETENTION)
     removing.sweep()
     assert stored(uploads / "pictures" / mina.id) == {hidden} and Picture.objects.count() == 1 and len(stored(unknown)) == 3
 
@@ -311,7 +311,7 @@ def test_they_are_exported_and_erased_with_the_account(
     leaving.account_delete(user, by=user)
     assert statuses(path, guest) == [404]
     services.down |= {"article", "comment"}
-    account_eraser.Clearer().clear_due(threading.Event())
+    account_eraser.AccountEraser().erase_due(threading.Event())
     assert not stored(uploads) and not Picture.objects.exists()
 
 

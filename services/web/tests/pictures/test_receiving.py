@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from board_web.pictures import receiving
-from board_web.pictures.slots import Places
+from board_web.pictures.slots import Slots
 from board_web.request_threads import RequestThreads
 from django.core.handlers.wsgi import WSGIHandler
 from django.db import connections
@@ -38,7 +38,7 @@ class Exchange:
         encoded = [(name.encode(), value.encode()) for name, value in headers.items()]
         threads = Threads(WSGIHandler())
         application = receiving.Uploads(threads)
-        application._places = Places(total=places, each=1)
+        application._slots = Slots(total=places, each=1)
         with asyncio.Runner() as runner:
             runner.run(application(scope | where | {"headers": encoded}, self.receive, self.send))
 

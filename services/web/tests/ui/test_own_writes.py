@@ -131,5 +131,5 @@ def test_pages_without_read_view(minji: Any, services: BoardServices) -> None:
 def test_the_session_forgets(minji: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
     services.hold()
     write(minji, "글")
-    monkeypatch.setattr("board_web.ui.own_writes.KEPT_SECONDS", -1)
+    monkeypatch.setattr("board_web.ui.own_writes.TTL_SECONDS", -1)
     assert rows(minji.get("/b/free")) == []

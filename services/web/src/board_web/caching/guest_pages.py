@@ -14,58 +14,58 @@ from django.utils.cache import patch_vary_headers
 from django.utils.translation import get_language
 
 from board_web.clients import board
-from board_web.live.update_counter import heard
+from board_web.live.update_counter import updates
 from board_web.site.current import current
 from board_web.ui.context import choices_of
 from board_web.ui.origin import origin_of
 
 # For what changes without news: names, views, popular articles, and by how much a list is behind.
-KEPT_SECONDS = 1.0
+TTL_SECONDS = 1.0
 LISTS_MAX = 100
 View = Callable[..., HttpResponse]
 
 
-class KeptLists:
+class PageCache:
     """Those that were made since the latest news."""
 
     def __init__(self) -> None:
-        self._news: int | None = None
+        self._version: int | None = None
         # What was asked for -> until when it is kept, and the page.
         self._lists: dict[Any, tuple[float, bytes]] = {}
 
     def find(self, key: Any, news: int) -> bytes | None:
         until, page = self._lists.get(key, (0.0, None))
-        return page if news == self._news and time.monotonic() < until else None
+        return page if news == self._version and time.monotonic() < until else None
 
-    def keep(self, key: Any, news: int, page: bytes) -> None:
-        if news != self._news or len(self._lists) >= LISTS_MAX:
-            self._news, self._lists = news, {}
-        self._lists[key] = time.monotonic() + KEPT_SECONDS, page
-
-
-_kept = KeptLists()
+    def put(self, key: Any, news: int, page: bytes) -> None:
+        if news != self._version or len(self._lists) >= LISTS_MAX:
+            self._version, self._lists = news, {}
+        self._lists[key] = time.monotonic() + TTL_SECONDS, page
 
 
-def look_of(request: HttpRequest) -> tuple[Any, ...]:
+_cache = PageCache()
+
+
+def cache_key(request: HttpRequest) -> tuple[Any, ...]:
     """Equal for guests who get the same page, as long as what it is about stays the same."""
     address = origin_of(request) + request.get_full_path()
     return address, get_language(), current.revision, board.boards.revision, *choices_of(request).items()
 
 
-def kept_for_guests(view: View) -> View:
+def cached_for_guests(view: View) -> View:
     """For a view with a list that depends on nothing but the address and the visitor's choices."""
 
     @wraps(view)
     def show(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponse:
-        news = heard.mark
-        if news is None or settings.SESSION_COOKIE_NAME in request.COOKIES:
+        version = updates.mark
+        if version is None or settings.SESSION_COOKIE_NAME in request.COOKIES:
             return view(request, *args, **kwargs)
-        key = look_of(request)
-        page = _kept.find(key, news)
+        key = cache_key(request)
+        page = _cache.find(key, version)
         if page is None:
             made = view(request, *args, **kwargs)
             if made.status_code == 200:
-                _kept.keep(key, news, made.content)
+                _cache.put(key, version, made.content)
             return made
         response = HttpResponse(page)
         patch_vary_headers(response, ["Cookie"])

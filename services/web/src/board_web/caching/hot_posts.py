@@ -19,15 +19,15 @@ from board_web.clients import like_cache
 from board_web.clients.board import Json
 
 # Shorter than a note lasts (`changes.NOTED_SECONDS`), so that no note comes and goes unseen.
-KEPT_SECONDS = 1.0
+TTL_SECONDS = 1.0
 # So many views within that time. Fewer cost little, and show at once when a service is down.
-CROWD = 5
+HOT_VIEWS = 5
 PAGES_MAX = 16
 
 
 @dataclass
 class _Page:
-    """The views of a page within one KEPT_SECONDS. `answers`: the article and its comments."""
+    """The views of a page within one TTL_SECONDS. `answers`: the article and its comments."""
 
     until: float
     is_crowded: bool
@@ -41,25 +41,25 @@ _pages = LRUCache[tuple[int, str | None], _Page](PAGES_MAX)
 _lock = threading.Lock()
 
 
-class Visit:
+class PageView:
     """One view of a page of a post. Make it before any service is asked."""
 
     def __init__(self, article_id: int, cursor: str | None) -> None:
         with _lock:
             page, now = _pages.get((article_id, cursor)), time.monotonic()
             if page is None or now >= page.until:
-                goes_on = page is not None and page.views >= CROWD and now < page.until + KEPT_SECONDS
-                page = _pages[article_id, cursor] = _Page(now + KEPT_SECONDS, is_crowded=goes_on)
+                goes_on = page is not None and page.views >= HOT_VIEWS and now < page.until + TTL_SECONDS
+                page = _pages[article_id, cursor] = _Page(now + TTL_SECONDS, is_crowded=goes_on)
             page.views += 1
         self._page = page
-        self._is_shared = (page.is_crowded or page.views >= CROWD) and changes.is_quiet(str(article_id))
-        self._answers = page.answers if self._is_shared and time.monotonic() < page.until else None
+        self._is_shared = (page.is_crowded or page.views >= HOT_VIEWS) and changes.is_quiet(str(article_id))
+        self._responses = page.answers if self._is_shared and time.monotonic() < page.until else None
 
     def article(self, user: User | None) -> Json | None:
         """None when it has to be asked for: also for a member of whom it is not known whether they like it."""
-        if self._answers is None:
+        if self._responses is None:
             return None
-        article = self._answers[0]
+        article = self._responses[0]
         if user is None:
             return article | {"liked": None}
         known = like_cache.find(user.id, int(article["id"]))
@@ -67,7 +67,7 @@ class Visit:
 
     def comments(self) -> Json | None:
         """None when they have to be asked for."""
-        return _copy(self._answers[1]) if self._answers is not None else None
+        return _copy(self._responses[1]) if self._responses is not None else None
 
     def share(self, article: Json, comments: Json, user: User | None) -> None:
         """Offer what the services answered to this reader, before anything is added to it."""
@@ -81,12 +81,12 @@ class Visit:
 
     def page_for_guest(self, made_of: Hashable, render: Callable[[], HttpResponse]) -> HttpResponse:
         """`made_of`: all that the page shows besides the services' answers."""
-        if self._answers is None:
+        if self._responses is None:
             return render()
-        kept = self._page.for_guests
-        if kept is None or kept[0] != made_of:
-            kept = self._page.for_guests = made_of, render().content
-        return HttpResponse(kept[1])
+        cached = self._page.for_guests
+        if cached is None or cached[0] != made_of:
+            cached = self._page.for_guests = made_of, render().content
+        return HttpResponse(cached[1])
 
 
 def _copy(comments: Json) -> Json:

@@ -156,7 +156,7 @@ def _projected(article_id: int, user: User | None, query: Json) -> Json:
     url = f"{settings.READ_VIEW_URL}/v1/articles/{article_id}"
     found: Json = ask("GET", url, user=user, query=query | {"liked_known_at": known and known[0]}).body
     if user is not None and found["liked"] is not None:
-        like_cache.note(user.id, article_id, found)
+        like_cache.put(user.id, article_id, found)
     elif known is not None and known[0] == found["like_version"]:
         found["liked"] = known[1]
     return found
@@ -205,7 +205,7 @@ def like(user: User, article_id: int, *, liked: bool) -> Json:
     """`{article_id, like_count, like_version, liked}`."""
     url = f"{settings.ARTICLE_URL}/v1/articles/{article_id}/likes/me"
     found: Json = ask("PUT" if liked else "DELETE", url, user=user).body
-    like_cache.note(user.id, article_id, found)
+    like_cache.put(user.id, article_id, found)
     return found
 
 
@@ -215,7 +215,7 @@ def comments(article_id: int, *, page_size: int, cursor: str | None, user: User 
     Like all about comments: Refused when the article was deleted, or is hidden from this user.
     """
     query = {"article_id": article_id, "page_size": page_size, "cursor": cursor}
-    return comment_cache.ask_for_page(f"{settings.COMMENT_URL}/v1/comments", user, query)
+    return comment_cache.fetch_page(f"{settings.COMMENT_URL}/v1/comments", user, query)
 
 
 def comments_by(writer_id: int, *, page_size: int, cursor: str | None) -> Json:

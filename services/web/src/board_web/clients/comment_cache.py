@@ -13,33 +13,33 @@ from cachetools import LRUCache
 from board_web.accounts.models import User
 from board_web.clients.http import ask
 
-KEPT_BYTES = 4 << 20
+CACHE_BYTES = 4 << 20
 # Parsed JSON takes about so many times the room of its text.
 GROWTH = 4
 
 
 @dataclass(frozen=True)
-class _Kept:
+class _Entry:
     tag: str
     page: dict[str, Any]
     size: int
 
 
-_kept = LRUCache[tuple[Any, ...], _Kept](KEPT_BYTES, getsizeof=lambda kept: kept.size)
+_cache = LRUCache[tuple[Any, ...], _Entry](CACHE_BYTES, getsizeof=lambda kept: kept.size)
 _lock = threading.Lock()
 
 
-def ask_for_page(url: str, user: User | None, query: dict[str, Any]) -> dict[str, Any]:
+def fetch_page(url: str, user: User | None, query: dict[str, Any]) -> dict[str, Any]:
     """The page as it is now; the caller may change it and its items. Refused, Unavailable."""
     key = (url, *query.values())
     with _lock:
-        kept = _kept.get(key)
-    answer = ask("GET", url, user=user, query=query, headers={"If-None-Match": kept.tag} if kept else None)
-    if kept is None or answer.body is not None:
-        size = GROWTH * int(answer.headers.get("Content-Length", KEPT_BYTES))
-        kept = _Kept(answer.headers.get("ETag", ""), answer.body, size)
+        cached = _cache.get(key)
+    response = ask("GET", url, user=user, query=query, headers={"If-None-Match": cached.tag} if cached else None)
+    if cached is None or response.body is not None:
+        size = GROWTH * int(response.headers.get("Content-Length", CACHE_BYTES))
+        cached = _Entry(response.headers.get("ETag", ""), response.body, size)
         with _lock:
-            _kept.pop(key, None)
-            if kept.tag and size <= KEPT_BYTES:
-                _kept[key] = kept
-    return kept.page | {"items": [dict(item) for item in kept.page["items"]]}
+            _cache.pop(key, None)
+            if cached.tag and size <= CACHE_BYTES:
+                _cache[key] = cached
+    return cached.page | {"items": [dict(item) for item in cached.page["items"]]}

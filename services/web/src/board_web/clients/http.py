@@ -28,14 +28,14 @@ T = TypeVar("T")
 # For one connection, and for one piece of an answer.
 TIMEOUT = urllib3.Timeout(connect=1.0, read=2.5)
 # For all that a page waits for.
-PATIENCE_SECONDS = 3.0
+PAGE_TIMEOUT_SECONDS = 3.0
 CONNECTIONS = 32
 # Long enough for one request on machines whose clocks differ a little.
 TOKEN_LIFETIME = timedelta(minutes=1)
 REFUSALS = range(400, 500)
 # So many questions in a row without an answer, and the service is left alone for a while.
-UNANSWERED_MAX = 3
-REST_SECONDS = 2.0
+FAILURES_MAX = 3
+OPEN_SECONDS = 2.0
 
 _http = urllib3.PoolManager(num_pools=8, maxsize=CONNECTIONS, block=False, retries=False, timeout=TIMEOUT)
 _threads = ThreadPoolExecutor(CONNECTIONS, thread_name_prefix="upstream")
@@ -56,37 +56,37 @@ class Refused(Exception):
         return {error.get("field", "") for error in self.problem.get("errors", [])}
 
 
-class Silence:
+class CircuitBreaker:
     """Which services do not answer. Pages do without them then: if each waited, no place would be left for the other pages.
 
-    After REST_SECONDS one question tries again, while the others still do without.
+    After OPEN_SECONDS one question tries again, while the others still do without.
     """
 
     def __init__(self) -> None:
-        self._unanswered: dict[str, int] = {}
-        self._back_at: dict[str, float] = {}
+        self._failures: dict[str, int] = {}
+        self._retry_at: dict[str, float] = {}
 
-    def keeps(self, service: str) -> bool:
-        if self._unanswered.get(service, 0) < UNANSWERED_MAX:
+    def is_open(self, service: str) -> bool:
+        if self._failures.get(service, 0) < FAILURES_MAX:
             return False
-        if time.monotonic() < self._back_at[service]:
+        if time.monotonic() < self._retry_at[service]:
             return True
-        self._back_at[service] = time.monotonic() + REST_SECONDS
+        self._retry_at[service] = time.monotonic() + OPEN_SECONDS
         return False
 
-    def begins(self, service: str) -> None:
-        self._back_at[service] = time.monotonic() + REST_SECONDS
-        self._unanswered[service] = self._unanswered.get(service, 0) + 1
+    def record_failure(self, service: str) -> None:
+        self._retry_at[service] = time.monotonic() + OPEN_SECONDS
+        self._failures[service] = self._failures.get(service, 0) + 1
 
-    def ends(self, service: str) -> None:
-        self._unanswered.pop(service, None)
+    def record_success(self, service: str) -> None:
+        self._failures.pop(service, None)
 
 
-_silence = Silence()
+_breaker = CircuitBreaker()
 
 
 @dataclass(frozen=True)
-class Answer:
+class Response:
     """A good one; `body` is None when there is none."""
 
     body: Any
@@ -101,35 +101,35 @@ def ask(
     query: dict[str, Any] | None = None,
     body: dict[str, Any] | None = None,
     headers: dict[str, str] | None = None,
-) -> Answer:
+) -> Response:
     """One request, signed for `user`; parameters that are None are left out. Refused, Unavailable.
 
     A service that is silent is not asked at all; what somebody wrote is sent to it nevertheless.
     """
     service = url.partition("/v1/")[0]
-    if method == "GET" and _silence.keeps(service):
+    if method == "GET" and _breaker.is_open(service):
         raise Unavailable(f"{service} has not answered lately")
     sent = {HEADER: require_id(), **(headers or {})}
     if user is not None:
         sent["Authorization"] = f"{KEYWORD} {keys.recent_token_for(user, TOKEN_LIFETIME)}"
     parameters = urlencode({name: value for name, value in (query or {}).items() if value is not None})
     try:
-        answer = _http.request(method, f"{url}?{parameters}" if parameters else url, json=body, headers=sent)
+        response = _http.request(method, f"{url}?{parameters}" if parameters else url, json=body, headers=sent)
     except urllib3.exceptions.HTTPError as error:
-        _silence.begins(service)
+        _breaker.record_failure(service)
         log.warning("no answer: %s at %s %s", type(error).__name__, method, url)
         raise Unavailable(f"no answer at {method} {url}") from error
-    _silence.ends(service)
+    _breaker.record_success(service)
     try:
-        found = json.loads(answer.data) if answer.data else None
+        found = json.loads(response.data) if response.data else None
     except ValueError as error:
         raise Unavailable(f"no JSON at {method} {url}") from error
-    if answer.status in REFUSALS:
-        wait = answer.headers.get("Retry-After", "") if answer.status == HTTPStatus.TOO_MANY_REQUESTS else ""
-        raise Refused(answer.status, found if isinstance(found, dict) else {}, int(wait) if wait.isdecimal() else None)
-    if not 200 <= answer.status < 300 and answer.status != HTTPStatus.NOT_MODIFIED:
-        raise Unavailable(f"{answer.status} at {method} {url}")
-    return Answer(found, answer.headers)
+    if response.status in REFUSALS:
+        wait = response.headers.get("Retry-After", "") if response.status == HTTPStatus.TOO_MANY_REQUESTS else ""
+        raise Refused(response.status, found if isinstance(found, dict) else {}, int(wait) if wait.isdecimal() else None)
+    if not 200 <= response.status < 300 and response.status != HTTPStatus.NOT_MODIFIED:
+        raise Unavailable(f"{response.status} at {method} {url}")
+    return Response(found, response.headers)
 
 
 def pages_of(user: User, url: str, query: dict[str, Any]) -> Iterator[list[dict[str, Any]]]:
@@ -150,7 +150,7 @@ def part(question: Callable[[], T]) -> Future[T]:
 def part_or_none(future: Future[T]) -> T | None:
     """The answer; None when that service is down, which costs its part of the page and no more. Refused."""
     try:
-        return future.result(PATIENCE_SECONDS)
+        return future.result(PAGE_TIMEOUT_SECONDS)
     except (Unavailable, TimeoutError) as error:
         log.warning("a part of the page is missing: %s", str(error) or "no answer in time")
         return None

@@ -9,20 +9,20 @@ from typing import Any
 
 from cachetools import TTLCache
 
-KNOWN_MAX = 5000
+ENTRIES_MAX = 5000
 # A like that is sent by REST while events are held up shows after this time at the latest.
-KNOWN_SECONDS = 60.0
+TTL_SECONDS = 60.0
 # User and article -> `like_version` and `liked`.
-_known = TTLCache[tuple[int, int], tuple[int, bool]](KNOWN_MAX, KNOWN_SECONDS)
+_cache = TTLCache[tuple[int, int], tuple[int, bool]](ENTRIES_MAX, TTL_SECONDS)
 _lock = threading.Lock()
 
 
 def find(user_id: int, article_id: int) -> tuple[int, bool] | None:
     with _lock:
-        return _known.get((user_id, article_id))
+        return _cache.get((user_id, article_id))
 
 
-def note(user_id: int, article_id: int, answer: dict[str, Any]) -> None:
+def put(user_id: int, article_id: int, answer: dict[str, Any]) -> None:
     """From an answer with `like_version` and `liked`."""
     with _lock:
-        _known[user_id, article_id] = answer["like_version"], answer["liked"]
+        _cache[user_id, article_id] = answer["like_version"], answer["liked"]

@@ -1,6 +1,6 @@
 """Questions of one request to the brokers, for what no look has: records, settings and sizes.
 
-They run in the request's thread, and a page waits PATIENCE_SECONDS at most for each round of them. A broker that does not answer
+They run in the request's thread, and a page waits TIMEOUT_SECONDS at most for each round of them. A broker that does not answer
 costs its part of the page.
 """
 
@@ -16,7 +16,7 @@ from tinykraft_wire.client.client_file import ClientFileError
 from tinykraft_wire.client.security import PLAINTEXT, ClientSecurity
 
 log = logging.getLogger(__name__)
-PATIENCE_SECONDS = 2.0
+TIMEOUT_SECONDS = 2.0
 T = TypeVar("T")
 
 
@@ -38,17 +38,17 @@ def ask_each(cluster: Cluster, questions: Iterable[tuple[int, Question[T]]]) -> 
     """Each question goes to the broker with this id, all at the same time; None where there is no answer."""
 
     async def ask_all() -> list[T | None]:
-        return await asyncio.gather(*(_maybe(cluster, node_id, question) for node_id, question in questions))
+        return await asyncio.gather(*(_maybe(cluster, node_id, request) for node_id, request in questions))
 
     return asyncio.run(ask_all())
 
 
-async def _maybe(cluster: Cluster, node_id: int, question: Question[T]) -> T | None:
+async def _maybe(cluster: Cluster, node_id: int, request: Question[T]) -> T | None:
     broker = cluster.brokers.get(node_id)
     # One that hung in the last look would cost the page its patience again.
     if broker is None or broker.hangs:
         return None
-    asked: Awaitable[T] = ask_once((broker.host, broker.port), question, PATIENCE_SECONDS, security())
+    asked: Awaitable[T] = ask_once((broker.host, broker.port), request, TIMEOUT_SECONDS, security())
     try:
         return await asked
     except NoAnswer as error:

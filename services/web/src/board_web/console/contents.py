@@ -130,8 +130,8 @@ def _ids(events: Sequence[Envelope], name: str) -> list[str]:
     return sorted({str(event.data[name]) for event in events if parse_id(event.data.get(name)) is not None})
 
 
-def _by_id(question: Callable[[list[str]], list[Json]], ids: list[str]) -> Texts:
-    return {item["id"]: item for item in question(ids)} if ids else {}
+def _by_id(request: Callable[[list[str]], list[Json]], ids: list[str]) -> Texts:
+    return {item["id"]: item for item in request(ids)} if ids else {}
 
 
 def _entry(record: Record, event: Envelope | None, readable: Readable, *, for_staff: bool) -> Entry:

@@ -12,7 +12,7 @@ from tinykraft_cluster.changes import BrokerStopped, IsrChanged, LeaderChanged, 
 from tinykraft_cluster.values import Cluster
 
 from board_web.console.history import following
-from board_web.console.snapshots import Happening, Look
+from board_web.console.snapshots import Snapshot, TimedChange
 
 LINES_MAX = 8
 # What happens within this time of a happening shows its distance from it.
@@ -56,7 +56,7 @@ def _local(at_ms: int) -> datetime:
     return timezone.localtime(datetime.fromtimestamp(at_ms / 1000, UTC))
 
 
-def lines(look: Look) -> list[Line]:
+def lines(look: Snapshot) -> list[Line]:
     """The last ones, in order. The first of them has its time: what came before it cannot be seen."""
     told, first_ms, places = [], 0, Counter[int]()
     first_shown = len(look.happenings) - LINES_MAX
@@ -70,13 +70,13 @@ def lines(look: Look) -> list[Line]:
     return told[-LINES_MAX:]
 
 
-def elections(look: Look) -> list[Line]:
+def elections(look: Snapshot) -> list[Line]:
     """Of controllers, the newest first."""
     found = [one for one in reversed(look.happenings) if isinstance(one.change, changes.ControllerChanged)]
     return [Line(str(one.at_ms), clock(one.at_ms, tenths=True), sentence(one), iso(one.at_ms)) for one in found]
 
 
-def sentence(one: Happening) -> str:
+def sentence(one: TimedChange) -> str:
     """Without its time."""
     change = one.change
     facts = {"count": one.count, **vars(change)}
@@ -138,7 +138,7 @@ def summary(cluster: Cluster) -> Summary:
     )
 
 
-def trouble(look: Look) -> str:
+def trouble(look: Snapshot) -> str:
     """The worst of what is the case; empty when all is well."""
     cluster = look.cluster
     if not look.seen_ms:
@@ -147,7 +147,7 @@ def trouble(look: Look) -> str:
         return _("No broker answers. This is how the cluster looked at %(time)s.") % {"time": clock(look.seen_ms)}
     down = [broker for broker in cluster.brokers.values() if not broker.alive]
     if down:
-        found = [sentence(Happening(look.at_ms, BrokerStopped(broker.node_id, broker.hangs))) + "." for broker in down]
+        found = [sentence(TimedChange(look.at_ms, BrokerStopped(broker.node_id, broker.hangs))) + "." for broker in down]
         return " ".join([*found, *_leaderless(cluster), *_moved(look, down[-1].node_id)])
     if leaderless := _leaderless(cluster):
         return leaderless[0]
@@ -163,12 +163,12 @@ def _leaderless(cluster: Cluster) -> list[str]:
     return [text % {"count": count}] if count else []
 
 
-def _moved(look: Look, node_id: int) -> list[str]:
+def _moved(snapshot: Snapshot, node_id: int) -> list[str]:
     """How soon other brokers lead what a lost one has led; nothing when nobody saw it."""
-    stops = [one.at_ms for one in look.happenings if one.change == BrokerStopped(node_id)]
+    stops = [one.at_ms for one in snapshot.happenings if one.change == BrokerStopped(node_id)]
     moves = [
         one
-        for one in look.happenings
+        for one in snapshot.happenings
         if stops
         and one.at_ms >= stops[-1]
         and isinstance(one.change, LeaderChanged)

@@ -35,34 +35,34 @@ class Summary:
 @readable
 def show_all(request: HttpRequest) -> HttpResponse:
     """`?group=` shows those whose names contain it."""
-    look, wanted = snapshots.shown(request), request.GET.get("group", "").strip()
-    counts = letters.counts(look.cluster)
-    every = (*look.cluster.groups.items(), *look.cluster.share_groups.items())
+    snapshot, wanted = snapshots.shown(request), request.GET.get("group", "").strip()
+    counts = letters.counts(snapshot.cluster)
+    every = (*snapshot.cluster.groups.items(), *snapshot.cluster.share_groups.items())
     groups = [Summary(one, counts.get(name, 0)) for name, one in every if wanted.lower() in name.lower()]
-    context = {"look": look, "groups": groups, "wanted": wanted, "is_missing": bool(wanted) and not groups}
+    context = {"look": snapshot, "groups": groups, "wanted": wanted, "is_missing": bool(wanted) and not groups}
     return render(request, "console/groups.html", context)
 
 
 @readable
 def show(request: HttpRequest, group: str) -> HttpResponse:
-    look = snapshots.shown(request)
-    found = look.cluster.groups.get(group) or look.cluster.share_groups.get(group)
-    if found is None and not look.cluster.groups_complete:
+    snapshot = snapshots.shown(request)
+    found = snapshot.cluster.groups.get(group) or snapshot.cluster.share_groups.get(group)
+    if found is None and not snapshot.cluster.groups_complete:
         # Nobody has seen it yet, and its coordinator may be moving. Open pages try again for a while after this answer.
         raise Unavailable(f"the coordinator of {group} does not answer")
     if found is None:
         raise Http404
     if found.type == SHARE:
         members = sorted(found.members, key=lambda one: one.member_id)[:ROWS_MAX]
-        shared = {"look": look, "group": found, "members": members, "left_out": len(found.members) - len(members)}
+        shared = {"look": snapshot, "group": found, "members": members, "left_out": len(found.members) - len(members)}
         return render(request, "console/share_group.html", shared)
     shown = sorted(found.positions, key=lambda one: -(one.lag or 0))[:ROWS_MAX]
     context = {
-        "look": look,
+        "look": snapshot,
         "group": found,
         "positions": sorted(shown, key=lambda one: (one.topic, one.partition)),
         "left_out": len(found.positions) - len(shown),
-        "letters": letters.counts(look.cluster).get(group, 0),
+        "letters": letters.counts(snapshot.cluster).get(group, 0),
         # A group that is not stable hands its partitions out again; one without members reads nothing.
         "is_rebalancing": found.state.endswith("Rebalance"),
         "is_reconciling": found.state in ("Assigning", "Reconciling"),
@@ -72,6 +72,6 @@ def show(request: HttpRequest, group: str) -> HttpResponse:
 
 @readable
 def show_quorum(request: HttpRequest) -> HttpResponse:
-    look = snapshots.shown(request)
-    context = {"look": look, "quorum": look.cluster.quorum, "elections": descriptions.elections(look)}
+    snapshot = snapshots.shown(request)
+    context = {"look": snapshot, "quorum": snapshot.cluster.quorum, "elections": descriptions.elections(snapshot)}
     return render(request, "console/quorum.html", context)

@@ -17,16 +17,16 @@ from tinykraft_cluster.changes import (
 )
 from tinykraft_cluster.values import METADATA_LAG_MAX, Broker, Cluster, Quorum
 
-from board_web.console.snapshots import LAG_SECONDS, LAGS_MAX, Happening, Look
+from board_web.console.snapshots import LAG_SECONDS, LAGS_MAX, Snapshot, TimedChange
 
-HAPPENINGS_MAX = 30
+CHANGES_MAX = 30
 # Up to this number changes of a kind are happenings of their own; of others, the number says enough.
 ALIKE_MAX = 2
 # Replicas join the ISR one after another. Within this time it is one happening.
 TOGETHER_MS = 5000
 GAP_MS = 15_000
 # What happened is shown as long as looks are kept.
-HAPPENINGS_MS = LAGS_MAX * LAG_SECONDS * 1000
+CHANGES_MS = LAGS_MAX * LAG_SECONDS * 1000
 
 
 def following(quorum: Quorum, cluster: Cluster) -> tuple[int, ...]:
@@ -35,14 +35,14 @@ def following(quorum: Quorum, cluster: Cluster) -> tuple[int, ...]:
     return tuple(sorted(alive - (cluster.brokers.keys() - {*cluster.alive})))
 
 
-def is_news(before: Look, after: Look) -> bool:
+def has_changed(before: Snapshot, after: Snapshot) -> bool:
     """The metadata log grows by itself, and so does the age of what a group has not read: these alone are none."""
     old, new = before.cluster, after.cluster
     same_groups = old.groups is new.groups or _positions(old) == _positions(new)
-    return not same_groups or _told(old) != _told(new) or before.happenings != after.happenings
+    return not same_groups or _compared(old) != _compared(new) or before.happenings != after.happenings
 
 
-def _told(cluster: Cluster) -> tuple[object, ...]:
+def _compared(cluster: Cluster) -> tuple[object, ...]:
     quorum = cluster.quorum
     voters = None if quorum is None else (quorum.leader, quorum.epoch, following(quorum, cluster))
     transactions = cluster.transactions, cluster.transactions_complete
@@ -62,7 +62,7 @@ def _positions(cluster: Cluster) -> list[tuple[object, ...]]:
     ]
 
 
-def next_look(last: Look | None, now_ms: int, cluster: Cluster | None, *, hangs: bool = False) -> Look:
+def next_snapshot(last: Snapshot | None, now_ms: int, cluster: Cluster | None, *, hangs: bool = False) -> Snapshot:
     """`cluster` is None when no broker answers: the last picture stays, and no broker in it is alive. `hangs` as in `Broker`."""
     before = last.cluster if last is not None else Cluster()
     if cluster is None:
@@ -73,17 +73,17 @@ def next_look(last: Look | None, now_ms: int, cluster: Cluster | None, *, hangs:
         groups = cluster.groups if cluster.groups_complete else {**before.groups, **cluster.groups}
         shared = cluster.share_groups if cluster.groups_complete else {**before.share_groups, **cluster.share_groups}
         found, seen_ms = replace(cluster, brokers=_brokers(before, cluster), groups=groups, share_groups=shared), now_ms
-    happened = [one for one in last.happenings if now_ms - one.at_ms <= HAPPENINGS_MS] if last is not None else []
+    happened = [one for one in last.happenings if now_ms - one.at_ms <= CHANGES_MS] if last is not None else []
     quorum = found.quorum
     # What has changed while nobody looked did not happen now.
     if last is not None and before.brokers and now_ms - last.at_ms <= GAP_MS:
         # During an election nobody knows the quorum.
         known = before.quorum or last.known_quorum
         quorum = quorum or known
-        for happening in condensed(now_ms, changes(replace(before, quorum=known), found)):
-            _add(happened, happening)
+        for timed in condensed(now_ms, changes(replace(before, quorum=known), found)):
+            _add(happened, timed)
     lags = _lags(last, now_ms, found if cluster is None else cluster)
-    return Look(now_ms, found, seen_ms, tuple(happened[-HAPPENINGS_MAX:]), lags, quorum)
+    return Snapshot(now_ms, found, seen_ms, tuple(happened[-CHANGES_MAX:]), lags, quorum)
 
 
 def _brokers(before: Cluster, after: Cluster) -> dict[int, Broker]:
@@ -95,20 +95,20 @@ def _brokers(before: Cluster, after: Cluster) -> dict[int, Broker]:
     }
 
 
-def condensed(now_ms: int, found: Iterable[Change]) -> list[Happening]:
+def condensed(now_ms: int, found: Iterable[Change]) -> list[TimedChange]:
     """Changes that are alike become one happening when there are many."""
     alike: dict[object, list[Change]] = defaultdict(list)
     for change in found:
         # Other states of a group follow from what its members do.
         if not isinstance(change, GroupStateChanged) or None in (change.before, change.after):
             alike[_kind(change)].append(change)
-    happenings = []
+    timed_changes = []
     for same in alike.values():
         if len(same) <= ALIKE_MAX and not isinstance(same[0], IsrChanged):
-            happenings += [Happening(now_ms, one) for one in same]
+            timed_changes += [TimedChange(now_ms, one) for one in same]
         else:
-            happenings.append(Happening(now_ms, same[0], len(same)))
-    return happenings
+            timed_changes.append(TimedChange(now_ms, same[0], len(same)))
+    return timed_changes
 
 
 def _kind(change: Change) -> object:
@@ -125,7 +125,7 @@ def _kind(change: Change) -> object:
     return change
 
 
-def _add(happened: list[Happening], new: Happening) -> None:
+def _add(happened: list[TimedChange], new: TimedChange) -> None:
     """Replicas that follow others into the ISR, or out of it, are counted there."""
     for place, one in reversed(list(enumerate(happened))):
         if not isinstance(new.change, IsrChanged) or new.at_ms - one.at_ms > TOGETHER_MS:
@@ -139,7 +139,7 @@ def _add(happened: list[Happening], new: Happening) -> None:
     happened.append(new)
 
 
-def _lags(last: Look | None, now_ms: int, cluster: Cluster) -> dict[str, tuple[int | None, ...]]:
+def _lags(last: Snapshot | None, now_ms: int, cluster: Cluster) -> dict[str, tuple[int | None, ...]]:
     """With the present lag in the present span."""
     spans = 0 if last is None else now_ms // 1000 // LAG_SECONDS - last.at_ms // 1000 // LAG_SECONDS
     earlier = {} if last is None else last.lags

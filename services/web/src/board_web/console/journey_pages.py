@@ -25,7 +25,7 @@ from board_web.console import snapshots
 from board_web.console.access import readable
 from board_web.console.brokers import ask_leader
 from board_web.console.snapshot_store import HELD_MS
-from board_web.console.snapshots import Look
+from board_web.console.snapshots import Snapshot
 from board_web.ui import people
 from board_web.ui.signed_in import user_of
 
@@ -35,7 +35,7 @@ SKEW_MS = 1000
 CREATION_MS = 60_000
 # There are two looks a second.
 PRECISION_MS = 250
-REMEMBERED = 2048
+CACHE_ENTRIES = 2048
 
 
 @dataclass(frozen=True)
@@ -56,21 +56,21 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     asked = part(lambda: board.outbox(settings.ARTICLE_URL, article_id))
     article = board.article_source(article_id, user_of(request))
     people.add_names([article])
-    look, outbox = snapshots.shown(request), part_or_none(asked)
+    snapshot, outbox = snapshots.shown(request), part_or_none(asked)
     # Also for a moment of the past the record is read where it is now; only the groups are those of that moment.
-    present = (snapshots.past(int(time.time() * 1000)) if "at" in request.GET else None) or look
+    present = (snapshots.past(int(time.time() * 1000)) if "at" in request.GET else None) or snapshot
     partition, created = _partition(present.cluster, article_id), _creation(article, outbox)
     found = None
     if partition is not None:
         began_ms = _ms(created["created_at"]) - SKEW_MS
         found = ask_leader(present.cluster, partition, lambda connection: _find(connection, partition, article_id, began_ms))
     context = {
-        "look": look,
+        "look": snapshot,
         "article": article,
         "partition": partition,
         "record": found[0] if found else None,
         "unsent": outbox["unsent"] if outbox is not None else None,
-        "steps": list(_steps(look.cluster, partition, created, found)),
+        "steps": list(_steps(snapshot.cluster, partition, created, found)),
     }
     return render(request, "console/journey.html", context)
 
@@ -151,12 +151,12 @@ def _read_ms(group: str, partition: TopicPartition, offset: int, written_ms: int
         return None
 
 
-@lru_cache(REMEMBERED)
+@lru_cache(CACHE_ENTRIES)
 def _first_read_ms(group: str, partition: TopicPartition, offset: int, written_ms: int) -> int:
     """LookupError, which is not remembered, when no look says it. A search decodes a dozen looks, and open pages ask again."""
 
-    def is_unread(look: Look) -> bool:
-        position = _position(look.cluster, group, partition)
+    def is_unread(snapshot: Snapshot) -> bool:
+        position = _position(snapshot.cluster, group, partition)
         return position is not None and (position.committed or 0) <= offset
 
     before, after = snapshots.past(written_ms), None
@@ -165,11 +165,11 @@ def _first_read_ms(group: str, partition: TopicPartition, offset: int, written_m
     begin_ms, end_ms = written_ms, int(time.time() * 1000)
     while end_ms - begin_ms > PRECISION_MS:
         middle_ms = (begin_ms + end_ms) // 2
-        look = snapshots.past(middle_ms)
-        if look is not None and is_unread(look):
-            before, begin_ms = look, middle_ms
+        snapshot = snapshots.past(middle_ms)
+        if snapshot is not None and is_unread(snapshot):
+            before, begin_ms = snapshot, middle_ms
         else:
-            after, end_ms = look, middle_ms
+            after, end_ms = snapshot, middle_ms
     if after is None or after.at_ms - before.at_ms > HELD_MS:
         raise LookupError
     return after.at_ms

@@ -103,17 +103,19 @@ def _piles(cluster: Cluster) -> list[_Pile]:
 def newest(cluster: Cluster) -> tuple[list[Letter], bool]:
     """The newest open letters of all groups, and whether every leader has answered."""
     piles = _piles(cluster)[:PARTITIONS_MAX]
-    answers = ask_each(cluster, [(-1 if pile.partition.leader is None else pile.partition.leader, _read(pile)) for pile in piles])
+    responses = ask_each(
+        cluster, [(-1 if pile.partition.leader is None else pile.partition.leader, _read(pile)) for pile in piles]
+    )
     found = [
         letter_of(pile.partition, record, cluster.groups)
-        for pile, excerpt in zip(piles, answers, strict=True)
+        for pile, excerpt in zip(piles, responses, strict=True)
         if excerpt is not None
         for record in excerpt.records
         if isinstance(record, Record) and record.offset not in pile.done
     ]
     # Where the look has no offsets, nobody was asked.
     ends = [one.log_end for one in cluster.partitions.values() if one.topic.endswith(SUFFIX)]
-    is_complete = bool(cluster.alive) and None not in ends and None not in answers
+    is_complete = bool(cluster.alive) and None not in ends and None not in responses
     return sorted(found, key=lambda one: one.at_ms, reverse=True), is_complete
 
 

@@ -9,7 +9,7 @@ from board_web.console.access import readable
 
 @readable
 def show(request: HttpRequest) -> HttpResponse:
-    look = snapshots.shown(request)
-    rows = queues.counted(look.cluster)
-    context = {"look": look, "rows": rows, "is_incomplete": any(row.counts is None for row in rows)}
+    snapshot = snapshots.shown(request)
+    rows = queues.counted(snapshot.cluster)
+    context = {"look": snapshot, "rows": rows, "is_incomplete": any(row.counts is None for row in rows)}
     return render(request, "console/queues.html", context)

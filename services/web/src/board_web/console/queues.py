@@ -1,7 +1,7 @@
 """The Celery queues of the board and of the lessons, found by the names of their topics, and the counts of their tasks.
 
 No look has the counts: what is held or retried stands in records, which the transport reads when a page asks. Viewers who
-ask at the same time share one count, and a page waits PATIENCE_SECONDS for it. No task's arguments leave this module.
+ask at the same time share one count, and a page waits TIMEOUT_SECONDS for it. No task's arguments leave this module.
 """
 
 import logging
@@ -63,7 +63,7 @@ class _Counter:
         return self._counting
 
     def _count(self) -> Counts | None:
-        options = {"client_file": client_file(), "send_timeout": brokers.PATIENCE_SECONDS, "priorities": False, "create": False}
+        options = {"client_file": client_file(), "send_timeout": brokers.TIMEOUT_SECONDS, "priorities": False, "create": False}
         try:
             if self._queue is None:
                 connections = Brokers(Options.parse(self._url, options))
@@ -93,6 +93,6 @@ def counted(cluster: Cluster) -> list[Row]:
             if key not in _counters:
                 _counters[key] = _Counter(cluster, names[key][1], names[key][3])
         asked = {key[0]: _counters[key].ask() for key in shown if cluster.alive}
-    done, _ = wait(asked.values(), brokers.PATIENCE_SECONDS)
+    done, _ = wait(asked.values(), brokers.TIMEOUT_SECONDS)
     counts = {topic: future.result() for topic, future in asked.items() if future in done}
     return [Row(topic, cluster.share_groups.get(topic), counts.get(topic)) for topic, _ in shown]

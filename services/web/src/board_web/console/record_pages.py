@@ -35,18 +35,18 @@ class Wanted:
 
 @readable
 def show(request: HttpRequest, topic: str, partition: int) -> HttpResponse:
-    look = snapshots.shown(request)
-    found = look.cluster.partitions.get((topic, partition))
+    snapshot = snapshots.shown(request)
+    found = snapshot.cluster.partitions.get((topic, partition))
     if found is None:
         raise Http404
     is_live = "live" in request.GET
     wanted = Wanted() if is_live else _wanted(request)
-    read = ask_leader(look.cluster, found, lambda connection: _read(connection, (topic, partition), wanted))
+    read = ask_leader(snapshot.cluster, found, lambda connection: _read(connection, (topic, partition), wanted))
     context = {
-        "look": look,
+        "look": snapshot,
         "topic": topic,
         "partition": found,
-        "neighbours": _neighbours(look.cluster, found),
+        "neighbours": _neighbours(snapshot.cluster, found),
         "is_live": is_live,
         "wanted": wanted,
         "read": read,

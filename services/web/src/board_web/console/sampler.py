@@ -19,8 +19,8 @@ from tinykraft_cluster.values import Cluster
 
 from board_web.console import snapshot_store
 from board_web.console.brokers import security
-from board_web.console.history import is_news, next_look
-from board_web.console.snapshots import Look, decode, encode
+from board_web.console.history import has_changed, next_snapshot
+from board_web.console.snapshots import Snapshot, decode, encode
 
 log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 0.5
@@ -41,9 +41,9 @@ class Sampler:
 
     def __init__(self) -> None:
         self._valkey: Redis = snapshot_store.connect(settings.VALKEY_URL)
-        self._last: Look | None = None
-        self._kept_ms = 0
-        self._news_at = 0.0
+        self._last: Snapshot | None = None
+        self._stored_ms = 0
+        self._changed_at = 0.0
         self._asked_at = -math.inf
         self._unsettled_since = 0.0
 
@@ -59,14 +59,14 @@ class Sampler:
         async with Watch(settings.KAFKA_BOOTSTRAP_SERVERS, security=security()) as watch:
             while not stop.is_set():
                 try:
-                    is_wanted = await (self._look(watch) if is_wanted else self._idle(watch))
+                    is_wanted = await (self._sample(watch) if is_wanted else self._idle(watch))
                 except RedisError as error:
                     log.debug("looks cannot be kept: %s", error)
                     await asyncio.sleep(IDLE_SECONDS)
 
     async def _idle(self, watch: Watch) -> bool:
         """Whether somebody wants a look. The next one is kept, whatever it shows: somebody waits for it."""
-        self._kept_ms = 0
+        self._stored_ms = 0
         if time.monotonic() - self._asked_at < UNSEEN_SECONDS and not snapshot_store.has_viewers(self._valkey):
             return snapshot_store.sleep(self._valkey, IDLE_SECONDS, None)
         brokers, self._asked_at = {}, time.monotonic()
@@ -74,7 +74,7 @@ class Sampler:
             brokers = {str(node_id): not broker.fenced for node_id, broker in (await watch.overview()).brokers.items()}
         return snapshot_store.sleep(self._valkey, IDLE_SECONDS, brokers)
 
-    async def _look(self, watch: Watch) -> bool:
+    async def _sample(self, watch: Watch) -> bool:
         """Whether somebody wants another one."""
         began, cluster, hangs = time.monotonic(), None, False
         try:
@@ -83,25 +83,25 @@ class Sampler:
             hangs = error.hangs
         if self._last is None:
             self._last = self._earlier()
-        look = next_look(self._last, int(time.time() * 1000), cluster, hangs=hangs)
-        is_new = self._last is None or is_news(self._last, look)
-        self._news_at = began if is_new else self._news_at
-        is_kept = is_new or look.at_ms - self._kept_ms >= snapshot_store.HELD_MS // 2
-        self._last = look
-        brokers = {str(node_id): broker.alive for node_id, broker in look.cluster.brokers.items()}
-        is_wanted = snapshot_store.keep(self._valkey, encode(look) if is_kept else None, brokers)
-        self._kept_ms = look.at_ms if is_kept else self._kept_ms
-        await self._rest(watch, began, look.cluster)
+        snapshot = next_snapshot(self._last, int(time.time() * 1000), cluster, hangs=hangs)
+        is_new = self._last is None or has_changed(self._last, snapshot)
+        self._changed_at = began if is_new else self._changed_at
+        is_stored = is_new or snapshot.at_ms - self._stored_ms >= snapshot_store.HELD_MS // 2
+        self._last = snapshot
+        brokers = {str(node_id): broker.alive for node_id, broker in snapshot.cluster.brokers.items()}
+        is_wanted = snapshot_store.store(self._valkey, encode(snapshot) if is_stored else None, brokers)
+        self._stored_ms = snapshot.at_ms if is_stored else self._stored_ms
+        await self._pause(watch, began, snapshot.cluster)
         return is_wanted
 
-    def _earlier(self) -> Look | None:
+    def _earlier(self) -> Snapshot | None:
         """What happened before this process began."""
         found = snapshot_store.last(self._valkey)
         with suppress(ValueError):
             return None if found is None else decode(found.data)
         return None
 
-    async def _rest(self, watch: Watch, began: float, cluster: Cluster) -> None:
+    async def _pause(self, watch: Watch, began: float, cluster: Cluster) -> None:
         """Until the next look is due. It is sooner when a broker is lost, or partitions have just lost their leader."""
         await asyncio.sleep(began + HURRY_SECONDS - time.monotonic())
         alive = cluster.alive
@@ -110,7 +110,7 @@ class Sampler:
         elif not self._unsettled_since:
             self._unsettled_since = began
         if not self._unsettled_since or began - self._unsettled_since > HURRY_SECONDS_MAX:
-            interval = INTERVAL_SECONDS if began - self._news_at < QUIET_SECONDS else QUIET_INTERVAL_SECONDS
+            interval = INTERVAL_SECONDS if began - self._changed_at < QUIET_SECONDS else QUIET_INTERVAL_SECONDS
             with suppress(TimeoutError):
                 async with asyncio.timeout(max(0.0, began + interval - time.monotonic())):
                     await watch.disturbed.wait()

@@ -30,7 +30,7 @@ DECODED = 4
 
 
 @dataclass(frozen=True)
-class Happening:
+class TimedChange:
     """A change, and how many like it there were at that moment, such as one for each partition."""
 
     at_ms: int
@@ -39,7 +39,7 @@ class Happening:
 
 
 @dataclass(frozen=True)
-class Look:
+class Snapshot:
     """A cluster at a moment, in milliseconds since the epoch.
 
     `seen_ms` is when it was last seen like this: long before `at_ms` while no broker answers. `lags` has the most records that
@@ -50,7 +50,7 @@ class Look:
     at_ms: int
     cluster: Cluster
     seen_ms: int = 0
-    happenings: tuple[Happening, ...] = ()
+    happenings: tuple[TimedChange, ...] = ()
     lags: Mapping[str, tuple[int | None, ...]] = field(default_factory=dict)
     known_quorum: Quorum | None = field(default=None, compare=False)
 
@@ -60,18 +60,18 @@ class Look:
         return bool(self.cluster.alive) and self.at_ms - self.seen_ms <= CURRENT_MS
 
 
-def encode(look: Look) -> bytes:
+def encode(look: Snapshot) -> bytes:
     text = json.dumps((look.seen_ms, look.cluster, look.happenings, look.lags), default=plain, separators=(",", ":"))
     return zlib.compress(text.encode(), 1)
 
 
 @lru_cache(DECODED)
-def decode(data: bytes) -> Look:
+def decode(data: bytes) -> Snapshot:
     """ValueError when it is something else."""
     try:
-        seen_ms, cluster, happenings, lags = json.loads(zlib.decompress(data))
-        found = tuple(Happening(at_ms, change_of(change), count) for at_ms, change, count in happenings)
-        return Look(seen_ms, cluster_of(cluster), seen_ms, found, {name: tuple(values) for name, values in lags.items()})
+        seen_ms, cluster, timed_changes, lags = json.loads(zlib.decompress(data))
+        found = tuple(TimedChange(at_ms, change_of(change), count) for at_ms, change, count in timed_changes)
+        return Snapshot(seen_ms, cluster_of(cluster), seen_ms, found, {name: tuple(values) for name, values in lags.items()})
     except (TypeError, AttributeError, zlib.error) as error:
         raise ValueError(f"this is no look: {error}") from error
 
@@ -81,7 +81,7 @@ def _valkey(url: str) -> Redis:
     return snapshot_store.connect(url)
 
 
-def shown(request: HttpRequest) -> Look:
+def shown(request: HttpRequest) -> Snapshot:
     """What this request asks for: `?at=` a time in milliseconds, or, when it is negative, that much before now.
 
     Unavailable when there is no look at all, BadRequest for another text.
@@ -93,17 +93,17 @@ def shown(request: HttpRequest) -> Look:
         found = snapshot_store.newest(valkey) if at_ms is None else snapshot_store.at(valkey, at_ms)
         if found is None:
             raise Unavailable("nobody has looked at the cluster; does the worker of this service run?")
-        look = decode(found.data)
+        snapshot = decode(found.data)
     except (RedisError, ValueError) as error:
         raise Unavailable(str(error)) from error
     # Before the first look nobody knows anything, and nobody knows the future.
     at_ms = max(now_ms if at_ms is None else min(at_ms, now_ms), found.at_ms)
     # Without a change a look is good until the next one is due.
     held_ms = at_ms - found.at_ms
-    return replace(look, at_ms=at_ms, seen_ms=look.seen_ms + (held_ms if held_ms <= snapshot_store.HELD_MS else 0))
+    return replace(snapshot, at_ms=at_ms, seen_ms=snapshot.seen_ms + (held_ms if held_ms <= snapshot_store.HELD_MS else 0))
 
 
-def past(at_ms: int) -> Look | None:
+def past(at_ms: int) -> Snapshot | None:
     """The cluster at a moment, or at the first one that is known; None when none is."""
     try:
         found = snapshot_store.at(_valkey(settings.VALKEY_URL), at_ms)

@@ -50,16 +50,16 @@ def topics_of(cluster: Cluster) -> list[Topic]:
 @readable
 def show_all(request: HttpRequest) -> HttpResponse:
     """`?topic=` shows those whose names contain it."""
-    look, wanted = snapshots.shown(request), request.GET.get("topic", "").strip()
-    topics = [one for one in topics_of(look.cluster) if wanted.lower() in one.name.lower()]
-    context = {"look": look, "topics": topics, "wanted": wanted, "is_missing": bool(wanted) and not topics}
+    snapshot, wanted = snapshots.shown(request), request.GET.get("topic", "").strip()
+    topics = [one for one in topics_of(snapshot.cluster) if wanted.lower() in one.name.lower()]
+    context = {"look": snapshot, "topics": topics, "wanted": wanted, "is_missing": bool(wanted) and not topics}
     return render(request, "console/topics.html", context)
 
 
 @readable
 def show(request: HttpRequest, topic: str) -> HttpResponse:
-    look = snapshots.shown(request)
-    cluster = look.cluster
+    snapshot = snapshots.shown(request)
+    cluster = snapshot.cluster
     found = next((one for one in topics_of(cluster) if one.name == topic), None)
     if found is None:
         raise Http404
@@ -67,7 +67,7 @@ def show(request: HttpRequest, topic: str) -> HttpResponse:
     is_large = len(found.partitions) > ROWS_MAX
     shown = sorted(found.partitions, key=lambda one: (is_large and one.in_sync, one.index))[:ROWS_MAX]
     context = {
-        "look": look,
+        "look": snapshot,
         "topic": found,
         "rows": [(one, sizes.get(one.index)) for one in shown],
         "left_out": len(found.partitions) - len(shown),
@@ -94,9 +94,9 @@ def _details(cluster: Cluster, topic: Topic) -> tuple[tuple[Setting, ...] | None
         settings = await topic_settings(connection, topic.name)
         return settings, await partition_bytes(connection, topic.name, partitions)
 
-    questions = [
+    requests = [
         (leader, lambda connection, partitions=partitions: ask(connection, partitions)) for leader, partitions in led.items()
     ]
-    answers = [answer for answer in ask_each(cluster, questions) if answer is not None]
-    sizes = {index: size for _, found in answers for index, size in found.items()}
-    return (answers[0][0] if answers else None), sizes
+    responses = [response for response in ask_each(cluster, requests) if response is not None]
+    sizes = {index: size for _, found in responses for index, size in found.items()}
+    return (responses[0][0] if responses else None), sizes

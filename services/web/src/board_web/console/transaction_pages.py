@@ -41,13 +41,13 @@ class Row:
 
 @readable
 def show(request: HttpRequest) -> HttpResponse:
-    look = snapshots.shown(request)
-    cluster = look.cluster
-    oldest = sorted(cluster.transactions.values(), key=lambda one: one.began_ms or look.seen_ms)[:ROWS_MAX]
+    snapshot = snapshots.shown(request)
+    cluster = snapshot.cluster
+    oldest = sorted(cluster.transactions.values(), key=lambda one: one.began_ms or snapshot.seen_ms)[:ROWS_MAX]
     held = sorted((one for one in cluster.partitions.values() if one.held_back), key=lambda one: -one.held_back)
     context = {
-        "look": look,
-        "rows": [Row(one, look.seen_ms) for one in oldest],
+        "look": snapshot,
+        "rows": [Row(one, snapshot.seen_ms) for one in oldest],
         "left_out": len(cluster.transactions) - len(oldest),
         "held": sorted(held[:ROWS_MAX], key=lambda one: (one.topic, one.index)),
         "held_left_out": len(held[ROWS_MAX:]),

@@ -11,18 +11,18 @@ from board_web.console.access import readable
 @readable
 def show_map(request: HttpRequest) -> HttpResponse:
     """`?topic=` shows the topics whose names contain it."""
-    look, wanted = snapshots.shown(request), request.GET.get("topic", "").strip()
-    topics = maps.matching(look.cluster, wanted) if wanted else ()
+    snapshot, wanted = snapshots.shown(request), request.GET.get("topic", "").strip()
+    topics = maps.matching(snapshot.cluster, wanted) if wanted else ()
     context = {
-        "look": look,
+        "look": snapshot,
         "wanted": wanted,
         "topics": topics,
-        "is_missing": bool(wanted) and not any(topic in topics for topic, _ in look.cluster.partitions),
-        "past_ms": look.at_ms if "at" in request.GET else None,
-        "summary": descriptions.summary(look.cluster),
-        "trouble": descriptions.trouble(look),
+        "is_missing": bool(wanted) and not any(topic in topics for topic, _ in snapshot.cluster.partitions),
+        "past_ms": snapshot.at_ms if "at" in request.GET else None,
+        "summary": descriptions.summary(snapshot.cluster),
+        "trouble": descriptions.trouble(snapshot),
         # Called only when something new has happened.
-        "lines": lambda: descriptions.lines(look),
-        "groups": maps.readers(look.cluster, TOPICS),
+        "lines": lambda: descriptions.lines(snapshot),
+        "groups": maps.readers(snapshot.cluster, TOPICS),
     }
     return render(request, "console/map.html", context)

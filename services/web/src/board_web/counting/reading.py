@@ -15,7 +15,7 @@ from board_web.counting import valkey
 log = logging.getLogger(__name__)
 QUEUE_MAX = 1000
 # The pause of counting after a failure.
-REST_SECONDS = 2.0
+BACKOFF_SECONDS = 2.0
 # Programs that say so.
 BOT = re.compile(r"bot\b|crawl|spider|slurp", re.IGNORECASE)
 
@@ -52,7 +52,7 @@ class Readers:
                 valkey.see(client, article_id, reader)
             except RedisError as error:
                 log.warning("views are not counted: %s", error)
-                time.sleep(REST_SECONDS)
+                time.sleep(BACKOFF_SECONDS)
 
 
 def reader_of(request: HttpRequest) -> str:

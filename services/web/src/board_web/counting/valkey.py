@@ -49,7 +49,7 @@ if redis.call('HGET', KEYS[1], 'id') == ARGV[1] then redis.call('DEL', KEYS[1]) 
 # The batch that new views join, those that are full, and the one that is being written.
 _NEW, _FULL, _BATCH = "board_web:views:new", "board_web:views:full", "board_web:views:batch"
 # The channel on which open pages hear of new sums.
-NEWS = "board_web:news"
+UPDATES_CHANNEL = "board_web:news"
 
 
 @dataclass(frozen=True)
@@ -74,9 +74,9 @@ def see(client: Redis, article_id: int, reader: str) -> None:
 
 def take(client: Redis) -> Batch | None:
     """The batch that was taken and not dropped, or a new one; None when there are no views. RedisError."""
-    answer = client.eval(_TAKE, 3, _NEW, _BATCH, _FULL, str(uuid.uuid4()))
-    assert isinstance(answer, list)
-    found = dict(zip(answer[::2], answer[1::2], strict=True))
+    response = client.eval(_TAKE, 3, _NEW, _BATCH, _FULL, str(uuid.uuid4()))
+    assert isinstance(response, list)
+    found = dict(zip(response[::2], response[1::2], strict=True))
     if not found:
         return None
     batch_id = uuid.UUID(found.pop("id"))
@@ -88,9 +88,9 @@ def drop(client: Redis, batch: Batch) -> None:
     client.eval(_DROP, 1, _BATCH, str(batch.id))
 
 
-def tell(client: Redis, sums: Mapping[int, int]) -> None:
+def publish_counts(client: Redis, sums: Mapping[int, int]) -> None:
     """How often articles have been read by now. RedisError."""
     pipe = client.pipeline(transaction=False)
     for article_id, count in sums.items():
-        pipe.publish(NEWS, json.dumps({"id": str(article_id), "view_count": count}))
+        pipe.publish(UPDATES_CHANNEL, json.dumps({"id": str(article_id), "view_count": count}))
     pipe.execute()

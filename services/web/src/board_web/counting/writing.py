@@ -18,7 +18,7 @@ from board_web.counting.models import CountedBatch, Views
 log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 1.0
 # A batch is dropped right after it was written, so only a Valkey that was off for longer than this may bring it back.
-NOTE_KEPT = timedelta(days=1)
+BATCH_RETENTION = timedelta(days=1)
 COUNTS = ("view_count", "view_version", "first_day_count", "first_day_version", "first_day_at")
 
 
@@ -55,7 +55,7 @@ class ViewCounter:
             return False
         sums = write(batch)
         valkey.drop(self._client, batch)
-        valkey.tell(self._client, sums)
+        valkey.publish_counts(self._client, sums)
         return True
 
 
@@ -67,7 +67,7 @@ def write(batch: valkey.Batch) -> dict[int, int]:
     try:
         with unit_of_work():
             CountedBatch.objects.create(id=batch.id, counted_at=time)
-            CountedBatch.objects.filter(counted_at__lt=time - NOTE_KEPT).delete()
+            CountedBatch.objects.filter(counted_at__lt=time - BATCH_RETENTION).delete()
             Views.objects.bulk_create([Views(article_id=one) for one in batch.views], ignore_conflicts=True)
             changed = list(Views.objects.select_for_update().filter(article_id__in=batch.views).order_by("article_id"))
             for views in changed:

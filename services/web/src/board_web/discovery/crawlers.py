@@ -9,7 +9,7 @@ from servicekit.pagination import PAGE_SIZE_MAX
 from servicekit.problems import Unavailable
 
 from board_web.clients import board
-from board_web.discovery.documents import add, answer, document
+from board_web.discovery.documents import add, document, xml_response
 from board_web.ui.origin import origin_of
 
 _NAMESPACE = "http://www.sitemaps.org/schemas/sitemap/0.9"
@@ -46,7 +46,7 @@ def sitemap(request: HttpRequest) -> HttpResponse:
     index = Element("sitemapindex", xmlns=_NAMESPACE)
     for name in ("newest", *reversed(cursors)):
         add(add(index, "sitemap"), "loc", f"{origin}/sitemap-{name}.xml")
-    return answer(index)
+    return xml_response(index)
 
 
 @document("application/xml")
@@ -63,7 +63,7 @@ def _part(origin: str, cursor: str | None) -> HttpResponse:
         url = add(urls, "url")
         add(url, "loc", f"{origin}/a/{item['id']}")
         add(url, "lastmod", item["modified_at"])
-    return answer(urls)
+    return xml_response(urls)
 
 
 def _posts(cursor: str | None) -> Iterator[board.Json]:

@@ -15,7 +15,7 @@ from django.utils.http import http_date
 from django.utils.translation import get_language
 from django.views.decorators.http import require_safe
 
-from board_web.caching.guest_pages import View, kept_for_guests
+from board_web.caching.guest_pages import View, cached_for_guests
 
 # What XML 1.0 cannot hold, not even as a reference (section 2.2).
 _NO_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
@@ -32,21 +32,21 @@ def add(parent: Element, name: str, text: str | None = None, **attributes: str) 
     return child
 
 
-def answer(root: Element) -> HttpResponse:
+def xml_response(root: Element) -> HttpResponse:
     text = _NO_XML.sub("", tostring(root, encoding="unicode"))
     return HttpResponse(f'<?xml version="1.0" encoding="utf-8"?>\n{text}\n')
 
 
 def document(media_type: str) -> Callable[[View], View]:
-    """For a view that returns an `answer` which is the same for everybody. The ETag and the 304 come from Django's middleware."""
+    """Decorate a view whose `xml_response` is the same for everybody. The ETag and the 304 come from a middleware."""
 
     def decorate(view: View) -> View:
-        kept = kept_for_guests(view)
+        cached = cached_for_guests(view)
 
         @require_safe
         @wraps(view)
         def show(request: HttpRequest, **path: Any) -> HttpResponse:
-            response = kept(request, **path)
+            response = cached(request, **path)
             response["Content-Type"] = f"{media_type}; charset=utf-8"
             if (since := _since(request.path, response.content)) is not None:
                 response["Last-Modified"] = http_date(since)

@@ -11,7 +11,7 @@ from django.utils.translation import gettext as _
 
 from board_web.clients import board
 from board_web.clients.board import Json
-from board_web.discovery.documents import add, answer, document
+from board_web.discovery.documents import add, document, xml_response
 from board_web.markup import markdown
 from board_web.markup.direction import isolated, one_line
 from board_web.pages.templatetags.board import name
@@ -60,7 +60,7 @@ def _feed(request: HttpRequest, title: str, page: str, items: list[Json]) -> Htt
     add(feed, "link", rel="alternate", type="text/html", href=origin + page)
     for item in items:
         _fill(add(feed, "entry"), item, origin)
-    return answer(feed)
+    return xml_response(feed)
 
 
 def _fill(entry: Element, item: Json, origin: str) -> None:

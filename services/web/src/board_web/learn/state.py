@@ -37,30 +37,30 @@ class State:
 
     gate: Gate
     run: Run | None
-    look: snapshots.Look | None
+    look: snapshots.Snapshot | None
     missing: tuple[str, ...] = ()
 
 
 def find(request: HttpRequest, name: str) -> State:
     """For the drill of this name."""
     try:
-        look = snapshots.shown(request)
+        snapshot = snapshots.shown(request)
     except Unavailable:
-        look = None
+        snapshot = None
     try:
         run, offered = control.status()
     except Unavailable as error:
         log.warning("the supervisor does not answer: %s", error)
-        return State(Gate.SILENT, None, look)
+        return State(Gate.SILENT, None, snapshot)
     if name not in offered:
-        return State(Gate.SHELL, None, look)
+        return State(Gate.SHELL, None, snapshot)
     if not access.may_start_drills(request):
-        return State(Gate.FOR_STAFF, run, look)
+        return State(Gate.FOR_STAFF, run, snapshot)
     if run is not None and run.is_running:
-        return State(Gate.BUSY, run, look)
-    if missing := _missing(look.cluster if look is not None and look.is_current else Cluster()):
-        return State(Gate.BROKEN, run, look, missing)
-    return State(Gate.GUEST if user_of(request) is None else Gate.OPEN, run, look)
+        return State(Gate.BUSY, run, snapshot)
+    if missing := _missing(snapshot.cluster if snapshot is not None and snapshot.is_current else Cluster()):
+        return State(Gate.BROKEN, run, snapshot, missing)
+    return State(Gate.GUEST if user_of(request) is None else Gate.OPEN, run, snapshot)
 
 
 def _missing(cluster: Cluster) -> tuple[str, ...]:

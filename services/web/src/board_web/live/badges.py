@@ -44,7 +44,7 @@ class Badges:
     def replace(self, counts: dict[bytes, bytes]) -> None:
         self._counts = {int(member_id): int(count) for member_id, count in counts.items()}
 
-    def hear(self, news: bytes) -> int:
+    def apply(self, news: bytes) -> int:
         """Whose count it is. ValueError."""
         member_id, count = map(int, news.split())
         if count:

@@ -19,16 +19,16 @@ from django.conf import settings
 from redis.asyncio import Redis
 from redis.exceptions import RedisError
 
-from board_web.counting.valkey import NEWS as COUNTING_NEWS
-from board_web.live.badges import CHANNEL as BADGE_NEWS
+from board_web.counting.valkey import UPDATES_CHANNEL as VIEWS_CHANNEL
+from board_web.live.badges import CHANNEL as BADGE_CHANNEL
 from board_web.live.badges import badges
 from board_web.live.changes import Changes
-from board_web.live.update_counter import heard
+from board_web.live.update_counter import updates
 
 log = logging.getLogger(__name__)
 # What the worker says of the cluster (`board_web.console.snapshot_store`).
-CLUSTER_NEWS = "board_web:cluster"
-CHANNELS = ("read_view:news", COUNTING_NEWS, CLUSTER_NEWS)
+CLUSTER_CHANNEL = "board_web:cluster"
+CHANNELS = ("read_view:news", VIEWS_CHANNEL, CLUSTER_CHANNEL)
 INTERVAL_SECONDS = 0.5
 RETRY_SECONDS = 1.0
 # In one message; the others are in the next one. While read-view catches up there are many.
@@ -56,7 +56,7 @@ class Viewer:
         """The next message; None when this viewer has to leave."""
         return await self._messages.get()
 
-    def tell(self, message: bytes) -> None:
+    def send(self, message: bytes) -> None:
         if self._messages.full():
             self.end()
         else:
@@ -73,17 +73,17 @@ class Feed:
 
     def __init__(self, viewers_max: int, hear_look: Callable[[], None] = lambda: None) -> None:
         self._viewers_max = viewers_max
-        self._hear_look = hear_look
+        self._on_snapshot = hear_look
         self._viewers: set[Viewer] = set()
         self.has_viewers = asyncio.Event()
         self._changes = Changes(time.monotonic())
         self._brokers: Json = {}
         self._forgetting: asyncio.TimerHandle | None = None
         # What has changed since the last message, in this order.
-        self._untold: dict[str, None] = {}
-        self._has_news_for_all = False
-        self._untold_badges: set[Viewer] = set()
-        self._told_at = 0.0
+        self._unsent: dict[str, None] = {}
+        self._has_update_for_all = False
+        self._unsent_badges: set[Viewer] = set()
+        self._sent_at = 0.0
         self._timer: asyncio.TimerHandle | None = None
 
     async def run(self) -> None:
@@ -91,12 +91,12 @@ class Feed:
         while True:
             try:
                 async with Redis.from_url(settings.VALKEY_URL, socket_keepalive=True) as client, client.pubsub() as subscription:
-                    await subscription.subscribe(BADGE_NEWS, *CHANNELS)
+                    await subscription.subscribe(BADGE_CHANNEL, *CHANNELS)
                     async for message in subscription.listen():
                         if message["channel"] == CHANNELS[0].encode():
-                            heard.more()
+                            updates.increment()
                         if message["type"] == "message":
-                            (self._hear_badge if message["channel"] == BADGE_NEWS.encode() else self._hear)(message["data"])
+                            (self._on_badge if message["channel"] == BADGE_CHANNEL.encode() else self._on_update)(message["data"])
                         elif message["channel"] == CHANNELS[-1].encode():
                             # After subscribing, so that no change falls between the two.
                             await badges.load()
@@ -105,13 +105,13 @@ class Feed:
                 # No Valkey, or news that another release has written.
                 log.warning("open pages are not updated: %r", error)
             finally:
-                heard.no_more()
+                updates.disconnect()
             await asyncio.sleep(RETRY_SECONDS)
 
     def _begin(self) -> None:
         """From now on nothing is missed."""
         self._changes = Changes(time.monotonic())
-        self._untold.clear()
+        self._unsent.clear()
         self.end()
 
     def end(self) -> None:
@@ -119,59 +119,59 @@ class Feed:
         for viewer in self._viewers:
             viewer.end()
 
-    def _hear(self, data: bytes) -> None:
-        news: Json = json.loads(data)
-        if "brokers" in news:
+    def _on_update(self, data: bytes) -> None:
+        update: Json = json.loads(data)
+        if "brokers" in update:
             if self._forgetting is not None:
                 self._forgetting.cancel()
             self._forgetting = asyncio.get_running_loop().call_later(BROKERS_SECONDS, self._take_brokers, {})
-            self._take_brokers(news["brokers"])
-            if news.get("look"):
-                self._hear_look()
-        elif self._changes.take(article_id := news.pop("id"), news, time.monotonic()):
-            self._untold[article_id] = None
-            self._tell_soon()
+            self._take_brokers(update["brokers"])
+            if update.get("look"):
+                self._on_snapshot()
+        elif self._changes.take(article_id := update.pop("id"), update, time.monotonic()):
+            self._unsent[article_id] = None
+            self._broadcast_soon()
 
-    def _hear_badge(self, data: bytes) -> None:
-        member_id = badges.hear(data)
+    def _on_badge(self, data: bytes) -> None:
+        member_id = badges.apply(data)
         for viewer in self._viewers:
-            if viewer.member_id == member_id and viewer not in self._untold_badges:
+            if viewer.member_id == member_id and viewer not in self._unsent_badges:
                 viewer.badge_changed.set()
 
-    def tell_badge(self, viewer: Viewer) -> None:
+    def send_badge(self, viewer: Viewer) -> None:
         """Its member is still logged in, and gets their count with the next message."""
-        self._untold_badges.add(viewer)
-        self._tell_soon(to_all=False)
+        self._unsent_badges.add(viewer)
+        self._broadcast_soon(to_all=False)
 
     def _take_brokers(self, brokers: Json) -> None:
         # The stream is the same for everybody. Staff have the console.
         if brokers != self._brokers and not settings.KAFKA_IS_FOR_STAFF:
             self._brokers = brokers
-            self._tell_soon()
+            self._broadcast_soon()
 
-    def _tell_soon(self, *, to_all: bool = True) -> None:
-        self._has_news_for_all |= to_all
+    def _broadcast_soon(self, *, to_all: bool = True) -> None:
+        self._has_update_for_all |= to_all
         if self._timer is None:
-            wait = max(0.0, self._told_at + INTERVAL_SECONDS - time.monotonic())
-            self._timer = asyncio.get_running_loop().call_later(wait, self._tell)
+            wait = max(0.0, self._sent_at + INTERVAL_SECONDS - time.monotonic())
+            self._timer = asyncio.get_running_loop().call_later(wait, self._broadcast)
 
-    def _tell(self) -> None:
+    def _broadcast(self) -> None:
         """One message for everybody."""
         self._timer = None
-        self._told_at = time.monotonic()
-        told = list(islice(self._untold, ARTICLES_MAX))
+        self._sent_at = time.monotonic()
+        told = list(islice(self._unsent, ARTICLES_MAX))
         articles = self._changes.of(told)
         message = self._message(articles)
         for article_id in told:
-            del self._untold[article_id]
+            del self._unsent[article_id]
         for viewer in self._viewers:
-            if viewer in self._untold_badges:
-                viewer.tell(self._message(articles, viewer.member_id))
-            elif self._has_news_for_all:
-                viewer.tell(message)
-        self._has_news_for_all, self._untold_badges = False, set()
-        if self._untold:
-            self._tell_soon()
+            if viewer in self._unsent_badges:
+                viewer.send(self._message(articles, viewer.member_id))
+            elif self._has_update_for_all:
+                viewer.send(message)
+        self._has_update_for_all, self._unsent_badges = False, set()
+        if self._unsent:
+            self._broadcast_soon()
 
     def _message(self, articles: dict[str, Json] | None, member_id: int | None = None) -> bytes:
         """`articles` is null when the page has to be reloaded."""
@@ -185,7 +185,7 @@ class Feed:
         if len(self._viewers) >= self._viewers_max:
             raise TooMany
         viewer = Viewer(member_id)
-        viewer.tell(self._message(self._changes.since(time.monotonic() - age_seconds), member_id))
+        viewer.send(self._message(self._changes.since(time.monotonic() - age_seconds), member_id))
         self._viewers.add(viewer)
         self.has_viewers.set()
         try:

@@ -16,7 +16,7 @@ from http import HTTPStatus
 
 from board_web.live.feed import TooMany, Viewer
 from board_web.live.parts import PARTS_ALONE, Parts, parts_of
-from board_web.request_threads import Answer, Environ
+from board_web.request_threads import Environ, Response
 
 log = logging.getLogger(__name__)
 # Different ones: each is rendered after each look. Nobody opens all of them.
@@ -25,7 +25,7 @@ PAGES_MAX, PAGES_OF_A_CLIENT_MAX = 100, 25
 TROUBLE_SECONDS = 3.0
 # Without news pages are rendered as well: so the sampler hears that somebody still looks, and they say when it is gone.
 RENEWAL_SECONDS = 5.0
-Render = Callable[[Environ], Awaitable[Answer]]
+Render = Callable[[Environ], Awaitable[Response]]
 
 
 class NoPage(Exception):
@@ -59,23 +59,23 @@ class Pages:
         self._pages: dict[object, _Page] = {}
         self._viewers = 0
         self._order = 0
-        self._news = asyncio.Event()
+        self._wake_up = asyncio.Event()
 
     async def run(self) -> None:
         """Follow the looks until cancelled."""
         while True:
             with suppress(TimeoutError):
                 async with asyncio.timeout(RENEWAL_SECONDS):
-                    await self._news.wait()
-            self._news.clear()
+                    await self._wake_up.wait()
+            self._wake_up.clear()
             for page in self._pages.values():
                 page.is_old = True
                 if page.renewing is None or page.renewing.done():
                     page.renewing = asyncio.create_task(self._renew(page))
 
-    def hear(self) -> None:
+    def wake_up(self) -> None:
         """There is a new look."""
-        self._news.set()
+        self._wake_up.set()
 
     def end(self) -> None:
         """Send all viewers away."""
@@ -103,7 +103,7 @@ class Pages:
             else:
                 page.failing_since = None
                 if _key(environ, parts) == page.key:
-                    _tell(page, order, parts)
+                    _send_changes(page, order, parts)
                     continue
             # This one sees something else by now.
             page.viewers.pop(viewer, None)
@@ -129,9 +129,9 @@ class Pages:
             order, parts = await self._parts(environ)
             key = _key(environ, parts)
             page = self._pages.get(key) or self._new_page(key, environ["REMOTE_ADDR"])
-            _tell(page, order, parts)
+            _send_changes(page, order, parts)
             viewer = Viewer()
-            viewer.tell(_message(page.html))
+            viewer.send(_message(page.html))
             page.viewers[viewer] = environ
             try:
                 yield viewer
@@ -155,7 +155,7 @@ def _key(environ: Environ, parts: Parts) -> object:
     return environ["PATH_INFO"], environ["QUERY_STRING"], parts.audience
 
 
-def _tell(page: _Page, order: int, parts: Parts) -> None:
+def _send_changes(page: _Page, order: int, parts: Parts) -> None:
     """What is new to its viewers."""
     if order < page.order:
         return
@@ -164,7 +164,7 @@ def _tell(page: _Page, order: int, parts: Parts) -> None:
     if new:
         message = _message(new)
         for viewer in page.viewers:
-            viewer.tell(message)
+            viewer.send(message)
 
 
 def _end(page: _Page) -> None:

@@ -11,7 +11,7 @@ from board_web.live.feed import Feed
 
 # It exists while any web process has a viewer, and a little longer.
 KEY = "board_web:viewers"
-RENEW_SECONDS, KEPT_SECONDS = 5, 15
+RENEW_SECONDS, TTL_SECONDS = 5, 15
 
 
 class Presence:
@@ -27,7 +27,7 @@ class Presence:
                 await self._feed.has_viewers.wait()
                 # The feed logs that Valkey is away.
                 with suppress(RedisError, OSError):
-                    await client.set(KEY, "", ex=KEPT_SECONDS)
+                    await client.set(KEY, "", ex=TTL_SECONDS)
                 await asyncio.sleep(RENEW_SECONDS)
 
     def end(self) -> None:

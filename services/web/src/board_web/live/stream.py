@@ -17,11 +17,11 @@ from board_web.live.feed import Feed, TooMany, Viewer
 from board_web.live.pages import NoPage, Pages
 from board_web.request_threads import environ_of
 
-NEWS_PATH, PAGE_PATH = "/live", "/live/page"
+UPDATES_PATH, PAGE_PATH = "/live", "/live/page"
 # A page was made some time before the browser knows of it.
 ALLOWANCE_SECONDS = 3.0
 # A comment, so that a connection that is gone is noticed, and proxies keep one that is not.
-SILENCE_SECONDS = 20.0
+KEEPALIVE_SECONDS = 20.0
 HEADERS = [(b"content-type", b"text/event-stream"), (b"cache-control", b"no-store"), (b"x-accel-buffering", b"no")]
 # What a page is rendered for must get all of it, as plain text.
 NOT_PASSED_ON = (b"accept-encoding", b"if-none-match", b"if-modified-since")
@@ -36,12 +36,14 @@ class Streams:
         self._pages = pages
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if scope["path"] not in (NEWS_PATH, PAGE_PATH) or scope["method"] != "GET":
+        if scope["path"] not in (UPDATES_PATH, PAGE_PATH) or scope["method"] != "GET":
             await self._application(scope, receive, send)
             return
         query = parse_qs(scope["query_string"].decode("latin-1"))
         try:
-            await _stream(self._news(scope, query) if scope["path"] == NEWS_PATH else self._page(scope, query), receive, send)
+            await _stream(
+                self._updates(scope, query) if scope["path"] == UPDATES_PATH else self._page(scope, query), receive, send
+            )
         except ValueError as error:
             await refuse(send, HTTPStatus.BAD_REQUEST, str(error))
         except NoPage as error:
@@ -52,7 +54,7 @@ class Streams:
             await refuse(send, HTTPStatus.SERVICE_UNAVAILABLE, "the sessions cannot be read right now")
 
     @asynccontextmanager
-    async def _news(self, scope: Scope, query: dict[str, list[str]]) -> AsyncIterator[Viewer]:
+    async def _updates(self, scope: Scope, query: dict[str, list[str]]) -> AsyncIterator[Viewer]:
         age = query.get("age", ["0"])[0]
         if not (age.isascii() and age.isdigit()):
             raise ValueError("age: milliseconds are needed, as in /live?age=0")
@@ -72,7 +74,7 @@ class Streams:
                 if await member_of(scope) != viewer.member_id:
                     break
                 viewer.badge_changed.clear()
-                self._feed.tell_badge(viewer)
+                self._feed.send_badge(viewer)
         viewer.end()
 
     def _page(self, scope: Scope, query: dict[str, list[str]]) -> AbstractAsyncContextManager[Viewer]:
@@ -99,7 +101,7 @@ async def _stream(viewers: AbstractAsyncContextManager[Viewer], receive: Receive
             while True:
                 try:
                     # `wait_for` would start a task for each message to each viewer.
-                    async with asyncio.timeout(SILENCE_SECONDS):
+                    async with asyncio.timeout(KEEPALIVE_SECONDS):
                         message = await viewer.next()
                 except TimeoutError:
                     message = b":\n\n"

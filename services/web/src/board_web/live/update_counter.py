@@ -1,7 +1,7 @@
 """How much of read-view's news this process has heard: while that stays the same, its lists do as well."""
 
 
-class Heard:
+class UpdateCounter:
     """Written by the feed, read by all threads."""
 
     def __init__(self) -> None:
@@ -9,12 +9,12 @@ class Heard:
         # Another number after each piece of news; None while they would not be heard.
         self.mark: int | None = None
 
-    def more(self) -> None:
+    def increment(self) -> None:
         self._total += 1
         self.mark = self._total
 
-    def no_more(self) -> None:
+    def disconnect(self) -> None:
         self.mark = None
 
 
-heard = Heard()
+updates = UpdateCounter()

@@ -15,9 +15,9 @@ from servicekit import excerpts, masks
 
 from board_web.markup import direction, parser
 from board_web.markup.budget import Budget, TooExpensive
-from board_web.memoize import remembered
+from board_web.memoize import memoized
 
-REMEMBERED_BYTES = 32 << 20
+CACHE_BYTES = 32 << 20
 TAGS = {
     *("p", "br", "hr", "strong", "em", "s", "code", "pre", "blockquote", "ul", "ol", "li", "a", "img", "span"),
     *("h2", "h3", "h4", "h5", "h6", "table", "thead", "tbody", "tr", "th", "td"),
@@ -39,7 +39,7 @@ _CUT_PICTURE = re.compile(r"!\[([^][]*)\]\(/p[\w/.-]*$")
 _parser = parser.make()
 
 
-@remembered(REMEMBERED_BYTES)
+@memoized(CACHE_BYTES)
 def render(text: str, *, top_heading: int = 2) -> SafeString:
     """Safe HTML; `top_heading` is the level of its highest headings."""
     text = direction.CONTROLS.sub("", _LINE_END.sub("\n", text.removeprefix("\N{BYTE ORDER MARK}")))

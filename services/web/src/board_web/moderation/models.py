@@ -11,7 +11,7 @@ from board_web.markup.picture_addresses import ID_LENGTH
 
 NOTE_MAX = 500
 # How long the copy of a reported text outlasts its last report. Pages and the docs name this time.
-COPY_KEPT = timedelta(days=30)
+COPY_RETENTION = timedelta(days=30)
 
 
 class Kind(models.TextChoices):

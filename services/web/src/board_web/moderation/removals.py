@@ -27,7 +27,7 @@ log = logging.getLogger(__name__)
 # Services learn of revoked tokens within a few seconds.
 WATCH = timedelta(seconds=30)
 # No further batch is begun after so long: staff wait for their page, and the suspension may have been lifted.
-TURN_SECONDS = 1.0
+ROUND_SECONDS = 1.0
 # The worker leaves the first turn to the request.
 HEAD_START = timedelta(seconds=3)
 INTERVAL_SECONDS = 2.0
@@ -40,13 +40,13 @@ def start(person: User, *, by: User, reason: str) -> bool:
     removal = Removal(user=person, staff=by, reason=reason, started_at=now, watch_until=now + WATCH)
     removal.save()
     reports.close_about(person)
-    take_turn(removal)
+    run_round(removal)
     return Removal.objects.filter(user=person, articles__gt=0).exists()
 
 
-def take_turn(removal: Removal) -> bool:
+def run_round(removal: Removal) -> bool:
     """Remove batches for a while; whether there is more that can be removed at once. One service that fails stops no other."""
-    began, ends = timezone.now(), time.monotonic() + TURN_SECONDS
+    began, ends = timezone.now(), time.monotonic() + ROUND_SECONDS
     left = {"articles": settings.ARTICLE_URL, "comments": settings.COMMENT_URL, "likes": settings.ARTICLE_URL}
     failed: set[str] = set()
     # The decision stands when who made it is no longer staff; everybody may remove what is their own.
@@ -74,7 +74,7 @@ def take_turn(removal: Removal) -> bool:
     return bool(left)
 
 
-def go_on() -> bool:
+def resume_all() -> bool:
     """A turn for each removal that is not finished; whether one has more to remove at once. DatabaseError."""
     unfinished = Removal.objects.filter(Q(clean_at=None) | Q(clean_at__lt=F("watch_until")))
     has_more = False
@@ -87,7 +87,7 @@ def go_on() -> bool:
         except RedisError:
             # Without Valkey the services do not learn that the person's tokens have ended.
             Removal.objects.filter(user_id=removal.user_id).update(watch_until=timezone.now() + WATCH)
-        has_more |= take_turn(removal)
+        has_more |= run_round(removal)
     return has_more
 
 
@@ -99,7 +99,7 @@ class Remover:
     def run(self, stop: threading.Event) -> None:
         while not stop.is_set():
             try:
-                if plain_sql.rows(_ANY_UNFINISHED) and go_on():
+                if plain_sql.rows(_ANY_UNFINISHED) and resume_all():
                     continue
             except (DatabaseError, InterfaceError) as error:
                 log.warning("failed to go on with the removals, will retry: %s", error)

@@ -16,7 +16,7 @@ from servicekit.outbox.publishing import NewEvent, publish, unit_of_work
 from board_web.accounts.limits import TooMany
 from board_web.accounts.models import User
 from board_web.markup import picture_addresses
-from board_web.moderation.models import COPY_KEPT, Kind, Report, ReportedPicture, ReportedText
+from board_web.moderation.models import COPY_RETENTION, Kind, Report, ReportedPicture, ReportedText
 from board_web.pictures.models import Picture
 
 WINDOW = timedelta(days=1)
@@ -127,12 +127,14 @@ def _add_texts(found: dict[tuple[str, int], Case], among: QuerySet[Report]) -> N
 
 def recently_closed() -> QuerySet[Report]:
     """Closed reports whose copy is still kept, the last closed first."""
-    return Report.objects.filter(closed_at__gt=timezone.now() - COPY_KEPT, text__is_erased=False).order_by("-closed_at", "-id")
+    return Report.objects.filter(closed_at__gt=timezone.now() - COPY_RETENTION, text__is_erased=False).order_by(
+        "-closed_at", "-id"
+    )
 
 
 def expired_texts() -> QuerySet[ReportedText]:
     """Copies that no open or recently closed report needs, whether they are erased already or not."""
-    needing = Report.objects.filter(Q(is_open=True) | Q(closed_at__gt=timezone.now() - COPY_KEPT), text__isnull=False)
+    needing = Report.objects.filter(Q(is_open=True) | Q(closed_at__gt=timezone.now() - COPY_RETENTION), text__isnull=False)
     return ReportedText.objects.exclude(id__in=needing.values("text_id"))
 
 

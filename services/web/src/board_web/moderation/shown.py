@@ -14,11 +14,11 @@ from board_web.moderation.models import Kind
 FIELD = "shown"
 # An older form reports the present text, so that a page left open cannot bring back what was erased long ago.
 MAX_AGE = timedelta(hours=1)
-_KEPT = ("title", "content", "writer_id", "created_at")
+_FIELDS = ("title", "content", "writer_id", "created_at")
 
 
 def sign(subject: Json, user: User, kind: Kind, subject_id: int) -> str:
-    kept = {name: subject[name] for name in _KEPT if name in subject}
+    kept = {name: subject[name] for name in _FIELDS if name in subject}
     return signing.dumps(kept, salt=_salt(user, kind, subject_id), compress=True)
 
 

@@ -36,10 +36,10 @@ def decide(kind: Kind, subject_id: int, action: str, *, by: User, reason: str, b
     url = f"{settings.ARTICLE_URL}/v1/articles" if kind == Kind.ARTICLE else f"{settings.COMMENT_URL}/v1/comments"
     why = {"reason": reason} if reason else {}
     if action in SETS:
-        answer = ask("PUT", f"{url}/{subject_id}/{SETS[action]}", user=by, body=why)
+        response = ask("PUT", f"{url}/{subject_id}/{SETS[action]}", user=by, body=why)
     elif action in CLEARS:
-        answer = ask("DELETE", f"{url}/{subject_id}/{CLEARS[action]}", user=by, query=why)
+        response = ask("DELETE", f"{url}/{subject_id}/{CLEARS[action]}", user=by, query=why)
     else:
-        answer = ask("PUT", f"{url}/{subject_id}/board", user=by, body=why | {"board_id": board_id})
-    found: Json = answer.body
+        response = ask("PUT", f"{url}/{subject_id}/board", user=by, body=why | {"board_id": board_id})
+    found: Json = response.body
     return found

@@ -22,7 +22,7 @@ from board_web.notifications.models import ChangedBlocks
 log = logging.getLogger(__name__)
 RETRY_SECONDS = 2.0
 # One list at a time, or an older one could arrive last.
-_telling = threading.Lock()
+_sending = threading.Lock()
 _has_failed = threading.Event()
 
 
@@ -34,30 +34,30 @@ def changing(user: User) -> Iterator[None]:
         ChangedBlocks.objects.filter(user=user).delete()
         ChangedBlocks.objects.create(user=user)
     try:
-        tell(user)
+        send(user)
     except (Refused, Unavailable):
         _has_failed.set()
 
 
-def tell(user: User) -> None:
+def send(user: User) -> None:
     """Refused, Unavailable."""
-    if not _telling.acquire(timeout=RETRY_SECONDS):
+    if not _sending.acquire(timeout=RETRY_SECONDS):
         raise Unavailable("the notification service is slow to take blocks")
     try:
         noted = list(ChangedBlocks.objects.filter(user=user).values_list("id", flat=True))
         service.blocks_set(user, sorted(ids_blocked_by(user)))
         ChangedBlocks.objects.filter(id__in=noted).delete()
     finally:
-        _telling.release()
+        _sending.release()
 
 
-def tell_all() -> bool:
+def send_all() -> bool:
     """Whether nothing is left."""
     is_done = True
     try:
         for changed in ChangedBlocks.objects.select_related("user").order_by("id"):
             try:
-                tell(changed.user)
+                send(changed.user)
             except Refused as refusal:
                 log.warning("the blocks of user %d were refused, will retry: %s", changed.user_id, refusal)
                 is_done = False
@@ -72,7 +72,7 @@ def follow() -> None:
     def run() -> None:
         while _has_failed.wait():
             _has_failed.clear()
-            if not tell_all():
+            if not send_all():
                 _has_failed.set()
             connection.close()
             time.sleep(RETRY_SECONDS)

@@ -56,7 +56,7 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
     found = service.entries(user, page_size=ROWS, cursor=cursor)
     if ids_blocked_by(user) & {item["actor_id"] for item in found["items"]}:
         # The service has just come back, or has lost its database.
-        blocks.tell(user)
+        blocks.send(user)
         found = service.entries(user, page_size=ROWS, cursor=cursor)
     if found["unseen"] and cursor is None and not _is_ahead(request):
         with suppress(Unavailable):

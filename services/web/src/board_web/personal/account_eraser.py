@@ -31,10 +31,10 @@ POLL_SECONDS = 1.0
 # After a failure, and between the first two rounds.
 PAUSE = timedelta(seconds=5)
 # A round that fails for longer needs the operator.
-PATIENCE = timedelta(minutes=10)
+WARN_AFTER = timedelta(minutes=10)
 
 
-class Clearer:
+class AccountEraser:
     """Works through the departures that are due, the longest waiting first."""
 
     name = "departures"
@@ -47,14 +47,14 @@ class Clearer:
         while not stop.is_set():
             try:
                 if plain_sql.rows(f"SELECT 1 FROM {Departure._meta.db_table} WHERE due_at IS NOT NULL LIMIT 1"):
-                    self.clear_due(stop)
+                    self.erase_due(stop)
             except (DatabaseError, InterfaceError) as error:
                 log.warning("failed to read or write the departures, will retry: %s", error)
                 connection.close()
                 stop.wait(PAUSE.total_seconds())
             stop.wait(POLL_SECONDS)
 
-    def clear_due(self, stop: threading.Event) -> None:
+    def erase_due(self, stop: threading.Event) -> None:
         """One round for each. DatabaseError."""
         for departure in Departure.objects.filter(due_at__lte=now()).order_by("due_at"):
             age = now() - departure.left_at
@@ -65,7 +65,7 @@ class Clearer:
                 text = f"what user {departure.user_id} wrote may not all be removed yet, will retry: {error}"
                 if departure.user_id not in self._failing:
                     log.warning(text)
-                self._failing[departure.user_id] = text if age > PATIENCE and not departure.is_done else None
+                self._failing[departure.user_id] = text if age > WARN_AFTER and not departure.is_done else None
                 departure.due_at = now() + PAUSE
             else:
                 self._failing.pop(departure.user_id, None)
@@ -125,5 +125,5 @@ def _delete_sessions(user: User) -> None:
         Session.objects.filter(pk=key).delete()
 
 
-def make_clearer() -> Clearer:
-    return Clearer()
+def make_account_eraser() -> AccountEraser:
+    return AccountEraser()

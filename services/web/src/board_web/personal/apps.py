@@ -7,8 +7,8 @@ class PersonalConfig(AppConfig):
     name = "board_web.personal"
     label = "personal"
     worker_components = (
-        "board_web.personal.account_eraser.make_clearer",
-        "board_web.personal.retry_sweeper.make_tender",
+        "board_web.personal.account_eraser.make_account_eraser",
+        "board_web.personal.retry_sweeper.make_retry_sweeper",
         "servicekit.task_runner.make_task_runner",
     )
     after_purge = ("board_web.personal.export_files.erase",)

@@ -28,8 +28,8 @@ log = logging.getLogger(__name__)
 # In the storage of uploads, which the web process and the worker share. No web server may publish it.
 DIRECTORY = "exports"
 # Pages and the docs name this time.
-KEPT = timedelta(days=1)
-PATIENCE = timedelta(hours=6)
+RETENTION = timedelta(days=1)
+RETRY_TIMEOUT = timedelta(hours=6)
 # Without the pictures, which are added while the file is sent.
 BYTES_MAX = 256 << 20
 ID_LENGTH = 32
@@ -42,7 +42,7 @@ def request(user: User) -> None:
     with unit_of_work():
         # Of two clicks one is first.
         is_there = User.objects.select_for_update().filter(id=user.id).exists()
-        if is_there and not _kept().filter(user=user, due_at__isnull=False).exists():
+        if is_there and not _unexpired().filter(user=user, due_at__isnull=False).exists():
             limits.count_download(user)
             Export.objects.filter(user=user).delete()
             EXPORTS.begin(Export(user=user))
@@ -50,7 +50,7 @@ def request(user: User) -> None:
 
 def latest(user: User) -> Export | None:
     """None also when its file is gone, as after a restore."""
-    found = _kept().filter(user=user).first()
+    found = _unexpired().filter(user=user).first()
     return None if found is None or (found.file_name and not default_storage.exists(found.file_name)) else found
 
 
@@ -62,8 +62,8 @@ def open_file(user: User) -> IO[bytes] | None:
     return None
 
 
-def _kept() -> QuerySet[Export]:
-    return Export.objects.filter(created_at__gt=now() - KEPT)
+def _unexpired() -> QuerySet[Export]:
+    return Export.objects.filter(created_at__gt=now() - RETENTION)
 
 
 def prepare(wanted: Export) -> None:
@@ -86,12 +86,12 @@ def prepare(wanted: Export) -> None:
         default_storage.delete(name)
 
 
-EXPORTS = task_rows.Kind("board_web.tasks.export_data", Export, prepare, PATIENCE)
+EXPORTS = task_rows.Kind("board_web.tasks.export_data", Export, prepare, RETRY_TIMEOUT)
 
 
 def remove_expired() -> None:
     """OSError."""
-    if (expired := Export.objects.filter(created_at__lte=now() - KEPT)).exists():
+    if (expired := Export.objects.filter(created_at__lte=now() - RETENTION)).exists():
         with unit_of_work():
             expired.delete()
     remove_strays()

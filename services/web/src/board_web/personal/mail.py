@@ -39,7 +39,7 @@ log = logging.getLogger(__name__)
 WAITING_MAX = 1000
 # A family may share an address. Each account gets a mail of its own.
 ACCOUNTS_MAX = 5
-PATIENCE = timedelta(days=1)
+RETRY_TIMEOUT = timedelta(days=1)
 # Answers from here on say that trying again will not help (RFC 5321, 4.2.1).
 PERMANENT = 500
 JOIN_PAUSE_SECONDS = 0.1
@@ -120,7 +120,7 @@ def deliver(request: ResetMail) -> None:
         row.delete()
 
 
-RESET_MAILS = task_rows.Kind("board_web.tasks.send_reset_mail", ResetMail, deliver, PATIENCE)
+RESET_MAILS = task_rows.Kind("board_web.tasks.send_reset_mail", ResetMail, deliver, RETRY_TIMEOUT)
 
 
 def _is_within_limit(user: User) -> bool:

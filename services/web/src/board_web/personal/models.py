@@ -5,7 +5,7 @@ from django.db import models
 from board_web.accounts.models import User
 
 
-class Errand(models.Model):
+class TaskRow(models.Model):
     """See `errands`."""
 
     task_id = models.UUIDField(unique=True)
@@ -17,7 +17,7 @@ class Errand(models.Model):
         abstract = True
 
 
-class ResetMail(Errand):
+class ResetMail(TaskRow):
     """Somebody has asked for a reset link. What they typed is not kept."""
 
     # The accounts that have not got their mail yet; none if nobody has that name or address.
@@ -30,7 +30,7 @@ class ResetMail(Errand):
         db_table = "reset_mail"
 
 
-class Export(Errand):
+class Export(TaskRow):
     """The latest file with their data that a person has asked for."""
 
     user = models.OneToOneField(User, on_delete=models.CASCADE, related_name="+")

@@ -20,7 +20,7 @@ OVERDUE = timedelta(minutes=15)
 KINDS = (RESET_MAILS, EXPORTS)
 
 
-class Tender:
+class RetrySweeper:
     """It waits before its first turn, so that a worker that was stopped for long first does the tasks that it finds."""
 
     name = "errands"
@@ -31,12 +31,12 @@ class Tender:
     def run(self, stop: threading.Event) -> None:
         while not stop.wait(INTERVAL_SECONDS):
             try:
-                self.tend()
+                self.sweep()
             except (DatabaseError, InterfaceError, OSError) as error:
                 log.warning("failed to look after mails and exports, will retry: %s", error)
                 connection.close()
 
-    def tend(self) -> None:
+    def sweep(self) -> None:
         """DatabaseError, OSError."""
         self._late_mails = ResetMail.objects.filter(due_at__isnull=False, created_at__lt=now() - OVERDUE).count()
         if (given_up := ResetMail.objects.filter(due_at__isnull=True)).exists():
@@ -62,5 +62,5 @@ def renew_all() -> None:
         kind.renew()
 
 
-def make_tender() -> Tender:
-    return Tender()
+def make_retry_sweeper() -> RetrySweeper:
+    return RetrySweeper()

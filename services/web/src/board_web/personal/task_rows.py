@@ -16,12 +16,12 @@ from servicekit.outbox.publishing import now, unit_of_work
 from servicekit.outbox.tasks import enqueue
 from servicekit.sqlite_turns import turn
 
-from board_web.personal.models import Errand
+from board_web.personal.models import TaskRow
 
 log = logging.getLogger(__name__)
 # The pause before a retry is a quarter of the time since the request, within these bounds: an exponential back-off.
 PAUSE_MIN, PAUSE_MAX = timedelta(seconds=2), timedelta(minutes=10)
-E = TypeVar("E", bound=Errand)
+E = TypeVar("E", bound=TaskRow)
 
 
 class TryAgain(Exception):
@@ -47,10 +47,10 @@ class Kind(Generic[E]):
         """Do the work; the pause before the next attempt, if one is needed."""
         unfinished = self.model._default_manager.filter(task_id=task_id, due_at__isnull=False)
         try:
-            errand = unfinished.first()
-            if errand is None:
+            row = unfinished.first()
+            if row is None:
                 return None
-            pause = self._work(errand)
+            pause = self._work(row)
             with turn():
                 unfinished.update(due_at=now() + pause if pause else None)
         except (DatabaseError, InterfaceError) as error:
@@ -58,13 +58,13 @@ class Kind(Generic[E]):
             return PAUSE_MIN
         return pause
 
-    def _work(self, errand: E) -> timedelta | None:
-        age = now() - errand.created_at
+    def _work(self, row: E) -> timedelta | None:
+        age = now() - row.created_at
         if age > self.patience:
             log.error("%s is given up: it has not succeeded within %s", self.task, self.patience)
             return None
         try:
-            self.work(errand)
+            self.work(row)
         except Exception as error:  # noqa: BLE001 - Celery would log a trace, which could have an address or a text
             log.error("%s, will retry", error if isinstance(error, TryAgain) else f"{self.task} raised {type(error).__name__}")
             return min(max(age / 4, PAUSE_MIN), PAUSE_MAX)

@@ -18,7 +18,7 @@ from typing import IO, Any
 
 from board_web.picture_sizes import Size
 from board_web.pictures.refusals import NotTaken
-from board_web.pictures.slots import RETRY_SECONDS, Places
+from board_web.pictures.slots import RETRY_SECONDS, Slots
 
 log = logging.getLogger(__name__)
 # The first bytes choose the one decoder that sees the file. Its name and its declared type say nothing.
@@ -33,8 +33,8 @@ WAIT_SECONDS, RUN_SECONDS = 60.0, 120.0
 # The process needs to find Python and its libraries, and learns nothing of keys and databases.
 INHERITED = ("PATH", "HOME", "PYTHON", "LD_LIBRARY_PATH", "NIX_LD")
 # Who waits holds a thread for requests; most of those stay free for pages.
-_line = Places(total=8, each=4)
-_turn = threading.Lock()
+_queue = Slots(total=8, each=4)
+_decoder_lock = threading.Lock()
 
 
 @dataclass(frozen=True)
@@ -61,13 +61,13 @@ def kind_of(file: IO[bytes]) -> str:
 def converted(file: IO[bytes], kind: str, user_id: int) -> Iterator[Converted]:
     """Its files are gone after the block. NotTaken, OSError."""
     with tempfile.TemporaryFile() as whole, tempfile.TemporaryFile() as page:
-        with _line.take(user_id):
-            if not _turn.acquire(timeout=WAIT_SECONDS):
+        with _queue.take(user_id):
+            if not _decoder_lock.acquire(timeout=WAIT_SECONDS):
                 raise NotTaken("busy", RETRY_SECONDS)
             try:
                 result = _decode(file, kind, (whole.fileno(), page.fileno()))
             finally:
-                _turn.release()
+                _decoder_lock.release()
         if "refused" in result:
             raise NotTaken(result["refused"])
         yield Converted(tuple(result["size"]), result["ending"], whole, page)

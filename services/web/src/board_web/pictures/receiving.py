@@ -25,7 +25,7 @@ from servicekit.identity import TokenAuthentication
 from board_web import picture_sizes
 from board_web.asgi import Message, Receive, Scope, Send, refuse
 from board_web.pictures.refusals import NotTaken
-from board_web.pictures.slots import RETRY_SECONDS, Places
+from board_web.pictures.slots import RETRY_SECONDS, Slots
 from board_web.request_threads import BODY_SECONDS, TOO_SLOW, Environ, RequestThreads, environ_of
 from board_web.ui.errors import API, CUT
 
@@ -50,7 +50,7 @@ class Uploads:
 
     def __init__(self, threads: RequestThreads) -> None:
         self._threads = threads
-        self._places = Places(total=16, each=4)
+        self._slots = Slots(total=16, each=4)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if not _may_have_pictures(scope):
@@ -84,7 +84,7 @@ class Uploads:
         try:
             if declared > REQUEST_BYTES_MAX:
                 raise NotTaken("too_large")
-            stack.enter_context(self._places.take(await self._threads.in_thread(_sender, environ)))
+            stack.enter_context(self._slots.take(await self._threads.in_thread(_sender, environ)))
             file = stack.enter_context(tempfile.TemporaryFile())  # noqa: SIM115 - the stack closes it
             file.write(beginning.getbuffer())
             if await _copy(pieces, file, REQUEST_BYTES_MAX):

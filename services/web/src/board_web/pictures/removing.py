@@ -27,9 +27,9 @@ from board_web.pictures.models import DIRECTORY, Picture
 
 log = logging.getLogger(__name__)
 # For a draft, and for a picture that is moved from one text to another. Pages and the docs name this time.
-KEPT_UNUSED = timedelta(days=2)
+UNUSED_RETENTION = timedelta(days=2)
 # A younger file may be about to get its row.
-KEPT_WITHOUT_ROW = timedelta(minutes=10)
+STRAY_RETENTION = timedelta(minutes=10)
 FIRST_SECONDS, INTERVAL_SECONDS = 60.0, 3600.0
 
 
@@ -57,7 +57,7 @@ def remove_unused(owner: User, *, at_once: bool = False) -> None:
 
 
 def _is_due(picture: Picture, *, at_once: bool) -> bool:
-    return (at_once and picture.seen_at is not None) or (picture.seen_at or picture.created_at) < now() - KEPT_UNUSED
+    return (at_once and picture.seen_at is not None) or (picture.seen_at or picture.created_at) < now() - UNUSED_RETENTION
 
 
 def _require_whole_databases() -> None:
@@ -97,7 +97,7 @@ def _remove_strays() -> None:
     for owner_id in (int(name) for name in _listed(DIRECTORY)[0] if name.isdecimal()):
         if User.objects.filter(id=owner_id).exists() or Departure.objects.filter(user_id=owner_id).exists():
             kept = Picture.objects.filter(owner_id=owner_id).values_list("id", flat=True)
-            remove_files_of(owner_id, kept=kept, before=now() - KEPT_WITHOUT_ROW)
+            remove_files_of(owner_id, kept=kept, before=now() - STRAY_RETENTION)
 
 
 def _listed(directory: str) -> tuple[list[str], list[str]]:

@@ -10,7 +10,7 @@ from board_web.pictures.refusals import NotTaken
 RETRY_SECONDS = 5
 
 
-class Places:
+class Slots:
     """`total` places, of which one member gets `each`. Nobody waits for one."""
 
     def __init__(self, *, total: int, each: int) -> None:

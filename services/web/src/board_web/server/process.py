@@ -97,8 +97,8 @@ def serve(host: str, port: int) -> None:
         call_command("collectstatic", interactive=False, verbosity=0, ignore_patterns=["rest_framework"])
         application = headers.bounded(get_wsgi_application())
         current.follow()
-        pages = Pages(RequestThreads(application, PAGE_THREADS).answer, PAGE_VIEWERS_MAX)
-        feed = Feed(VIEWERS_MAX, pages.hear)
+        pages = Pages(RequestThreads(application, PAGE_THREADS).render, PAGE_VIEWERS_MAX)
+        feed = Feed(VIEWERS_MAX, pages.wake_up)
         config = uvicorn.Config(
             ServeStaticASGI(
                 Streams(Uploads(RequestThreads(application)), feed, pages),

@@ -39,7 +39,7 @@ def has_lost_files(request: HttpRequest) -> bool:
 def _page(request: HttpRequest, status: int, title: str, text: str, *, alone: bool = False) -> HttpResponse:
     """What happened; a text that was sent comes back with it."""
     if "content" in request.POST and sender_of(request) != Sender.ANOTHER_SITE:
-        return kept(request, title, status=status, alone=alone, is_final=status < HTTPStatus.INTERNAL_SERVER_ERROR)
+        return resend_page(request, title, status=status, alone=alone, is_final=status < HTTPStatus.INTERNAL_SERVER_ERROR)
     return _render(request, "pages/error.html", {"title": title, "text": text}, status, alone=alone)
 
 
@@ -157,7 +157,7 @@ def server_error(request: HttpRequest) -> HttpResponse:
     )
 
 
-def kept(
+def resend_page(
     request: HttpRequest,
     title: str,
     login: Form | None = None,

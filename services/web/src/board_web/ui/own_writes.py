@@ -1,6 +1,6 @@
 """One's own writes are visible at once, although lists and numbers come from events that may still be on their way.
 
-Owns what a visitor's session remembers of their writes for KEPT_SECONDS, and how lists and articles are completed with it, for
+Owns what a visitor's session remembers of their writes for TTL_SECONDS, and how lists and articles are completed with it, for
 this visitor alone: a new article stands on top of its list and is marked, an edited one has its new title, a deleted one is left
 out, a like counts, and staff see what they have decided. Versions say which of the two is newer, so nothing is counted twice.
 Popular articles are never completed: their order is made of events.
@@ -17,7 +17,7 @@ from board_web.ui.people import EMPTY_TITLE
 
 Json = dict[str, Any]
 KEY = "writes"
-KEPT_SECONDS = 60
+TTL_SECONDS = 60
 COMMENT = "comment"
 # The same comment at the same place once more within this time is an accident.
 SAME_COMMENT_SECONDS = 600
@@ -45,7 +45,7 @@ class OwnWrites:
 
     def __init__(self, session: SessionBase) -> None:
         self._session = session
-        oldest = time.time() - KEPT_SECONDS
+        oldest = time.time() - TTL_SECONDS
         self._writes: dict[str, Json] = {
             article_id: write for article_id, write in session.get(KEY, {}).items() if write["at"] > oldest
         }

@@ -12,7 +12,7 @@ from django.utils.translation import gettext as _
 
 from board_web.accounts import limits, services
 from board_web.accounts.models import User
-from board_web.ui.errors import kept, staff_only
+from board_web.ui.errors import resend_page, staff_only
 from board_web.ui.forms import LogInForm
 
 P = ParamSpec("P")
@@ -57,7 +57,7 @@ def signed_in(
             form = LogInForm(request.POST if f"{PREFIX}-name" in request.POST else None, prefix=PREFIX)
             user = enter(request, form) if form.is_bound else None
             if user is None:
-                return kept(request, _("You have been logged out."), form)
+                return resend_page(request, _("You have been logged out."), form)
         return view(request, user, *args, **kwargs)
 
     return guarded

@@ -19,7 +19,7 @@ from board_web.visits.models import Visit
 
 log = logging.getLogger(__name__)
 # After so long without news a thread counts as never opened.
-KEEP = timedelta(days=180)
+RETENTION = timedelta(days=180)
 WAITING_MAX = 10_000
 # Visits that follow each other are written together.
 PAUSE_SECONDS = 1.0
@@ -40,7 +40,7 @@ class Visits:
         self._writing = threading.Lock()
         # By user id and article id.
         self._waiting: dict[tuple[int, int], Seen] = {}
-        self._pruning = Pruning(KEEP, {Visit: "noted_at"})
+        self._pruning = Pruning(RETENTION, {Visit: "noted_at"})
 
     def note(self, user_id: int, article_id: int, seen: Seen) -> None:
         with self._changed:

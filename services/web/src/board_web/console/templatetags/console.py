@@ -15,12 +15,12 @@ from django.utils.translation import get_language, gettext_lazy
 
 from board_web.console import maps
 from board_web.console.descriptions import clock, iso, trouble
-from board_web.console.snapshots import LAG_SECONDS, Look
+from board_web.console.snapshots import LAG_SECONDS, Snapshot
 from board_web.live.parts import noted
 from board_web.pages.templatetags.board import number
 
 register = template.Library()
-REMEMBERED = 2048
+CACHE_ENTRIES = 2048
 # The end of most names, which a phone leaves out.
 SUFFIX = "-topic"
 # Topics by name below the map; the filter finds the others.
@@ -43,7 +43,7 @@ def listed(folded: Collection[maps.Folded]) -> list[maps.Folded]:
 
 
 @register.inclusion_tag("console/_map.html", takes_context=True)
-def cluster_map(context: template.Context, look: Look, topics: Collection[str] = (), about: str = "") -> dict[str, Any]:
+def cluster_map(context: template.Context, look: Snapshot, topics: Collection[str] = (), about: str = "") -> dict[str, Any]:
     """`topics`: the names of those whose partitions are shown; without any, the board's own. `about`: groups, see `maps.draw`."""
     request, drawn, language = context["request"], maps.draw(look.cluster, topics, about.split()), get_language() or ""
     return {
@@ -57,7 +57,7 @@ def cluster_map(context: template.Context, look: Look, topics: Collection[str] =
 
 
 @register.inclusion_tag("console/_times.html", takes_context=True)
-def time_steps(context: template.Context, look: Look) -> dict[str, Any]:
+def time_steps(context: template.Context, look: Snapshot) -> dict[str, Any]:
     """Which moment the page shows, and the way to others. A page that follows the cluster needs this or `time_shown`."""
     query = context["request"].GET.copy()
     query.pop("at", None)
@@ -79,13 +79,13 @@ def time_steps(context: template.Context, look: Look) -> dict[str, Any]:
 
 
 @register.inclusion_tag("console/_moment.html", takes_context=True)
-def time_shown(context: template.Context, look: Look) -> dict[str, Any]:
+def time_shown(context: template.Context, look: Snapshot) -> dict[str, Any]:
     """Whether the page shows the present, for one without a past."""
     return {"request": context["request"], "look": look, "seen": _time(look.seen_ms)}
 
 
 @register.inclusion_tag("console/_old.html")
-def time_if_old(look: Look) -> dict[str, Any]:
+def time_if_old(look: Snapshot) -> dict[str, Any]:
     """A warning when this is not the present, for a page that does not follow the cluster."""
     return {"look": look, "seen": _time(look.seen_ms), "trouble": "" if look.cluster.alive else trouble(look)}
 
@@ -95,14 +95,14 @@ def _time(at_ms: int) -> SafeString:
 
 
 @register.simple_tag
-def lag_line(look: Look, group: str, seconds: int = 60) -> SafeString:
+def lag_line(look: Snapshot, group: str, seconds: int = 60) -> SafeString:
     """How far a group was behind in the last seconds, as a line; up to ten minutes are known."""
     known = look.lags.get(group, ())[-(seconds // LAG_SECONDS) :]
     positions = look.cluster.groups[group].positions if group in look.cluster.groups else ()
     return _lag(group, known, sum(one.lag or 0 for one in positions), seconds // LAG_SECONDS, get_language() or "")
 
 
-@lru_cache(REMEMBERED)
+@lru_cache(CACHE_ENTRIES)
 def _lag(group: str, known: tuple[int | None, ...], now: int, spans: int, language: str) -> SafeString:
     """`language` is that of the texts in the template."""
     most, wide = max((lag or 0 for lag in known), default=0), 300 / (spans - 1)
@@ -117,7 +117,7 @@ def _lag(group: str, known: tuple[int | None, ...], now: int, spans: int, langua
     return mark_safe(get_template("console/_lag.html").render(context))
 
 
-@lru_cache(REMEMBERED)
+@lru_cache(CACHE_ENTRIES)
 def _row(row: maps.Row, language: str) -> str:
     """`language` is that of the words on the tiles. The name of the topic is the only text that comes from outside."""
     topic = escape(row.topic)
@@ -132,7 +132,7 @@ def _row(row: maps.Row, language: str) -> str:
     return "\n".join((f'<tr data-key="{topic}·{row.index}">', *cells, "</tr>"))
 
 
-@lru_cache(REMEMBERED)
+@lru_cache(CACHE_ENTRIES)
 def _words(language: str) -> dict[str, str]:
     """STATES in the active language, which is this one."""
     return {state: escape(str(word)) for state, word in STATES.items()}

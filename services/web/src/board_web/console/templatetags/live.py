@@ -19,7 +19,7 @@ from board_web.live.parts import KEY, Parts
 
 register = template.Library()
 # For each use of the tag. When there are more, all are forgotten.
-REMEMBERED_MAX = 64
+CACHE_ENTRIES = 64
 
 
 class LiveNode(template.Node):
@@ -48,26 +48,26 @@ def live(parser: Parser, token: Token) -> LiveNode:
     return LiveNode(content, parser.compile_filter(element), parser.compile_filter(name))
 
 
-class RememberedNode(template.Node):
+class MemoizedNode(template.Node):
     """See the module. Threads share it: at worst two of them render the same."""
 
     def __init__(self, content: NodeList, values: list[FilterExpression]) -> None:
         self._content = content
         self._values = values
-        self._known: dict[tuple[object, ...], SafeString] = {}
+        self._cache: dict[tuple[object, ...], SafeString] = {}
 
     def render(self, context: template.Context) -> SafeString:
         key = get_language(), *(value.resolve(context) for value in self._values)
-        html = self._known.get(key)
+        html = self._cache.get(key)
         if html is None:
-            if len(self._known) >= REMEMBERED_MAX:
-                self._known.clear()
-            html = self._known[key] = self._content.render(context)
+            if len(self._cache) >= CACHE_ENTRIES:
+                self._cache.clear()
+            html = self._cache[key] = self._content.render(context)
         return html
 
 
 @register.tag
-def remembered(parser: Parser, token: Token) -> RememberedNode:
+def remembered(parser: Parser, token: Token) -> MemoizedNode:
     content = parser.parse(("endremembered",))
     parser.delete_first_token()
-    return RememberedNode(content, [parser.compile_filter(value) for value in token.split_contents()[1:]])
+    return MemoizedNode(content, [parser.compile_filter(value) for value in token.split_contents()[1:]])

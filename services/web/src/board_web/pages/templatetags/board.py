@@ -21,7 +21,7 @@ from lessons.text import PROGRAM
 
 from board_web.markup import direction
 from board_web.markup import markdown as texts
-from board_web.memoize import remembered
+from board_web.memoize import memoized
 from board_web.pages import threads
 from board_web.pages.threads import Entry
 from board_web.ui import people
@@ -29,8 +29,8 @@ from board_web.ui import people
 register = template.Library()
 register.filter("one_line", stringfilter(direction.one_line))
 register.filter("isolated", stringfilter(direction.isolated))
-REMEMBERED = 2048
-REMEMBERED_BYTES = 16 << 20
+CACHE_ENTRIES = 2048
+CACHE_BYTES = 16 << 20
 THREADS_BYTES = 4 << 20
 MINUTE, HOUR = 60, 3600
 DAY = 24 * HOUR
@@ -97,7 +97,7 @@ def thread_items(comments: list[dict[str, Any]], reader: Any, is_closed: bool, d
     return _thread(shown, alike, is_closed, deleted, year=now.year, language=_language())
 
 
-@remembered(THREADS_BYTES)
+@memoized(THREADS_BYTES)
 def _thread(
     shown: tuple[tuple[Any, ...], ...], reader: _Reader, is_closed: bool, deleted: str, *, year: int, language: str
 ) -> SafeString:
@@ -140,7 +140,7 @@ def _shown(item: dict[str, Any], names: tuple[str, ...]) -> Shown:
     return tuple(zip(names, map(item.get, names), strict=True))
 
 
-@remembered(REMEMBERED_BYTES)
+@memoized(CACHE_BYTES)
 def _render(path: str, shown: Shown, time: SafeString, more: Any, language: str) -> SafeString:
     """`language` is that of the texts in the template."""
     context = {"item": dict(shown), "time": time, "more": more, "has_console": settings.CONSOLE_IS_PUBLIC}
@@ -156,7 +156,7 @@ def _this_minute() -> datetime:
     return timezone.localtime().replace(second=0, microsecond=0)
 
 
-@lru_cache(REMEMBERED)
+@lru_cache(CACHE_ENTRIES)
 def short_time(text: str, now: datetime, language: str) -> SafeString:
     """For a day the age, which is the same in every zone; then the day. A list has no room for a time with its zone."""
     time = _local(text)
@@ -191,7 +191,7 @@ def _age(text: str, now: datetime) -> int:
     return DAY if seconds >= DAY else seconds - seconds % (MINUTE if seconds < HOUR else HOUR)
 
 
-@lru_cache(REMEMBERED)
+@lru_cache(CACHE_ENTRIES)
 def _ago(text: str, seconds: int, year: int, language: str) -> SafeString:
     """`year` and `language` are the present ones."""
     time = _local(text)

@@ -10,12 +10,12 @@ from django.utils.safestring import SafeString, mark_safe
 
 from board_web.markup import markdown, picture_addresses
 from board_web.markup.direction import one_line
-from board_web.memoize import remembered
+from board_web.memoize import memoized
 from board_web.site.current import current
 from board_web.ui.origin import origin_of
 
 register = template.Library()
-REMEMBERED_BYTES = 1 << 20
+CACHE_BYTES = 1 << 20
 # In rendered text; an address in code or in a link is no picture of the post.
 _PICTURE = re.compile(r'<img [^>]*?src="([^"]+)"')
 
@@ -38,7 +38,7 @@ def post_head(request: HttpRequest, article: dict[str, Any]) -> SafeString:
     return _post_head(current.site.name, origin_of(request), said)
 
 
-@remembered(REMEMBERED_BYTES)
+@memoized(CACHE_BYTES)
 def _post_head(site_name: str, origin: str, post: tuple[str, str, str, str]) -> SafeString:
     article_id, title, content, created_at = post
     said = {"og:type": "article", "og:title": title, "og:description": description(content), "article:published_time": created_at}
@@ -50,7 +50,7 @@ def _post_head(site_name: str, origin: str, post: tuple[str, str, str, str]) -> 
 
 
 @register.filter
-@remembered(REMEMBERED_BYTES)
+@memoized(CACHE_BYTES)
 def description(content: str) -> str:
     """`excerpt`, remembered: it reads the whole text."""
     return markdown.excerpt(content)

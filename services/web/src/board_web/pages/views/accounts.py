@@ -22,7 +22,7 @@ from board_web.accounts.models import User
 from board_web.clients import board
 from board_web.clients.http import Refused
 from board_web.pages.forms import PasswordForm, SignUpForm
-from board_web.ui.errors import kept, not_accepted
+from board_web.ui.errors import not_accepted, resend_page
 from board_web.ui.forms import LogInForm, explain
 from board_web.ui.own_writes import OwnWrites
 from board_web.ui.responses import form_page, see_other
@@ -152,7 +152,7 @@ def csrf_failure(request: HttpRequest, reason: str = "") -> HttpResponse:
         return not_accepted(request)
     if request.path not in PASSWORD_FORMS:
         # With all cookies gone the session is as well.
-        return kept(request, _("This page has expired."), LogInForm(prefix=PREFIX) if user_of(request) is None else None)
+        return resend_page(request, _("This page has expired."), LogInForm(prefix=PREFIX) if user_of(request) is None else None)
     template, kind = PASSWORD_FORMS[request.path]
     form = kind(request.POST)
     form.add_error(

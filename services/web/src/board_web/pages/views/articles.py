@@ -12,7 +12,7 @@ from servicekit.problems import Unavailable
 
 from board_web.accounts.models import User
 from board_web.caching import hot_posts
-from board_web.caching.guest_pages import look_of
+from board_web.caching.guest_pages import cache_key
 from board_web.clients import board
 from board_web.clients.http import Refused, part, part_or_none
 from board_web.counting.reading import readers
@@ -42,7 +42,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     user, cursor, own = user_of(request), request.GET.get("after"), OwnWrites(request.session)
     if own.has_deleted(article_id):
         raise Refused(HTTPStatus.GONE, {})
-    visit = hot_posts.Visit(article_id, cursor)
+    visit = hot_posts.PageView(article_id, cursor)
     article, comments = _read(visit, article_id, cursor, user, own)
     if not article.get("hidden_reason"):
         readers.reads(request, article_id)
@@ -71,12 +71,12 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     }
     if settings.SESSION_COOKIE_NAME in request.COOKIES:
         return render(request, "pages/article.html", context)
-    made_of = look_of(request), article["view_count"], tuple(item.get("writer") for item in written)
+    made_of = cache_key(request), article["view_count"], tuple(item.get("writer") for item in written)
     return visit.page_for_guest(made_of, lambda: render(request, "pages/article.html", context))
 
 
 def _read(
-    visit: hot_posts.Visit, article_id: int, cursor: str | None, user: User | None, own: OwnWrites
+    visit: hot_posts.PageView, article_id: int, cursor: str | None, user: User | None, own: OwnWrites
 ) -> tuple[board.Json, board.Json | None]:
     """The article and a page of its comments, which is None while their service is down. Refused, Unavailable."""
     comments = visit.comments()

@@ -14,7 +14,7 @@ from servicekit.fields import ID_MAX, parse_id
 
 from board_web.accounts.models import User
 from board_web.accounts.selectors import user_by_name
-from board_web.caching.guest_pages import kept_for_guests
+from board_web.caching.guest_pages import cached_for_guests
 from board_web.clients import board
 from board_web.clients.http import part, part_or_none
 from board_web.moderation.blocks import ids_blocked_by
@@ -44,7 +44,7 @@ NOTICED_MS = 2000
 
 
 @require_safe
-@kept_for_guests
+@cached_for_guests
 def home(request: HttpRequest) -> HttpResponse:
     """Later pages have only posts: those behind the cursor `before`, and of these the ones with an id `below` this."""
     cursor, below = request.GET.get("before") or None, parse_id(request.GET.get("below", str(ID_MAX)))
@@ -119,7 +119,7 @@ def _behind(found: dict[str, Any]) -> int:
 
 
 @require_safe
-@kept_for_guests
+@cached_for_guests
 def show_board(request: HttpRequest, slug: str) -> HttpResponse:
     shown = board.boards.by_slug(slug)
     if shown is None:
@@ -235,7 +235,7 @@ def _complete(items: list[dict[str, Any]]) -> None:
 
 
 @require_safe
-@kept_for_guests
+@cached_for_guests
 def popular(request: HttpRequest, day: str | None = None) -> HttpResponse:
     today = timezone.localdate()
     try:

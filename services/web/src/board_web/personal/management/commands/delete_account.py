@@ -30,7 +30,7 @@ class Command(BaseCommand):
             leaving.account_delete(user, by=None, reason=options["reason"])
         except (BadInput, NotFound) as error:
             raise CommandError(str(error)) from error
-        if _is_cleared_soon(user.id):
+        if _is_erased_soon(user.id):
             self.stdout.write(f"deleted {user.name} with all posts, comments and likes")
         else:
             self.stdout.write(f"deleted {user.name}; posts, comments and likes are still being removed, which goes on by itself")
@@ -38,7 +38,7 @@ class Command(BaseCommand):
             self.stdout.write("warning: nobody who can log in is staff now; the command `staff NAME` makes somebody staff")
 
 
-def _is_cleared_soon(user_id: int) -> bool:
+def _is_erased_soon(user_id: int) -> bool:
     deadline = time.monotonic() + WAIT_SECONDS
     while not Departure.objects.filter(user_id=user_id, is_done=True).exists():
         if time.monotonic() >= deadline:
