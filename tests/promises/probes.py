@@ -19,6 +19,7 @@ import runpy
 import sys
 from collections.abc import Callable, Iterator
 from functools import partial
+from pathlib import Path
 from typing import Any
 from unittest import mock
 
@@ -30,7 +31,7 @@ MODULES = (
     *(f"tinykraft_celery.{name}" for name in ("admin", "cluster", "errors", "options", "transport")),
     *(f"tinykraft_wire.protocol.{name}" for name in ("api_keys", "codec", "errors", "messages.metadata")),
 )
-OURS = ("board_events", "events", "servicekit", "simulation", "tinykraft")
+OURS = ("board_", "events", "servicekit", "simulation", "tinykraft")
 # Commands of `./board` that parse their own arguments.
 SCRIPTS = ("simulate", "bench", "page")
 LIMITS = ("minimum", "maximum", "minLength", "maxLength", "minItems", "maxItems", "pattern", "default")
@@ -224,13 +225,17 @@ def python(own: bool) -> Entries:
     settings.configure(INSTALLED_APPS=[app for app in apps if importlib.util.find_spec(app)], PROJECTION=None)
     django.setup()
     names = [*MODULES, *PACKAGES]
-    for package in PACKAGES:
-        names += [one.name for one in pkgutil.walk_packages(importlib.import_module(package).__path__, f"{package}.")]
-    for module_name in names:
+    if own:
+        for package in PACKAGES:
+            names += [one.name for one in pkgutil.walk_packages(importlib.import_module(package).__path__, f"{package}.")]
+    else:  # a module that has moved has no file to be found by
+        for path in Path(__file__).with_name("testdata").glob("names-*.json"):
+            names += [name for name in json.loads(path.read_text())["libraries"] if name.startswith(PACKAGES)]
+    for module_name in dict.fromkeys(names):
         # The first needs a service, and the probe `service` has the commands.
         if not re.search(r"^servicekit\.urls$|\.migrations|\.management|\.apps$", module_name):
             module = importlib.import_module(module_name)
-            for name in (*(_defined(module) if own else vars(module)), *getattr(module, "__all__", ())):
+            for name in (*(_defined(module) if own else dir(module)), *getattr(module, "__all__", ())):
                 if not name.startswith("_"):
                     key, found = f"python {module_name}.{name}", getattr(module, name)
                     yield key, parameters(found) if inspect.isfunction(inspect.unwrap(found)) else {}

@@ -1,0 +1,52 @@
+"""Programs keep working: every import path in `testdata/names-*.json` still works, and the board itself uses no alias.
+
+When the first test fails, add a row to the alias table of the distribution (`tinykraft_wire.aliases`). Do not edit a list.
+"""
+
+import ast
+import sys
+from pathlib import Path
+
+import pytest
+from promises.names import LIBRARIES, missing, released
+
+ROOT = Path(__file__).resolve().parents[2]
+RELEASED = released()
+SOURCES = [path for source in (*ROOT.glob("*/src"), *ROOT.glob("*/*/src")) for path in source.rglob("*.py")]
+
+pytestmark = pytest.mark.full
+
+
+@pytest.mark.parametrize("process", sorted(RELEASED))
+def test_every_released_name_can_be_imported(process):
+    errors = missing(ROOT, sys.executable, process, RELEASED[process])
+    assert not errors, "\n".join(f"{name}: {error}" for name, error in errors.items())
+
+
+def test_a_missing_module_name_or_member_is_found():
+    names = {"tinykraft.gone": [], "tinykraft.testing": ["Gone", "Cluster.gone", "Cluster.leader_of"]}
+    found = missing(ROOT, sys.executable, LIBRARIES, names)
+    assert list(found) == ["tinykraft.gone", "tinykraft.testing:Gone", "tinykraft.testing:Cluster.gone"]
+
+
+def test_the_source_imports_no_former_path():
+    trees = {path: ast.parse(path.read_text("utf-8")) for path in SOURCES}
+    former = {
+        key.value.replace(":", ".")
+        for tree in trees.values()
+        for node in tree.body
+        if isinstance(node, ast.Assign | ast.AnnAssign) and isinstance(node.value, ast.Dict)
+        if ast.unparse(node.targets[0] if isinstance(node, ast.Assign) else node.target) == "ALIASES"
+        for key in node.value.keys
+        if isinstance(key, ast.Constant)
+    }
+    assert "events.catalog" in former or "events" in former
+    used = []
+    for path, tree in trees.items():
+        for node in ast.walk(tree):
+            if isinstance(node, ast.Import | ast.ImportFrom):
+                for one in node.names:
+                    parts = [*(getattr(node, "module", None) or "").split("."), *one.name.split(".")]
+                    dotted = [".".join(filter(None, parts[:end])) for end in range(1, len(parts) + 1)]
+                    used += [f"{path.relative_to(ROOT)}: {name}" for name in dotted if name in former]
+    assert not used, "\n".join(used)
