@@ -28,7 +28,7 @@ FROM base AS wheel
 COPY README.md pyproject.toml setup.py ./
 COPY libs libs
 COPY broker broker
-COPY demo demo
+COPY cli cli
 COPY services services
 RUN pip wheel --quiet --no-build-isolation --no-deps --wheel-dir /wheel . && python3 -m zipfile --extract /wheel/*.whl /unpacked && \
     sed -n 's/^Requires-Dist: //p' /unpacked/*.dist-info/METADATA >/requirements.txt

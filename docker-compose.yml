@@ -249,9 +249,9 @@ services:
     command:
       - |
         rm -f /tmp/written
-        python3 -m demo.securing.containers start
+        python3 -m board_cli.compose.security start
         touch /tmp/written
-        while sleep 86400; do python3 -m demo.securing.containers renew || true; done
+        while sleep 86400; do python3 -m board_cli.compose.security renew || true; done
     init: true
     restart: unless-stopped
     environment:
@@ -266,7 +266,7 @@ services:
     <<: *ours
     image: board/secrets
     entrypoint: [sh, -ec]
-    command: ["[ ! -s $$BOARD_KAFKA_CONFIG ] || exec python3 -m demo.securing.containers acls"]
+    command: ["[ ! -s $$BOARD_KAFKA_CONFIG ] || exec python3 -m board_cli.compose.security acls"]
     environment: *service-environment
     volumes: [admin-secrets:/secrets:ro]
     depends_on: { secrets: *healthy, broker-1: *healthy, broker-2: *healthy, broker-3: *healthy }
@@ -540,7 +540,7 @@ services:
     <<: *ours
     image: board/web
     profiles: [commands]
-    entrypoint: [python3, -m, demo]
+    entrypoint: [python3, -m, board_cli]
     command: [--help]
     init: true
     environment: &commands-environment
@@ -556,7 +556,7 @@ services:
     <<: *ours
     image: board/web
     profiles: [commands]
-    entrypoint: [python3, -m, demo, restore]
+    entrypoint: [python3, -m, board_cli, restore]
     command: ["-"]
     init: true
     environment: *commands-environment
@@ -570,7 +570,7 @@ services:
     command:
       - |
         [ -e /data/republish-pending ] || exit 0
-        python3 -m demo republish
+        python3 -m board_cli republish
         rm -f /data/republish-pending
     init: true
     environment: *commands-environment
@@ -580,7 +580,7 @@ services:
   purge:
     <<: *ours
     image: board/web
-    entrypoint: [python3, -m, demo, purge]
+    entrypoint: [python3, -m, board_cli, purge]
     command: [--watch]
     init: true
     restart: unless-stopped

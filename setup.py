@@ -23,7 +23,7 @@ from setuptools.command.sdist import sdist
 
 # A source distribution has no checkout around it: it holds what was collected from one under these names.
 SDIST_FILES, SDIST_REQUIREMENTS = Path("bundle"), Path("bundle-requirements.txt")
-# Where `demo.services` looks for installed services.
+# Where `board_cli.services` looks for installed services.
 SERVICES = "board_services"
 # A path, which may have wildcards, and its extras: ../libs/servicekit[service]
 MEMBER = re.compile(r"(?P<path>\.[^\[]*)(\[(?P<extras>.*)\])?")

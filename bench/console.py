@@ -17,13 +17,13 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 import pages
+from board_cli.drills import drill_lock
+from board_cli.drills.journal import Journal
 from board_web.console.snapshot_store import PREFIX
 from brokers import cpu_seconds
 from browser.visitor import BrowserMissing, Visitor, open_chromium
 from confluent_kafka import ElectionType
 from confluent_kafka.admin import AdminClient
-from demo.drills import turn
-from demo.drills.journal import Journal
 from playwright.sync_api import Page, expect
 from redis import Redis
 from rich.console import Console
@@ -163,7 +163,7 @@ def new_leaders(board: EmbeddedBoard, page: Page, kills: int) -> Figures:
 def seconds_to_new_leaders(board: EmbeddedBoard, page: Page, node_id: int) -> float:
     """The broker is held as in a drill: otherwise the supervisor would wait longer before each restart."""
     name, journal = board.layout.broker_name(node_id), Journal(board.layout.drill_journal)
-    taken = turn.take(board.layout, "bench", by="bench", replicas=board.layout.brokers)
+    taken = drill_lock.take(board.layout, "bench", by="bench", replicas=board.layout.brokers)
     try:
         journal.hold(name)
         page.evaluate(NOTE_NEW_LEADERS, node_id)

@@ -22,8 +22,8 @@ from types import ModuleType
 import document
 import requests
 import upkeep
+from board_cli.services import SERVICES
 from brokers import cpu_seconds
-from demo.services import SERVICES
 from live import likes_seen
 from redis import Redis
 from rich.console import Console
@@ -42,8 +42,8 @@ TIMEOUT_SECONDS = 60.0
 # Runs `./board up` without the services in the first arguments.
 UP_WITHOUT = """
 import sys
-from demo.__main__ import main
-from demo.services import SERVICES
+from board_cli.__main__ import main
+from board_cli.services import SERVICES
 for name in sys.argv.pop(1).split():
     del SERVICES[name]
 sys.exit(main())

@@ -11,8 +11,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import requests
-from demo.groups import wait_for_groups
-from demo.services import GROUPS
+from board_cli.clients.groups import wait_for_groups
+from board_cli.services import GROUPS
 from running_board import ORIGINS, RunningBoard
 from table import Figures
 from waiting import wait_until

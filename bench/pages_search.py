@@ -21,13 +21,13 @@ from pathlib import Path
 from urllib.parse import urlencode
 
 import requests
+from board_cli.clients.api import Board
+from board_cli.clients.groups import wait_for_groups
+from board_cli.services import SERVICES
 from board_events.topics import ARTICLE_TOPIC
 from board_topics import create_topics
 from brokers import cpu_seconds
 from confluent_kafka import Producer
-from demo.api import Board
-from demo.groups import wait_for_groups
-from demo.services import SERVICES
 from event_histories import BEGIN, History
 from running_board import EmbeddedBoard
 from service_suite import NOBODY, ServiceProcess, key_files

@@ -10,8 +10,8 @@ import tempfile
 import time
 from pathlib import Path
 
+from board_cli.deployment.layout import Layout
 from brokers import cpu_seconds
-from demo.layout import Layout
 from pages import TIMEOUT_SECONDS, proportional_mb
 from running_board import EmbeddedBoard, embedded_board
 from table import Figures
@@ -23,10 +23,10 @@ ROUNDS_MAX = 3
 MEMORY, IDLE = "memory of the whole board after use, MB", "CPU of the idle board, % of a core"
 START = "start, x one without fork servers, search and notification"
 BOUNDS = {MEMORY: 750, IDLE: 3, START: 1}
-UP = "import sys; from demo.__main__ import main; sys.exit(main())"
+UP = "import sys; from board_cli.__main__ import main; sys.exit(main())"
 UP_PLAINLY = f"""
-from demo import parenthood
-from demo.services import SERVICES
+from board_cli.processes import parenthood
+from board_cli.services import SERVICES
 parenthood.can_adopt = lambda: False
 del SERVICES["search"], SERVICES["notification"]
 {UP}

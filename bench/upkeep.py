@@ -16,14 +16,14 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import requests
+from board_cli.clients.groups import wait_for_groups
+from board_cli.clients.people import log_in
+from board_cli.commands.seed import import_records
+from board_cli.sample.history import EPOCH_MS, LOW_BITS, Record
+from board_cli.sample.texts import chosen, comments, names, posts
+from board_cli.services import GROUPS
+from board_cli.terminal import Terminal
 from brokers import cpu_seconds
-from demo.commands.seed import import_records
-from demo.groups import wait_for_groups
-from demo.people import log_in
-from demo.seeding.life import EPOCH_MS, LOW_BITS, Record
-from demo.seeding.texts import chosen, comments, names, posts
-from demo.services import GROUPS
-from demo.terminal import Terminal
 from running_board import EmbeddedBoard, embedded_board
 from table import Figures
 

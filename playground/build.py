@@ -15,8 +15,8 @@ import sys
 import webbrowser
 from pathlib import Path
 
-from demo.errors import DemoError
-from demo.terminal import Terminal
+from board_cli.errors import DemoError
+from board_cli.terminal import Terminal
 from markdown_it import MarkdownIt
 from parts import ROOT, parts
 from playground.replay import SHOWN_IN

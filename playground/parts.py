@@ -14,7 +14,7 @@ import zipfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from demo.errors import DemoError
+from board_cli.errors import DemoError
 
 ROOT = Path(__file__).resolve().parents[1]
 HERE, BUILD = ROOT / "playground", ROOT / "build"

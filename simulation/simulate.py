@@ -16,10 +16,10 @@ from collections.abc import Iterator
 from itertools import cycle
 from pathlib import Path
 
-from demo.errors import DemoError
-from demo.lock import Held, take
-from demo.services import ROOT
-from demo.terminal import Terminal, plain_table
+from board_cli.deployment.lock import Held, take
+from board_cli.errors import DemoError
+from board_cli.services import ROOT
+from board_cli.terminal import Terminal, plain_table
 from rich.console import Console
 from rich.live import Live
 from simulation.scenario import KINDS

@@ -12,8 +12,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from demo.errors import DemoError
-from demo.services import ROOT
+from board_cli.errors import DemoError
+from board_cli.services import ROOT
 
 FILE = "sums.json"
 GIT_TIMEOUT_SECONDS = 10

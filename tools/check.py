@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from demo.services import ROOT, SERVICES, Service
+from board_cli.services import ROOT, SERVICES, Service
 
 BIN = Path(sys.executable).parent
 PLAIN = (
@@ -23,7 +23,7 @@ PLAIN = (
     "libs/events/src",
     "simulation/src",
     "playground/src",
-    "demo/src",
+    "cli/src",
 )
 # What has Django in it is checked by itself: the services are separate programs, each with a settings module of its own.
 DJANGO = {

@@ -20,7 +20,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import reports
-from demo.services import ROOT
+from board_cli.services import ROOT
 from suites import FULL, QUICK, SOAK, SUITES, TIERS, Suite
 
 USAGE = """usage: ./board test [--quick | --full | --soak] [SUITE…] [pytest's options]

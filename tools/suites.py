@@ -6,7 +6,7 @@ A suite is one pytest process: the services are separate Django programs, so one
 from dataclasses import dataclass
 from pathlib import PurePath
 
-from demo.services import SERVICES
+from board_cli.services import SERVICES
 
 QUICK, FULL, SOAK = TIERS = ("quick", "full", "soak")
 
@@ -27,11 +27,13 @@ class Suite:
     # Where two suites divide a directory: the places in it that this one has, or leaves to the other.
     only: tuple[str, ...] = ("",)
     without: tuple[str, ...] = ()
+    # Names that chose it in earlier releases, and still do.
+    former_names: tuple[str, ...] = ()
 
     @property
     def words(self) -> set[str]:
         """What chooses it on the command line."""
-        return {self.name, self.name.partition(".")[0], self.kind}
+        return {self.name, self.name.partition(".")[0], self.kind, *self.former_names}
 
     @property
     def arguments(self) -> list[str]:
@@ -84,7 +86,7 @@ SUITES = (
     Suite("servicekit", "services", "libs/servicekit"),
     Suite("promises", "promises", "tests/promises"),
     Suite("broker.real-time", "unit", "broker/tests", only=BROKER_IN_REAL_TIME),
-    Suite("demo", "unit", "demo/tests"),
+    Suite("cli", "unit", "cli/tests", former_names=("demo",)),
     Suite("fuzz", "fuzz", "tests/fuzz", FULL),
     *(Suite(service.name, "services", f"services/{service.name}") for service in SERVICES.values()),
     Suite("cluster", "unit", "libs/cluster/tests"),

@@ -11,13 +11,13 @@ from pathlib import Path
 
 import pytest
 import simulate
+from board_cli.deployment import lock
 from simulation.ledger import InvariantBroken
 from simulation.scenario import KINDS, Outcome
 from sums import Sums, Version, this_version
 from tinykraft.node.coordinator_log import NodeCoordinatorLog
 from waiting import wait_until
 
-from demo import lock
 from simulation import workers
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -31,7 +31,7 @@ def kept(data: Path) -> Sums:
 
 def start(data: Path, *arguments: str) -> "subprocess.Popen[str]":
     return subprocess.Popen(
-        [sys.executable, "-m", "demo", "simulate", *arguments],
+        [sys.executable, "-m", "board_cli", "simulate", *arguments],
         env=os.environ | {"BOARD_DATA": str(data)},
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,

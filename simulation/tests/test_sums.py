@@ -5,7 +5,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from demo.errors import DemoError
+from board_cli.errors import DemoError
 from sums import Failure, Seeds, Sum, Sums, Version, this_version
 
 

@@ -3,10 +3,10 @@
 import re
 
 import pytest
+from board_cli.services import GROUPS
 from browser.conftest import NewVisitor
 from browser.test_quality import transfers
 from browser.visitor import Visitor
-from demo.services import GROUPS
 from playwright.sync_api import Locator, Page, expect
 from running_board import EmbeddedBoard
 

@@ -5,10 +5,10 @@ from collections.abc import Iterator
 
 import pytest
 from axe_playwright_python.sync_playwright import Axe
+from board_cli.services import GROUPS
 from browser.conftest import NewVisitor
 from browser.test_quality import RULES, transfers
 from browser.visitor import Theme, Visitor
-from demo.services import GROUPS
 from playwright.sync_api import Locator, expect
 from redis import Redis
 from repeats import soak_after

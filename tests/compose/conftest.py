@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import pytest
-from demo.services import ROOT, SERVICES
+from board_cli.services import ROOT, SERVICES
 from running_board import NO_LIMITS, RunningBoard
 from tinykraft.testing.ports import free_ports
 

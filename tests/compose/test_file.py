@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 import yaml
-from demo.services import ROOT, SERVICES
+from board_cli.services import ROOT, SERVICES
 
 from .conftest import BROKER_PORTS, BROKERS, METRICS_PORTS, ONCE, PORTS, RUNNING, Project
 

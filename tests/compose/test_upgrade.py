@@ -5,7 +5,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from demo.services import ROOT
+from board_cli.services import ROOT
 from waiting import wait_until
 
 from .conftest import Project

@@ -13,10 +13,10 @@ from typing import Any
 
 import pytest
 import requests
+from board_cli.sample.ledger import Entry, Ledger
+from board_cli.services import GROUPS
 from board_events.topics import ARTICLE_TOPIC, PARTITIONS, TOPICS
 from confluent_kafka import Consumer, Message, Producer, TopicPartition
-from demo.ledger import Entry, Ledger
-from demo.services import GROUPS
 from running_board import EmbeddedBoard, embedded_board
 from servicekit.consuming.dead_letters import dead_letter_topic
 from servicekit.crash_points import CRASH_AT, CRASH_MARK, POINTS

@@ -8,9 +8,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 import pytest
-from demo.groups import wait_for_groups
-from demo.ledger import read_ledgers
-from demo.services import GROUPS, SERVICES
+from board_cli.clients.groups import wait_for_groups
+from board_cli.sample.ledger import read_ledgers
+from board_cli.services import GROUPS, SERVICES
 from redis import Redis
 from running_board import COMMAND_TIMEOUT_SECONDS, EmbeddedBoard, embedded_board
 from waiting import TIMEOUT_SECONDS, wait_until

@@ -23,7 +23,7 @@ pytestmark = [
 ]
 
 NOT_COPIED = shutil.ignore_patterns(".*", "data", "build", "*.egg-info", "__pycache__")
-PACKAGES_OF_ANOTHER_PROJECT = ("article", "broker", "demo", "events", "servicekit", "tinykraft", "tinykraft_wire")
+PACKAGES_OF_ANOTHER_PROJECT = ("article", "board_cli", "broker", "demo", "events", "servicekit", "tinykraft", "tinykraft_wire")
 # Nothing listens there.
 PROXY = "http://127.0.0.1:1"
 LIMITS = ("sh", "-c", 'umask 077 && ulimit -n 1024 && exec "$@"', "sh")

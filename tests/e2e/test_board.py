@@ -12,11 +12,11 @@ from typing import Any
 
 import pytest
 import requests
+from board_cli.clients.groups import group_positions, wait_for_groups
+from board_cli.services import GROUPS
 from board_events.topics import ARTICLE_TOPIC, COMMENT_TOPIC, PARTITIONS, USER_TOPIC
 from board_topics import READERS_OF_USERS
 from confluent_kafka import Consumer, Producer, TopicPartition
-from demo.groups import group_positions, wait_for_groups
-from demo.services import GROUPS
 from running_board import RunningBoard
 from servicekit.consuming.dead_letters import dead_letter_topic
 from waiting import TIMEOUT_SECONDS, wait_until

@@ -22,10 +22,10 @@ HELD = "popular worker"
 BREAK = f"""
 import sys, time
 from pathlib import Path
-from demo.drills import turn
-from demo.drills.drill import Drill
-from demo.state import require_running
-from demo.terminal import Terminal
+from board_cli.drills import drill_lock
+from board_cli.drills.drill import Drill
+from board_cli.deployment.state import require_running
+from board_cli.terminal import Terminal
 layout, _ = require_running(Path(sys.argv[1]))
 own = turn.take(layout, "no-majority")
 drill = Drill(layout, Terminal(), "en", own)

@@ -8,11 +8,11 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from demo.drills import playground, turn
-from demo.drills.report import Run
-from lessons.drills import DRILLS
-from lessons.facts import FACTS
-from lessons.text import LANGUAGES
+from board_cli.drills import drill_lock, playground
+from board_cli.drills.report import Run
+from board_lessons.drills import DRILLS
+from board_lessons.facts import FACTS
+from board_lessons.text import LANGUAGES
 from running_board import EmbeddedBoard, embedded_board, given_board
 from tinykraft_cluster.look import TRANSACTIONS_TOPIC, NoAnswer, look
 from tinykraft_cluster.values import Cluster
@@ -73,7 +73,7 @@ def test_with_one_replica_the_sentence_does_not_hold(board: EmbeddedBoard, name:
 @pytest.mark.timeout(1800)  # three JVMs, on a busy machine
 @pytest.mark.soak
 def test_the_brokers_become_apache_kafka_and_come_back(board: EmbeddedBoard, kafka_home: Path, kafka_jars: str) -> None:
-    """The full tier has this move in tests/crash, and the drill's steps in demo/tests."""
+    """The full tier has this move in tests/crash, and the drill's steps in cli/tests."""
     (kafka_home / "libs").symlink_to(kafka_jars)
     for name in MOVES:
         check_drill(board, name)
@@ -96,7 +96,7 @@ def drill(board: EmbeddedBoard, name: str, *options: str) -> Run:
     """Run it; everything is as it was before."""
     before = see(board)
     board.must("drill", name, *options)
-    run = turn.latest(board.layout)
+    run = drill_lock.latest(board.layout)
     assert run is not None and (run.name, run.state, run.problem) == (name, "finished", None), run
     assert run.steps and all(step[language] for step in run.steps for language in LANGUAGES)
     assert not board.layout.drill_journal.exists()

@@ -18,7 +18,7 @@ pytestmark = pytest.mark.timeout(3 * TIMEOUT_S)
 MEMBERS = sorted(
     str(path.parent.relative_to(ROOT)) for place in ("*", "libs/*", "services/*") for path in ROOT.glob(f"{place}/pyproject.toml")
 )
-PACKAGES_OF_ANOTHER_PROJECT = ("article", "demo", "events", "lessons", "tinykraft")
+PACKAGES_OF_ANOTHER_PROJECT = ("article", "board_cli", "board_lessons", "demo", "events", "lessons", "tinykraft")
 
 
 class InstalledBoard(EmbeddedBoard):
@@ -75,7 +75,7 @@ def test_the_wheel_of_the_root_is_a_whole_board(python: Path, tmp_path: Path) ->
 
 
 def test_the_functions_that_lessons_show_are_found(python: Path, tmp_path: Path) -> None:
-    program = "from lessons.source import DRILLS, function; print({bool(function(drill)) for drill in DRILLS.values()})"
+    program = "from board_lessons.source import DRILLS, function; print({bool(function(drill)) for drill in DRILLS.values()})"
     assert must(tmp_path, python, "-c", program) == "{True}\n"
 
 
@@ -108,7 +108,7 @@ def test_no_name_of_ours_is_looked_up(python: Path, index: tuple[str, list[str]]
 
 @pytest.mark.soak
 def test_the_wheels_of_all_members_are_a_whole_board(tmp_path: Path) -> None:
-    use(InstalledBoard(tmp_path, install(tmp_path, *build(tmp_path, *MEMBERS)), "-P", "-m", "demo"))
+    use(InstalledBoard(tmp_path, install(tmp_path, *build(tmp_path, *MEMBERS)), "-P", "-m", "board_cli"))
 
 
 @pytest.fixture(scope="module")
@@ -130,7 +130,11 @@ def test_a_git_url_gives_the_command(url: str, tmp_path: Path) -> None:
 @pytest.mark.soak
 @pytest.mark.parametrize(
     ("part", "module"),
-    [("", "demo.commands.up"), ("#subdirectory=broker", "tinykraft.cli.main"), ("#subdirectory=libs/servicekit", "servicekit")],
+    [
+        ("", "board_cli.commands.up"),
+        ("#subdirectory=broker", "tinykraft.cli.main"),
+        ("#subdirectory=libs/servicekit", "servicekit"),
+    ],
 )
 def test_pip_installs_from_a_git_url(url: str, part: str, module: str, tmp_path: Path) -> None:
     must(tmp_path, install(tmp_path, url + part), "-c", f"import {module}")

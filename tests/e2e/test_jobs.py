@@ -9,15 +9,14 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from board_cli.clients import queues
+from board_cli.services import SERVICES
 from confluent_kafka.admin import AdminClient
-from demo.services import SERVICES
 from redis import Redis
 from repeats import soak_after
 from running_board import EmbeddedBoard
 from servicekit.outbox import changes
 from waiting import wait_until
-
-from demo import queues
 
 COMMANDS = Path(__file__).resolve().parents[2] / "docs" / "commands.md"
 FALSIFIES = re.compile(r"python -c '(import json, redis.*?)' ID$", re.DOTALL | re.MULTILINE)

@@ -1,9 +1,9 @@
 """What the launcher's commands say of a board that runs, on our broker."""
 
 import pytest
+from board_cli.clients.groups import wait_for_groups
+from board_cli.services import GROUPS
 from board_topics import READERS_OF_USERS
-from demo.groups import wait_for_groups
-from demo.services import GROUPS
 from peers.apache_kafka import tool
 from peers.java import PeerMissing
 from running_board import EmbeddedBoard, given_board

@@ -11,11 +11,11 @@ from typing import Any
 
 import pytest
 import requests
+from board_cli.clients.groups import wait_for_groups
+from board_cli.services import GROUPS, SERVICES
+from board_cli.verify.log_view import ZONE
 from confluent_kafka import OFFSET_END, TopicPartition
 from confluent_kafka.admin import AdminClient
-from demo.groups import wait_for_groups
-from demo.services import GROUPS, SERVICES
-from demo.verification.log_view import ZONE
 from log_faults import noticed
 from running_board import COMMAND_TIMEOUT_SECONDS, EmbeddedBoard, embedded_board, given_board
 from waiting import TIMEOUT_SECONDS, wait_until

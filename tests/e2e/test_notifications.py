@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 import requests
-from demo.groups import wait_for_groups
-from demo.republishing import follow
-from demo.services import GROUPS, SERVICES
+from board_cli.clients.groups import wait_for_groups
+from board_cli.services import GROUPS, SERVICES
+from board_cli.upkeep.republishing import follow
 from running_board import EmbeddedBoard, embedded_board, given_board
 from waiting import TIMEOUT_SECONDS, wait_until
 

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from demo.groups import wait_for_groups
-from demo.services import GROUPS, SERVICES
+from board_cli.clients.groups import wait_for_groups
+from board_cli.services import GROUPS, SERVICES
 from running_board import ANSWER_TIMEOUT_SECONDS, COMMAND_TIMEOUT_SECONDS, EmbeddedBoard, given_board
 from waiting import TIMEOUT_SECONDS
 

@@ -19,12 +19,12 @@ from pathlib import Path
 
 import pytest
 import requests
+from board_cli.clients.groups import wait_for_groups
+from board_cli.deployment.purge_record import Record
+from board_cli.services import GROUPS, SERVICES, TOPICS
+from board_cli.upkeep.purging import cluster, reading
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, ConfigResource, ConfigSource, ResourceType
-from demo.groups import wait_for_groups
-from demo.purging import cluster, reading
-from demo.purging.record import Record
-from demo.services import GROUPS, SERVICES, TOPICS
 from peers.apache_kafka import ApacheKafka
 from redis import Redis
 from running_board import EmbeddedBoard, embedded_board, given_board

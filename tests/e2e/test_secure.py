@@ -7,10 +7,10 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from board_cli.services import GROUPS, SERVICES, TOPICS
+from board_cli.startup.prepare import dead_letter_topics
 from confluent_kafka import KafkaError, Producer
 from confluent_kafka.admin import AclBinding, AclOperation, AclPermissionType, AdminClient, NewTopic, ResourcePatternType
-from demo.prepare import dead_letter_topics
-from demo.services import GROUPS, SERVICES, TOPICS
 from peers.apache_kafka import ApacheKafka
 from redis import AuthenticationError, Redis
 from running_board import EmbeddedBoard, embedded_board, given_board

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 import requests
-from demo.installation import tinykraft
+from board_cli.installation import tinykraft
 from mail_server import MailServer
 from running_board import EmbeddedBoard, embedded_board, given_board
 from tinykraft.testing import Cluster

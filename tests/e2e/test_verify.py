@@ -8,10 +8,10 @@ from contextlib import closing, contextmanager
 from typing import Any
 
 import pytest
-from demo.groups import wait_for_groups
-from demo.ledger import Entry, Ledger
-from demo.republishing import follow
-from demo.services import GROUPS, SERVICES
+from board_cli.clients.groups import wait_for_groups
+from board_cli.sample.ledger import Entry, Ledger
+from board_cli.services import GROUPS, SERVICES
+from board_cli.upkeep.republishing import follow
 from log_faults import noticed
 from redis import Redis
 from running_board import EmbeddedBoard, embedded_board, given_board

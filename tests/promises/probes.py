@@ -154,7 +154,7 @@ def _options_of(key: str, main: Callable[[list[str]], object], words: list[str],
 
 def commands(own: bool) -> Entries:
     """`./board`, `tinykraft` and `tinykraft-celery`."""
-    from demo.__main__ import main as board
+    from demo.__main__ import main as board  # the one name that every release has
     from tinykraft.cli.main import COMMANDS
     from tinykraft.cli.main import main as tinykraft
     from tinykraft_celery.command import main as celery

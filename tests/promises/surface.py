@@ -24,7 +24,7 @@ TIMEOUT_SECONDS = 120
 VARIABLE = r"(?:BOARD|BROKER_LOG|DJANGO|KAFKA|TINYKRAFT|TOKEN)_[A-Z_]*[A-Z]|[A-Z_]+_URL|ALLOWED_HOSTS|CLUSTER_ID|LOG_LEVEL|PYTHON"
 # Who reads variables, and in which files.
 READERS = {
-    "board": ("board", "demo/src/**/*.py"),
+    "board": ("board", "cli/src/**/*.py", "demo/src/**/*.py"),
     "compose": ("docker-compose.yml",),
     "services": ("libs/servicekit/src/**/*.py", "services/*/src/**/*.py"),
     "tinykraft": ("broker/src/**/*.py",),

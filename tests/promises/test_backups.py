@@ -22,10 +22,11 @@ from typing import Any
 import psycopg
 import pytest
 import requests
-from demo.__main__ import main
-from demo.backups import archive
-from demo.layout import Layout
-from demo.services import SERVICES
+from board_cli.__main__ import main
+from board_cli.deployment import containers, first_location, lock
+from board_cli.deployment.layout import Layout
+from board_cli.services import SERVICES
+from board_cli.upkeep.backups import archive
 from peers.postgresql import PostgresMissing, postgresql
 from promises import stored
 from promises.stored import TESTDATA
@@ -33,14 +34,12 @@ from promises.test_data import check_answers, story_of, unpack
 from running_board import embedded_board
 from waiting import TIMEOUT_SECONDS, wait_until
 
-from demo import containers, lock, origin
-
 pytestmark = pytest.mark.full
 FIXTURE = TESTDATA / "backup-1.zip"
 # Those whose rows are the origin of events.
 OWNERS = [name for name, service in SERVICES.items() if service.database and service.topics]
 EVENT = "INSERT INTO outbox_event (topic, key, value, created_at) VALUES ('turns', '{}', {}, '2026-03-01 09:00:00')"
-BOARD = (sys.executable, "-P", "-m", "demo")
+BOARD = (sys.executable, "-P", "-m", "board_cli")
 
 
 def board(*words: object, given: bytes = b"") -> "subprocess.CompletedProcess[bytes]":
@@ -112,7 +111,7 @@ def test_a_backup_of_format_1_is_restored_also_after_a_killed_attempt(tmp_path: 
     unpack("format-2", tmp_path / "original")
     assert tables(layout.data) == tables(tmp_path / "original")
     assert (layout.data / "uploads/사진/첫 그림.png").read_bytes() == bytes(range(256))
-    assert layout.republish_marker.exists() and origin.copied_from(layout.data, layout.port_base)
+    assert layout.republish_marker.exists() and first_location.copied_from(layout.data, layout.port_base)
     with embedded_board(layout.data, brokers=1) as restored:
         assert not layout.republish_marker.exists()
         assert "no difference" in restored.must("verify")

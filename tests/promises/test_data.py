@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 import requests
-from demo.installation import tinykraft
+from board_cli.installation import tinykraft
 from mail_server import MailServer
 from peers.postgresql import PostgresMissing, binaries, postgresql
 from promises import club, stored

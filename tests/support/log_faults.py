@@ -1,7 +1,7 @@
 """Which services of a running board have found that their database and the log do not agree."""
 
 import requests
-from demo.commands.status import LOG_WATCH
+from board_cli.commands.status import LOG_WATCH
 from running_board import ANSWER_TIMEOUT_SECONDS, EmbeddedBoard
 
 

@@ -6,11 +6,11 @@ from contextlib import contextmanager
 from typing import Any
 
 import pytest
+from board_cli.services import GROUPS
 from board_events.catalog import CATALOG
 from board_events.topics import PARTITIONS, TOPICS
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
-from demo.services import GROUPS
 from origins import Origins
 from peers.valkey import ValkeyServer, valkey
 from redis import Redis

@@ -20,8 +20,8 @@ from pathlib import Path
 from typing import Any
 
 import requests
-from demo.layout import BROKERS, Layout
-from demo.services import ROOT, SERVICES
+from board_cli.deployment.layout import BROKERS, Layout
+from board_cli.services import ROOT, SERVICES
 from tinykraft.testing.ports import claim
 from waiting import wait_until
 

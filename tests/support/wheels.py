@@ -33,7 +33,7 @@ def must(directory: Path, *command: str | Path) -> str:
 def copy_sources(directory: Path) -> Path:
     """A checkout with what builds read, so that none writes into the real one."""
     checkout = directory / "checkout"
-    for name in ("broker", "demo", "libs", "playground", "services", "simulation"):
+    for name in ("broker", "cli", "libs", "playground", "services", "simulation"):
         shutil.copytree(ROOT / name, checkout / name, symlinks=True, ignore=NOT_SOURCES)
     for name in ("LICENSE", "README.md", "pyproject.toml", "setup.py"):
         shutil.copy(ROOT / name, checkout)

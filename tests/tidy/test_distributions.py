@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from demo.services import ROOT, SERVICES, installed
+from board_cli.services import ROOT, SERVICES, installed
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 from wheels import copy_sources

@@ -2,7 +2,7 @@
 
 import re
 
-from demo.services import ROOT
+from board_cli.services import ROOT
 
 PAGE = (ROOT / "docs/operating.md").read_text("utf-8")
 

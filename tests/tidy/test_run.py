@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 import run_tests
-from demo.services import ROOT
+from board_cli.services import ROOT
 from suites import FULL, SUITES, Suite
 
 # The plugin of the tiers, which knows the suites of a tree of its own; no other plugin is loaded, as each costs time.

@@ -10,31 +10,30 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from board_cli.compose import generator
+from board_cli.deployment.layout import Layout
+from board_cli.services import GROUPS, PORTS, ROOT, SERVICES, TOPICS, USER_PORTS, BadManifest, load
 from board_events.catalog import CATALOG
-from demo.layout import Layout
-from demo.services import GROUPS, PORTS, ROOT, SERVICES, TOPICS, USER_PORTS, BadManifest, load
-
-from demo import compose
 
 # What the launcher, the tests, the checks and Compose find, said by those programs themselves.
 FOUND = """
 import json, check, suites
 from pathlib import Path
-from demo import compose
-from demo.layout import Layout
+from board_cli.compose import generator
+from board_cli.deployment.layout import Layout
 print(json.dumps({
     "processes": {spec.name: spec.port for spec in Layout(Path("/data")).processes()},
     "suites": [suite.path for suite in suites.SUITES],
     "checks": [step.name for step in check.STEPS],
     "layers": check.layers(),
-    "topics": compose.renewed(compose.FILE.read_text(), compose.SERVICES.values()),
+    "topics": generator.renewed(generator.FILE.read_text(), generator.SERVICES.values()),
 }))
 """
 
 
 def test_the_compose_file_is_that_of_the_services() -> None:
-    text = compose.FILE.read_text("utf-8")
-    assert text == compose.renewed(text, SERVICES.values()), "run ./board compose, and commit docker-compose.yml"
+    text = generator.FILE.read_text("utf-8")
+    assert text == generator.renewed(text, SERVICES.values()), "run ./board compose, and commit docker-compose.yml"
 
 
 def test_every_topic_of_the_events_has_a_service_that_makes_it() -> None:
@@ -44,7 +43,7 @@ def test_every_topic_of_the_events_has_a_service_that_makes_it() -> None:
 @pytest.fixture
 def copy(tmp_path: Path) -> Path:
     """This checkout with one service more: a copy of the smallest, under another name and port."""
-    for name in ("demo", "tools", "services", "docker-compose.yml", ".importlinter", "board"):
+    for name in ("cli", "tools", "services", "docker-compose.yml", ".importlinter", "board"):
         source, target = ROOT / name, tmp_path / name
         target.parent.mkdir(exist_ok=True)
         ignored = shutil.ignore_patterns("__pycache__", "*.egg-info", ".*cache")
@@ -60,7 +59,7 @@ def copy(tmp_path: Path) -> Path:
 
 @pytest.mark.full
 def test_a_new_service_is_found_by_everything(copy: Path) -> None:
-    environment = {**os.environ, "PYTHONPATH": f"{copy}/demo/src:{copy}/tools"}
+    environment = {**os.environ, "PYTHONPATH": f"{copy}/cli/src:{copy}/tools"}
     done = subprocess.run([sys.executable, "-c", FOUND], env=environment, capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == 0, done.stderr
     found: dict[str, Any] = json.loads(done.stdout)
@@ -85,7 +84,7 @@ def test_a_users_service_keeps_every_port_that_was_ever_free(copy: Path, port: i
         search,
         notification,
     ]
-    assert f"${{SEARCH_PORT:-{search}}}:8000" in compose.renewed(compose.FILE.read_text("utf-8"), services.values())
+    assert f"${{SEARCH_PORT:-{search}}}:8000" in generator.renewed(generator.FILE.read_text("utf-8"), services.values())
 
 
 def test_no_two_processes_can_get_one_port_and_the_board_leaves_the_users_ports_alone() -> None:

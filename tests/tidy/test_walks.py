@@ -6,11 +6,11 @@ from itertools import chain
 from pathlib import Path
 
 import pytest
-from lessons.drills import DRILLS
+from board_lessons.drills import DRILLS
 
 ROOT = Path(__file__).resolve().parents[2]
 REFERENCE = re.compile(r"`([\w./-]+\.py):([\w.]+)`")
-MEMBERS = ("libs/celery", "libs/cluster", "libs/events", "libs/lessons", "libs/servicekit", "simulation", "demo", "playground")
+MEMBERS = ("libs/celery", "libs/cluster", "libs/events", "libs/lessons", "libs/servicekit", "simulation", "cli", "playground")
 SOURCE_ROOTS = ("", "broker/src/tinykraft", "libs/wire/src/tinykraft_wire", *(f"{member}/src" for member in MEMBERS))
 PAGES = ("ARCHITECTURE.md", "docs/broker.md", "docs/board.md")
 WALKS = {page: REFERENCE.findall((ROOT / page).read_text(encoding="utf-8")) for page in PAGES}

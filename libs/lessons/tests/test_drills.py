@@ -4,13 +4,13 @@ import re
 import shlex
 
 import pytest
-from lessons import tools
-from lessons.drill import Drill
-from lessons.drills import DRILLS
-from lessons.drills.topics import ENDS, SIX
-from lessons.facts import FACTS, say
-from lessons.steps import LESSONS
-from lessons.text import LANGUAGES, Text
+from board_lessons import tools
+from board_lessons.drill import Drill
+from board_lessons.drills import DRILLS
+from board_lessons.drills.topics import ENDS, SIX
+from board_lessons.facts import FACTS, say
+from board_lessons.steps import LESSONS
+from board_lessons.text import LANGUAGES, Text
 
 SENTENCES_MAX = 3
 ANSWERS = 3

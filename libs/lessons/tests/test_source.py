@@ -6,9 +6,9 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from lessons import source
-from lessons.drill import Drill
-from lessons.drills import DRILLS
+from board_lessons import source
+from board_lessons.drill import Drill
+from board_lessons.drills import DRILLS
 
 
 @pytest.mark.parametrize("drill", DRILLS.values(), ids=DRILLS)

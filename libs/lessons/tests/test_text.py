@@ -1,7 +1,7 @@
 """A text in both languages, with values in it."""
 
 import pytest
-from lessons.text import Text
+from board_lessons.text import Text
 
 
 def test_values_are_written_into_both_languages() -> None:

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from lessons.drills import DRILLS
+from board_lessons.drills import DRILLS
 from tinykraft_cluster.values import Broker, Cluster, Partition
 
 from ..pages.conftest import guest, join, pytest_generate_tests

@@ -4,9 +4,9 @@ import re
 from typing import Any
 
 import pytest
+from board_lessons.drills import DRILLS
+from board_lessons.steps import LESSONS
 from board_web.learn import control as module
-from lessons.drills import DRILLS
-from lessons.steps import LESSONS
 from servicekit.problems import Unavailable
 
 from .conftest import ControlPort

@@ -28,7 +28,7 @@ SHORT_VIEW = {"view": "short"}
 NEWEST = "new"
 BOARDS_SECONDS = 60.0
 BOARDS_RETRY_SECONDS = 2.0
-# `./board drill` and `./board load` write there (`demo.drills.people`, `demo.commands.load`). No menu leads to these boards.
+# `./board drill` and `./board load` write there (`board_cli.drills`, `board_cli.commands.load`). No menu leads to these boards.
 MACHINES = ("drills", "load")
 
 

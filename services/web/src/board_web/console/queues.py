@@ -11,7 +11,7 @@ import weakref
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass
 
-from lessons.drill import PLAYGROUND
+from board_lessons.drill import PLAYGROUND
 from servicekit.kafka_config import client_file
 from servicekit.queues import NAMESPACE
 from tinykraft_celery.admin import Counts, Queue

@@ -8,16 +8,16 @@ from http import HTTPStatus
 from typing import Any
 from urllib.parse import urlencode
 
+from board_lessons import source, tools
+from board_lessons.drill import SINGLE, Drill
+from board_lessons.drills import DRILLS
+from board_lessons.steps import LESSONS
 from django.conf import settings
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.utils.translation import get_language
 from django.utils.translation import gettext as _
 from django.views.decorators.http import require_http_methods, require_safe
-from lessons import source, tools
-from lessons.drill import SINGLE, Drill
-from lessons.drills import DRILLS
-from lessons.steps import LESSONS
 from servicekit.problems import Unavailable
 
 from board_web.console import access

@@ -2,12 +2,12 @@
 
 from typing import Any
 
+from board_lessons.facts import cleaning_up, results
+from board_lessons.text import Text
 from django import template
 from django.utils.html import escape
 from django.utils.safestring import SafeString, mark_safe
 from django.utils.translation import get_language
-from lessons.facts import cleaning_up, results
-from lessons.text import Text
 
 register = template.Library()
 

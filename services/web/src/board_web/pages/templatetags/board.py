@@ -8,6 +8,7 @@ from datetime import datetime
 from functools import lru_cache
 from typing import Any, NamedTuple
 
+from board_lessons.text import PROGRAM
 from django import template
 from django.conf import settings
 from django.template.defaultfilters import stringfilter
@@ -17,7 +18,6 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString, mark_safe
 from django.utils.translation import get_language, ngettext
 from django.utils.translation import gettext as _
-from lessons.text import PROGRAM
 
 from board_web.markup import direction
 from board_web.markup import markdown as texts

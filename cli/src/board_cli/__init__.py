@@ -1,0 +1,1 @@
+"""The command `board`, which runs, maintains and checks a board. cli/README.md has a map of the packages."""

@@ -1,0 +1,236 @@
+"""The command line behind `board`: parsing and dispatch; each command is a module of its own, loaded when it is used.
+
+Until then nothing of a third party is imported, so that `./board --help` works before anything is installed.
+"""
+
+import argparse
+import contextlib
+import importlib
+import os
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+from board_lessons.drills import DRILLS
+from board_lessons.text import LANGUAGES
+
+from board_cli.deployment.containers import require_offered
+from board_cli.deployment.layout import (
+    BROKER_PORT_OFFSET,
+    BROKERS,
+    PORT_BASE,
+    PORT_BASE_MAX,
+    PORT_BASE_MIN,
+    VALKEY_PORT_OFFSET,
+)
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM, default_data, tinykraft
+from board_cli.services import IN_CHECKOUT, ROOT
+
+DEFAULT_DATA = default_data()
+LOAD_SECONDS_DEFAULT, LOAD_RATE_DEFAULT = 30.0, 50.0
+VERIFY_TIMEOUT_SECONDS_DEFAULT = 60.0
+PORT_BASE_HELP = (
+    f"moves all ports (default {PORT_BASE}): services from N on, Valkey N+{VALKEY_PORT_OFFSET}, "
+    f"brokers N+{BROKER_PORT_OFFSET} and up"
+)
+
+
+def port_base(text: str) -> int:
+    """argparse type: a port base whose derived ports all exist."""
+    try:
+        value = int(text)
+    except ValueError:
+        value = -1
+    if not PORT_BASE_MIN <= value <= PORT_BASE_MAX:
+        raise argparse.ArgumentTypeError(f"{text!r} is not allowed; a whole number from {PORT_BASE_MIN} to {PORT_BASE_MAX} is")
+    return value
+
+
+def directory(text: str) -> Path:
+    """argparse type: a path that is not empty, which would be the current directory."""
+    if not text:
+        raise argparse.ArgumentTypeError("it is empty; the name of a directory is needed")
+    return Path(text)
+
+
+def file_or_stream(text: str) -> Path | None:
+    """argparse type: an absolute path; None for `-`."""
+    if not text:
+        raise argparse.ArgumentTypeError("it is empty; the name of a file is needed, or -")
+    if text.endswith("/"):
+        raise argparse.ArgumentTypeError(f"{text} is a directory; the name of a file is needed, such as {text}board.zip")
+    return None if text == "-" else Path(os.path.expanduser(text)).absolute()
+
+
+def positive(text: str) -> float:
+    """argparse type: a number above zero."""
+    try:
+        value = float(text)
+    except ValueError:
+        value = 0.0
+    if not 0 < value < float("inf"):
+        raise argparse.ArgumentTypeError(f"{text!r} is not allowed; a number above 0 is")
+    return value
+
+
+def build_parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(prog=PROGRAM, description="The board: a demo of an event-driven system on its own broker.")
+    commands = parser.add_subparsers(dest="command", required=True, metavar="COMMAND")
+
+    def add(name: str, help_text: str, *, data: bool = True) -> argparse.ArgumentParser:
+        command = commands.add_parser(name, help=help_text, description=help_text)
+        if data:
+            command.add_argument(
+                "--data", type=directory, default=DEFAULT_DATA, metavar="DIR", help="where the data is (default: %(default)s)"
+            )
+        return command
+
+    up = add("up", "Start the brokers, Valkey and all services; Ctrl-C ends all of them.")
+    up.add_argument("--detach", action="store_true", help=f"return when everything is ready; end it with {PROGRAM} down")
+    up.add_argument("--port-base", type=port_base, default=PORT_BASE, metavar="N", help=PORT_BASE_HELP)
+    up.add_argument("--brokers", type=int, choices=(1, BROKERS), default=BROKERS, help=f"brokers of its own (default {BROKERS})")
+    up.add_argument(
+        "--secure",
+        action=argparse.BooleanOptionalAction,
+        help="TLS, a user for each service, ACLs, and a password for Valkey; remembered (default: on for a new public board)",
+    )
+    add("down", "End the board that runs on the data directory.")
+    add("status", "Show every process; exit status 0 only when everything is healthy.")
+    add(
+        "groups",
+        "Show per group, topic and partition: committed offset, log end offset, lag in records and in seconds, member, host.",
+    )
+    add("jobs", "Run the periodic jobs now: compare the projections with their origins, and repair what differs.")
+    _add_accounts(add)
+    _add_personal(add)
+    seed = add("seed", "Add a sample board: 60 people, 400 posts of the last ten days, in Korean and English.")
+    seed.add_argument("--small", action="store_true", help="30 posts only")
+    load = add("load", "Send mixed reads and writes; print rate, errors and event-to-view delay.")
+    load.add_argument("--seconds", type=positive, default=LOAD_SECONDS_DEFAULT, help="how long (default 30)")
+    load.add_argument("--rate", type=positive, default=LOAD_RATE_DEFAULT, help="requests per second to aim at (default 50)")
+    load.add_argument("--seed", type=int, default=None, help="seed of the random choices")
+    verify = add("verify", "Compare the projections with the origins and the load's ledger; exit status 1 on any difference.")
+    verify.add_argument(
+        "--timeout",
+        type=positive,
+        default=VERIFY_TIMEOUT_SECONDS_DEFAULT,
+        help="seconds to wait for the groups to reach lag 0 (default 60)",
+    )
+    _add_upkeep(add)
+    _complete_drill(
+        add("drill", "Ask the running cluster a question: break it, measure, and restore everything. Without NAME: the list.")
+    )
+    needs = "" if IN_CHECKOUT else " Needs a checkout."
+    add("compose", f"Update the services' part of docker-compose.yml from their pyproject.toml.{needs}", data=False)
+    for name, help_text in (
+        ("test", f"Run the tests; {PROGRAM} test --help shows the suites."),
+        ("simulate", f"Run simulated clusters under faults, seed after seed; {PROGRAM} simulate --help shows the options."),
+        ("bench", "Compare the broker with Apache Kafka, or measure `pages` or `console`; --help shows the options."),
+        ("check", "Lint, types, layers."),
+        ("pictures", "Take a picture of every page of the running board."),
+        ("page", "Build the page that has three brokers in it: no server, no installation; --open shows it."),
+    ):
+        commands.add_parser(name, help=help_text + needs, description=help_text, add_help=name == "check")
+    commands.add_parser("broker", help=f"The broker's own command line ({PROGRAM} broker --help).")
+    return parser
+
+
+def _add_accounts(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
+    republish = add("republish", "Repair the log and the projections from the databases, after a store was lost or restored.")
+    republish.add_argument(
+        "--accept-loss", action="store_true", help="go on without a lost database: delete what only the log has"
+    )
+    token = add("token", "Print a token for the shell; a person without an account gets one without a password.")
+    token.add_argument("name", metavar="NAME", help="whose")
+    token.add_argument("--staff", action="store_true", help="make them staff, who may delete posts of others")
+    token.add_argument("--existing", action="store_true", help="with --staff: also an account that was signed up with a password")
+    staff = add("staff", "Make somebody who has signed up staff: they moderate, and start drills from afar.")
+    staff.add_argument("name", metavar="NAME", help="whose")
+    staff.add_argument("--revoke", action="store_true", help="make them an ordinary member again")
+    suspend = add("suspend", "Suspend an account: its sessions end at once, its tokens within 10 seconds.")
+    suspend.add_argument("name", metavar="NAME", help="whose")
+    suspend.add_argument("--reason", default="", metavar="TEXT", help="for the person and the public log; needed to suspend")
+    length = suspend.add_mutually_exclusive_group()
+    length.add_argument("--days", type=int, metavar="N", help="for how long (default: for good)")
+    length.add_argument("--lift", action="store_true", help="end the suspension")
+    signup = add("signup", "Choose who may sign up. Without a mode: say which it is.")
+    signup.add_argument("mode", choices=("open", "invitation", "closed"), nargs="?", help="everybody, with a link, or nobody")
+    invite = add("invite", "Print a link with which one person can sign up.")
+    invite.add_argument("--days", type=int, default=7, metavar="N", help="how long it is valid (default 7)")
+    invite.add_argument("--note", default="", metavar="TEXT", help="for the list of invitations at /mod/sign-up")
+    invite.add_argument("--staff", action="store_true", help="the person becomes staff; works on a closed board too")
+
+
+def _add_personal(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
+    link = add("reset-link", "Print a link with which somebody chooses a new password; it works once, for 24 hours.")
+    link.add_argument("name", metavar="NAME", help="whose")
+    delete = add("delete-account", "Delete an account with its posts, comments and likes; this cannot be undone.")
+    delete.add_argument("name", metavar="NAME", help="whose")
+    delete.add_argument("--reason", default="", help="for the public moderation log")
+    delete.add_argument("--yes", action="store_true", help="do not ask first in a terminal")
+
+
+def _add_upkeep(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
+    backup = add("backup", "Write the databases, keys and uploads into one ZIP file; people may go on writing.")
+    backup.add_argument("file", type=file_or_stream, metavar="FILE", help="a new file, or - for standard output")
+    restore = add("restore", "Make a data directory of a backup; it must be new or empty.")
+    restore.add_argument("file", type=file_or_stream, metavar="FILE", help="what backup has written, or - for standard input")
+    purge = add("purge", "Erase what was deleted or edited away from every file of the running board, and cut the log.")
+    purge.add_argument("--job", action="store_true", help="as the periodic job: only if anything was deleted or edited")
+    purge.add_argument("--watch", action="store_true", help=argparse.SUPPRESS)  # the container of that job
+
+
+def _complete_drill(drill: argparse.ArgumentParser) -> None:
+    drill.add_argument("name", choices=DRILLS, nargs="?", metavar="NAME", help=", ".join(DRILLS))
+    drill.add_argument(
+        "--replicas", type=int, choices=(1, BROKERS), default=BROKERS, help="of the topic that is used (default 3)"
+    )
+    drill.add_argument("--language", choices=LANGUAGES, default=None, help="default: by LANG")
+    drill.add_argument("--lock", type=int, help=argparse.SUPPRESS)  # the descriptor of a lock that the supervisor has taken
+
+
+# Commands whose code lives at the top of the repository, not in a package.
+SCRIPTS = {
+    "test": "tools/run_tests.py",
+    "check": "tools/check.py",
+    "bench": "bench/run.py",
+    "simulate": "simulation/simulate.py",
+    "pictures": "tools/pictures.py",
+    "page": "playground/build.py",
+}
+
+
+def main(argv: list[str] | None = None) -> int:
+    words = sys.argv[1:] if argv is None else argv
+    try:
+        return _run([*words[1:], "--help"] if words[:1] == ["help"] else words)
+    except DemoError as error:
+        with contextlib.suppress(OSError):  # a closed terminal
+            sys.stderr.write(f"board: {error}\n")
+        return 1
+    except KeyboardInterrupt:
+        return 130
+
+
+def _run(words: list[str]) -> int:
+    name = words[0] if words else ""
+    if not IN_CHECKOUT and name in {*SCRIPTS, "compose"}:
+        raise DemoError(
+            f"{name} needs a checkout, and this is an installed board; git clone the repository, and run ./board {name} in it"
+        )
+    # These know their arguments themselves.
+    if name in SCRIPTS and (name != "check" or len(words) == 1):  # check has none: the parser answers its --help
+        os.environ.pop("BOARD_COMMAND", None)  # they belong to the checkout, and say ./board
+        os.execv(sys.executable, [sys.executable, str(ROOT / SCRIPTS[name]), *words[1:]])
+    if name == "broker":
+        os.execv(tinykraft(), [tinykraft(), *words[1:]])
+    arguments = build_parser().parse_args(words)
+    require_offered(arguments.command)
+    if "data" in arguments:
+        arguments.data = arguments.data.expanduser().resolve()
+    return int(importlib.import_module(f"board_cli.commands.{arguments.command.replace('-', '_')}").run(arguments))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,127 @@
+"""The board's REST API as the demo's commands use it: one session per thread, every call with a time-out.
+
+Owns URLs and the parsing of responses. An error status raises `Refused` with the service's message; a missing response raises
+`NoAnswer`: whether the request took effect is then unknown, and callers must not assume either.
+"""
+
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+import requests
+
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.loopback import new_session
+
+TIMEOUT_SECONDS = 10.0
+PAGE_SIZE = 100
+Json = dict[str, Any]
+
+
+class Refused(Exception):
+    """A status of 400 or above."""
+
+    def __init__(self, status: int, what: str) -> None:
+        super().__init__(f"{status} {what}")
+        self.status = status
+
+
+class NoAnswer(Exception):
+    """No complete response arrived within the time-out."""
+
+
+class Board:
+    """The services of one board."""
+
+    def __init__(
+        self, urls: dict[str, str], tokens: dict[str, str] | None = None, timeout_seconds: float = TIMEOUT_SECONDS
+    ) -> None:
+        """`tokens`: by user id, for the users who write."""
+        self.urls = urls
+        self._tokens = tokens or {}
+        self._timeout_seconds = timeout_seconds
+        self._session = new_session()
+
+    @classmethod
+    def of(cls, layout: Layout, tokens: dict[str, str] | None = None) -> "Board":
+        return cls(layout.urls(), tokens)
+
+    def close(self) -> None:
+        self._session.close()
+
+    def call(
+        self, service: str, method: str, path: str, body: Json | None = None, *, by: str | None = None, **query: str
+    ) -> requests.Response:
+        """Send one request as the user with this id. Refused, NoAnswer."""
+        url = f"{self.urls[service]}/v1/{path}"
+        headers = {"Authorization": f"Bearer {self._tokens[by]}"} if by is not None else None
+        try:
+            answer = self._session.request(method, url, json=body, params=query, headers=headers, timeout=self._timeout_seconds)
+        except requests.RequestException as error:
+            raise NoAnswer(f"{method} {url}: {type(error).__name__}") from error
+        if answer.status_code >= requests.codes.bad_request:
+            raise Refused(answer.status_code, f"{method} {url}: {answer.text[:300]}")
+        return answer
+
+    def find(self, service: str, path: str, *, by: str | None = None, **query: str) -> requests.Response | None:
+        """GET; None when the resource does not exist, or no longer does."""
+        try:
+            return self.call(service, "GET", path, None, by=by, **query)
+        except Refused as refusal:
+            if refusal.status in (requests.codes.not_found, requests.codes.gone):
+                return None
+            raise
+
+    def pages(self, service: str, path: str, **query: str) -> Iterator[Json]:
+        """All items of a list, page by page."""
+        for _, items in self.responses(service, path, **query):
+            yield from items
+
+    def responses(self, service: str, path: str, **query: str) -> Iterator[tuple[requests.Response, list[Json]]]:
+        """Each page of a list, with its items."""
+        cursor = ""
+        while True:
+            position = {"cursor": cursor} if cursor else {}
+            answer = self.call(service, "GET", path, None, **query, **position, page_size=str(PAGE_SIZE))
+            page = answer.json()
+            yield answer, page["items"]
+            cursor = page["next_cursor"] or ""
+            if not cursor:
+                return
+
+    def by_ids(self, service: str, path: str, ids: Sequence[str], **query: str) -> Iterator[Json]:
+        """The items of a list that takes `ids`, with one request for as many as a page holds."""
+        for first in range(0, len(ids), PAGE_SIZE):
+            yield from self.call(service, "GET", path, None, **query, ids=",".join(ids[first : first + PAGE_SIZE])).json()[
+                "items"
+            ]
+
+    def boards(self) -> dict[str, str]:
+        """Slug -> id of all boards."""
+        return {board["slug"]: board["id"] for board in self.call("article", "GET", "boards").json()["items"]}
+
+    def create_board(self, slug: str, name_ko: str, name_en: str, staff_id: str) -> str:
+        """The id of the new board."""
+        body = {"slug": slug, "name_ko": name_ko, "name_en": name_en}
+        return str(self.call("article", "POST", "boards", body, by=staff_id).json()["id"])
+
+    def create_article(self, board_id: str, title: str, content: str, writer_id: str) -> Json:
+        body = {"board_id": board_id, "title": title, "content": content}
+        return dict(self.call("article", "POST", "articles", body, by=writer_id).json())
+
+    def update_article(self, article_id: str, changes: Json, writer_id: str) -> Json:
+        return dict(self.call("article", "PATCH", f"articles/{article_id}", changes, by=writer_id).json())
+
+    def delete_article(self, article_id: str, writer_id: str) -> None:
+        self.call("article", "DELETE", f"articles/{article_id}", by=writer_id)
+
+    def like(self, article_id: str, user_id: str, *, liked: bool) -> None:
+        self.call("article", "PUT" if liked else "DELETE", f"articles/{article_id}/likes/me", by=user_id)
+
+    def create_comment(self, article_id: str, content: str, writer_id: str, parent_id: str | None = None) -> Json:
+        body: Json = {"article_id": article_id, "content": content}
+        if parent_id is not None:
+            body["parent_id"] = parent_id
+        return dict(self.call("comment", "POST", "comments", body, by=writer_id).json())
+
+    def delete_comment(self, comment_id: str, writer_id: str) -> None:
+        self.call("comment", "DELETE", f"comments/{comment_id}", by=writer_id)

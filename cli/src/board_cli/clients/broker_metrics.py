@@ -1,0 +1,90 @@
+"""Problems of the brokers, found in their metrics: one line each, and none when all is well.
+
+docs/metrics.md explains the metrics.
+"""
+
+import math
+import re
+from collections.abc import Iterable, Mapping
+from typing import NamedTuple
+
+import requests
+
+from board_cli.deployment.loopback import probe
+
+TIMEOUT_SECONDS = 3.0
+SAMPLE = re.compile(r"(\w+(?:\{.*\})?) (\S+)")
+UNDER_REPLICATED = "kafka_server_replicamanager_underreplicatedpartitions"
+OFFLINE = "kafka_controller_kafkacontroller_offlinepartitionscount"
+# By broker id; a follower leaves the ISR after replica.lag.time.max.ms, which is 30 s.
+FOLLOWER_LAG_MS = re.compile(r'tinykraft_follower_lag_ms\{follower="(\d+)"\}')
+LAG_MS_MAX = 5_000
+# The longest within the last two minutes.
+LOOP_DELAY_MS = 'tinykraft_loop_delay_ms{quantile="0.999"}'
+LOOP_DELAY_MS_MAX = 1_000
+FSYNC_MS = re.compile(r'kafka_log_logflushstats_logflushrateandtimems\{lane="\w+",quantile="0.999"\}')
+FSYNC_MS_MAX = 1_000
+Figures = Mapping[str, float]
+
+
+class Finding(NamedTuple):
+    """One problem. `is_fault`: more than slowness."""
+
+    text: str
+    is_fault: bool
+
+
+def look(urls: Mapping[str, str]) -> list[Finding]:
+    """Read the metrics of all brokers. `urls`: by broker name."""
+    found: list[Finding] = []
+    figures: dict[str, Figures] = {}
+    for name, url in urls.items():
+        try:
+            answer = probe(url, TIMEOUT_SECONDS)
+            answer.raise_for_status()
+            figures[name] = read(answer.text)
+        except requests.RequestException as error:
+            found.append(Finding(f"{name} does not say how it is ({type(error).__name__})", is_fault=True))
+    return [*found, *judge(figures)]
+
+
+def read(text: str) -> Figures:
+    """Samples by name and labels, as in the text."""
+    return {found[1]: float(found[2]) for found in map(SAMPLE.fullmatch, text.splitlines()) if found is not None}
+
+
+def judge(figures: Mapping[str, Figures]) -> list[Finding]:
+    """The problems of all brokers. `figures`: by broker name."""
+    found = []
+    offline = max((one.get(OFFLINE, 0) for one in figures.values()), default=0)
+    if offline:
+        found.append(Finding(f"{offline:.0f} partitions have no leader", is_fault=True))
+    for name, one in figures.items():
+        lacking = one.get(UNDER_REPLICATED, 0)
+        if lacking:
+            found.append(Finding(f"{name} leads {lacking:.0f} partitions that lack an in-sync replica", is_fault=True))
+        held_up = one.get(LOOP_DELAY_MS, 0)
+        if held_up > LOOP_DELAY_MS_MAX:
+            found.append(
+                Finding(f"{name} was held up for about {held_up / 1000:.0f} s within the last two minutes", is_fault=False)
+            )
+        fsync = _largest(value for key, value in one.items() if FSYNC_MS.fullmatch(key))
+        if fsync > FSYNC_MS_MAX:
+            found.append(Finding(f"{name} has a slow disk: an fsync took about {fsync / 1000:.0f} s", is_fault=False))
+    return found + _behind(figures)
+
+
+def _behind(figures: Mapping[str, Figures]) -> list[Finding]:
+    """Each broker whose replicas lag behind, once."""
+    lag_ms: dict[str, float] = {}
+    for one in figures.values():
+        for key, value in one.items():
+            found = FOLLOWER_LAG_MS.fullmatch(key)
+            if found is not None and value > LAG_MS_MAX:
+                lag_ms[found[1]] = max(lag_ms.get(found[1], 0), value)
+    return [Finding(f"broker {node} is {lag / 1000:.0f} s behind", is_fault=False) for node, lag in sorted(lag_ms.items())]
+
+
+def _largest(values: Iterable[float]) -> float:
+    """The maximum, or 0 without values; ignores NaN, which means that nothing was measured."""
+    return max((value for value in values if not math.isnan(value)), default=0)

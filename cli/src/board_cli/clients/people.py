@@ -1,0 +1,102 @@
+"""Tokens for the demo's own commands, and who is staff, from the service that owns the accounts: `manage.py tokens` and `staff`.
+
+It reads the private key in the data directory, which the directory's owner may do. Over the network users log in.
+"""
+
+import json
+import subprocess
+from contextlib import closing
+from functools import cache
+
+from board_cli.clients.api import Board, Json, NoAnswer, Refused
+from board_cli.deployment.layout import Layout
+from board_cli.errors import DemoError
+from board_cli.services import SERVICES
+
+TIMEOUT_SECONDS = 60.0
+MINUTES_DEFAULT = 60
+# The user who creates the boards for load and drills.
+STAFF = "board-staff"
+
+
+def log_in(
+    layout: Layout,
+    *names: str,
+    staff: bool = False,
+    existing: bool = False,
+    suspended: bool = True,
+    minutes: int = MINUTES_DEFAULT,
+    sample: bool = False,
+) -> dict[str, str]:
+    """User id -> token, in the order of the names. Missing accounts are created without a password. DemoError.
+
+    With `staff` they become staff; accounts that have a password only with `existing` as well. `suspended`: such accounts too,
+    so that trying moderation on the sample people stops no seed, load or drill. `sample`: for what the board makes up; a name
+    that a member has gets another account.
+    """
+    options = [*(["--staff"] if staff else []), *(["--existing"] if existing else []), *(["--suspended"] if suspended else [])]
+    return _tokens(layout, *names, *options, *(["--sample"] if sample else []), "--minutes", str(minutes))
+
+
+def tokens_of(layout: Layout, user_ids: frozenset[str]) -> dict[str, str]:
+    """User id -> token, also for writers from before accounts existed; requested once. DemoError."""
+    return {person["id"]: person["token"] for person in _by_ids(layout, user_ids)}
+
+
+def who_has_left(layout: Layout, user_ids: frozenset[str]) -> set[str]:
+    """Those of them whose accounts were deleted, from the same request. DemoError."""
+    return {person["id"] for person in _by_ids(layout, user_ids) if person.get("left")}
+
+
+@cache
+def _by_ids(layout: Layout, user_ids: frozenset[str]) -> list[Json]:
+    return list(json.loads(manage(layout, "tokens", *sorted(user_ids), "--ids")).values()) if user_ids else []
+
+
+def ensure_board(layout: Layout, slug: str, name_ko: str, name_en: str) -> str:
+    """The id of the board with this slug; a staff user creates it when it does not exist. DemoError."""
+    with closing(Board.of(layout)) as board:
+        try:
+            found = board.boards().get(slug)
+            if found is not None:
+                return found
+            tokens = log_in(layout, STAFF, staff=True, sample=True)
+            with closing(Board.of(layout, tokens)) as staff:
+                return staff.create_board(slug, name_ko, name_en, *tokens)
+        except (Refused, NoAnswer) as error:
+            raise DemoError(f"failed to create board {slug}: {error}") from error
+
+
+def make_staff(layout: Layout, name: str) -> None:
+    """Let a person who has signed up do what staff may. DemoError when nobody has this name."""
+    manage(layout, "staff", name)
+
+
+def revoke_staff(layout: Layout, name: str) -> None:
+    """Make a member of staff an ordinary member, and end their tokens. DemoError when nobody has this name."""
+    manage(layout, "staff", "--revoke", "--", name)
+
+
+def _tokens(layout: Layout, *arguments: str) -> dict[str, str]:
+    return {person["id"]: person["token"] for person in json.loads(manage(layout, "tokens", *arguments)).values()}
+
+
+def manage(layout: Layout, command: str, *arguments: str) -> str:
+    """The output of a command of the service that has the accounts. DemoError."""
+    service = next(service for service in SERVICES.values() if service.keys)
+    try:
+        done = subprocess.run(
+            layout.manage(command, *arguments),
+            cwd=layout.service_directory(service),
+            env=layout.service_env(service),
+            capture_output=True,
+            text=True,
+            timeout=TIMEOUT_SECONDS,
+            check=False,
+        )
+    except subprocess.TimeoutExpired as error:
+        raise DemoError(f"{service.name} did not answer within {TIMEOUT_SECONDS:.0f} s") from error
+    if done.returncode != 0:
+        why = (done.stderr.strip().splitlines() or ["it ended without output"])[-1].removeprefix("CommandError: ")
+        raise DemoError(why)
+    return done.stdout

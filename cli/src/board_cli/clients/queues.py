@@ -1,0 +1,71 @@
+"""The Celery queues of the board on its cluster: their names, as in `servicekit.queues`, and whether the board can use them."""
+
+from tinykraft_wire.client.client_file import ClientFile
+from tinykraft_wire.client.exchange import ConnectionFailed
+from tinykraft_wire.client.offers import offers_share_groups
+from tinykraft_wire.client.rights import Right, missing_rights
+from tinykraft_wire.protocol.acls import AclOperation, ResourceType
+
+from board_cli.deployment import kafka_clients
+from board_cli.errors import DemoError
+from board_cli.services import SERVICES
+
+NAMESPACE = "board"
+ASK_SECONDS = 5.0
+
+
+def url(bootstrap_servers: str) -> str:
+    return f"tinykraft://{bootstrap_servers}/{NAMESPACE}"
+
+
+def group(queue: str) -> str:
+    return f"{NAMESPACE}.queue.{queue}"
+
+
+def topics(queue: str) -> list[str]:
+    """What waits, what waits for its time, and dead letters."""
+    return [f"{NAMESPACE}.{kind}.{queue}" for kind in ("queue", "delayed", "dead")]
+
+
+def rights_to_use(queue: str) -> list[Right]:
+    on_topics = [
+        Right(one, ResourceType.TOPIC, name) for name in topics(queue) for one in (AclOperation.READ, AclOperation.WRITE)
+    ]
+    return [*on_topics, Right(AclOperation.READ, ResourceType.GROUP, group(queue))]
+
+
+def rights_to_create(queue: str) -> list[Right]:
+    """A worker makes the topics that are missing, and lets the group begin at their start."""
+    on_group = [
+        Right(one, ResourceType.GROUP, group(queue)) for one in (AclOperation.DESCRIBE_CONFIGS, AclOperation.ALTER_CONFIGS)
+    ]
+    return [*(Right(AclOperation.CREATE, ResourceType.TOPIC, name) for name in topics(queue)), *on_group]
+
+
+def classic_topics(bootstrap_servers: str) -> list[str]:
+    """Those that periodic jobs need because they cannot use share groups; all of them when that is not known."""
+    names = [service.jobs_topic for service in SERVICES.values() if service.jobs]
+    return [name for name in names if not is_usable(bootstrap_servers, name)]
+
+
+def is_usable(bootstrap_servers: str, queue: str) -> bool:
+    """Whether the cluster has share groups, and lets the board use this queue."""
+    try:
+        file, security = kafka_clients.file_of(bootstrap_servers), kafka_clients.security(bootstrap_servers)
+        if not offers_share_groups(bootstrap_servers, security, ASK_SECONDS):
+            return False
+        if file.properties and not _can_create(bootstrap_servers, file, queue):
+            return False
+        return not missing_rights(bootstrap_servers, security, rights_to_use(queue))
+    except (DemoError, ConnectionFailed):
+        return False
+
+
+def _can_create(bootstrap_servers: str, file: ClientFile, queue: str) -> bool:
+    # The supervisor would keep kombu in its memory, and needs it only on a cluster with logins.
+    from tinykraft_celery import admin, errors, options  # noqa: PLC0415
+
+    try:
+        return admin.can_create(options.Options.parse(url(bootstrap_servers), {"client_file": file}), queue)
+    except errors.TransportError:
+        return False

@@ -1,0 +1,117 @@
+"""`./board backup FILE`: one archive of the databases at one moment, the keys and the uploads; the board may run or not."""
+
+import argparse
+import os
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack
+from functools import partial
+from pathlib import Path
+
+from rich.filesize import decimal
+from rich.progress import Progress, TaskID
+
+from board_cli.deployment import containers
+from board_cli.deployment.layout import Layout
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM
+from board_cli.services import SERVICES, Service
+from board_cli.startup.preconditions import check_restore_finished
+from board_cli.terminal import Terminal
+from board_cli.upkeep.backups import archive, databases, output, places
+
+# Members' downloads, which are kept for a day, and which no purge could erase from a backup.
+EXPORTS = f"{archive.UPLOADS}/exports/"
+Members = Iterator[tuple[str, Iterator[bytes]]]
+
+
+def run(arguments: argparse.Namespace) -> int:
+    layout, path = places.layout_of(arguments.data), arguments.file
+    terminal, began = Terminal(stderr=path is None), time.monotonic()
+    try:
+        _check_board(layout)
+        with ExitStack() as stack:
+            write = stack.enter_context(output.new_file(path, layout.data) if path else output.standard_output())
+            readers = [stack.enter_context(databases.started(layout, service, "dump_rows")) for service in _owners(layout)]
+            progress = stack.enter_context(terminal.progress())
+            archive.write(write, _members(layout, readers, progress))
+    except OSError as error:
+        place = error.filename if error.filename and output.DRAFT_PREFIX not in str(error.filename) else path
+        raise DemoError(
+            f"no backup was made: {place or 'standard output'}: {error.strerror}; fix that, or choose another place"
+        ) from error
+    written = f"{path} ({decimal(path.stat().st_size)})" if path else "the backup"
+    terminal.say(f"wrote {written} in {time.monotonic() - began:.1f} s; it has the board's keys, so keep it secret")
+    if path and path.resolve().is_relative_to(layout.data):
+        terminal.say("warning: it is in the data directory, and would be lost with it; move it elsewhere")
+    return 0
+
+
+def _owners(layout: Layout) -> list[Service]:
+    """Those with a database. A consumer that came with this release has none before the first start, and needs only the log."""
+    owners = [service for service in SERVICES.values() if service.database]
+    if containers.is_inside():
+        return owners
+    return [service for service in owners if not service.group or layout.database_file(service).parent.exists()]
+
+
+def _check_board(layout: Layout) -> None:
+    check_restore_finished(layout)
+    if containers.is_inside():
+        return
+    files = [layout.database_file(service) for service in _owners(layout)]
+    missing = [file for file in files if not file.exists()]
+    if missing == files:
+        raise DemoError(f"there is no board in {layout.data}; name its directory with --data DIR")
+    if missing:
+        raise DemoError(
+            f"{missing[0]} is missing, so a backup would be incomplete. If it was lost, restore an earlier backup; "
+            f"if its service is new, {PROGRAM} up makes it"
+        )
+
+
+def _members(layout: Layout, readers: list[databases.Database], progress: Progress) -> Members:
+    """Files come after the snapshot, so that every upload which a row names is there, unless it has been deleted."""
+    tasks = {reader: progress.add_task(reader.name, total=None) for reader in readers}
+    for reader in databases.take_snapshots(readers):
+        yield archive.database_member(reader.name), reader.dump(partial(_report, progress, tasks[reader]))
+    for directory in dict.fromkeys(places.key_directories(layout)):
+        yield from _files(archive.KEYS, directory, progress)
+    uploads = _files(archive.UPLOADS, layout.data / archive.UPLOADS, progress)
+    yield from ((name, content) for name, content in uploads if not name.startswith(EXPORTS))
+
+
+def _report(progress: Progress, task: TaskID, done: int, total: int) -> None:
+    progress.update(task, completed=done, total=total)
+
+
+def _files(prefix: str, directory: Path, progress: Progress) -> Members:
+    if not directory.exists():
+        return
+    task = progress.add_task(prefix, total=sum(1 for _ in _walk(directory)))
+    for path in _walk(directory):
+        name = f"{prefix}/{path.relative_to(directory)}"
+        if name != name.encode(errors="replace").decode():
+            raise DemoError(f"no backup was made: the name of {os.fsencode(path)!r} is not UTF-8; rename that file")
+        try:
+            file = path.open("rb")
+        except FileNotFoundError:  # deleted just now
+            continue
+        with file:
+            yield name, iter(partial(file.read, archive.CHUNK_BYTES), b"")
+        progress.advance(task)
+
+
+def _walk(directory: Path) -> Iterator[Path]:
+    """The files below it, also behind links. OSError for a directory that cannot be read."""
+
+    def fail(error: OSError) -> None:
+        if not isinstance(error, FileNotFoundError):
+            raise error
+
+    for parent, directories, names in os.walk(directory, onerror=fail, followlinks=True):
+        here = Path(parent).resolve()
+        # A link to a directory above would never end.
+        directories[:] = sorted(name for name in directories if not here.is_relative_to(Path(parent, name).resolve()))
+        paths = (Path(parent, name) for name in sorted(names) if not name.startswith(output.DRAFT_PREFIX))
+        yield from (path for path in paths if path.is_file())

@@ -1,0 +1,28 @@
+"""`./board delete-account NAME`: delete an account with everything that the person wrote. In a terminal it asks first."""
+
+import argparse
+import sys
+
+from board_cli.clients.people import manage
+from board_cli.deployment.state import require_running
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM
+from board_cli.terminal import Terminal
+
+
+def run(arguments: argparse.Namespace) -> int:
+    layout, _ = require_running(arguments.data)
+    if sys.stdin.isatty() and not arguments.yes and not _agrees(arguments.name):
+        raise DemoError("nothing was deleted")
+    terminal = Terminal()
+    terminal.say(manage(layout, "delete_account", f"--reason={arguments.reason}", "--", arguments.name).strip())
+    terminal.say(f"the next purge erases the last copies from the disk; {PROGRAM} purge does it now")
+    return 0
+
+
+def _agrees(name: str) -> bool:
+    try:
+        answer = input(f"Delete {name} with all posts, comments and likes? This cannot be undone. [y/N] ")
+    except EOFError:
+        return False
+    return answer.strip().lower() in ("y", "yes")

@@ -1,0 +1,41 @@
+"""`./board jobs`: run the services' periodic jobs now, through their queues as always."""
+
+import argparse
+import re
+import subprocess
+
+from board_cli.deployment.state import require_running
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM
+from board_cli.services import SERVICES
+from board_cli.terminal import Terminal
+
+TIMEOUT_SECONDS = 60.0
+
+
+def run(arguments: argparse.Namespace) -> int:
+    layout, _ = require_running(arguments.data)
+    terminal = Terminal()
+    for service in SERVICES.values():
+        if not service.jobs:
+            continue
+        command = layout.manage("jobs", "--now")
+        directory, env = layout.service_directory(service), layout.service_env(service)
+        try:
+            done = subprocess.run(
+                command, cwd=directory, env=env, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False
+            )
+        except subprocess.TimeoutExpired as error:
+            raise DemoError(f"{service.name}: no broker took the jobs within {TIMEOUT_SECONDS:.0f} s") from error
+        if done.returncode != 0:
+            raise DemoError(f"{service.name}: {_why(done.stderr)}")
+        terminal.say(f"{service.name}: {done.stdout.strip()}")
+    terminal.say(f"{PROGRAM} status shows what they have found")
+    return 0
+
+
+def _why(errors: str) -> str:
+    """The last line without class names; the message of a Kafka client is in the middle of it."""
+    last = (errors.strip().splitlines() or ["it ended without output"])[-1].removeprefix("CommandError: ")
+    found = re.search(r'KafkaError\{.*?str="(.*?)"\}', last)
+    return f"no broker took the jobs: {found.group(1)}; see {PROGRAM} status" if found else last

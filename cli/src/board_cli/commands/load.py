@@ -1,0 +1,345 @@
+"""`./board load`: mixed reads and writes at a steady rate, with a ledger of every write that got a 2xx.
+
+Each thread owns the articles it wrote, so that the ledger's order per article is the order of the writes. The delay from
+event to view is measured on a sample of the writes: from the response to the write until the projection shows it. Only a
+response with `X-Source: projection` counts as shown. Ctrl-C ends the load early; the ledger has all writes acknowledged until
+then.
+"""
+
+import argparse
+import random
+import signal
+import threading
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+
+import requests
+from rich.progress import Progress, TextColumn, TimeElapsedColumn
+
+from board_cli.clients.api import Board, Json, NoAnswer, Refused
+from board_cli.clients.people import ensure_board, log_in
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.state import require_running
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM
+from board_cli.sample.ledger import Entry, Ledger
+from board_cli.terminal import Terminal
+
+THREADS = 8
+ARTICLES_PER_THREAD_MAX = 200
+SAMPLE_SHARE = 0.2
+VIEW_POLL_SECONDS = 0.01
+SERVER_ERROR = 500
+# The share of the intended rate below which a message is shown.
+REACHED_SHARE = 0.9
+VIEW_TIMEOUT_SECONDS = 60.0
+# How long tokens outlast the load, which still waits for its last writes to appear.
+MINUTES_TO_END = 10
+# The load writes to a board of its own, so that the others stay readable.
+BOARD = ("load", "부하 시험", "Load test")
+PAGE_SIZE = "100"
+# The users who write, one for each thread, and those who like.
+WRITERS = tuple(f"load-{number}" for number in range(THREADS))
+LIKERS = tuple(f"reader-{number}" for number in range(40))
+# (action, weight): three reads for two writes.
+ACTIONS = (
+    ("read", 35), ("list", 15), ("popular", 10),
+    ("create", 10), ("update", 6), ("like", 12), ("unlike", 3), ("comment", 7), ("uncomment", 1), ("delete", 1),
+)  # fmt: skip
+
+
+@dataclass
+class Figures:
+    """The counts of all threads."""
+
+    requests: int = 0
+    reads: int = 0
+    writes: int = 0
+    refused: int = 0
+    unanswered: int = 0
+    unseen: int = 0
+    delays_ms: list[float] = field(default_factory=list)
+    errors: dict[str, int] = field(default_factory=dict)
+    lock: threading.Lock = field(default_factory=threading.Lock)
+
+    def error(self, kind: str, text: str) -> None:
+        with self.lock:
+            setattr(self, kind, getattr(self, kind) + 1)
+            key = text[:160]
+            if key in self.errors or len(self.errors) < 20:
+                self.errors[key] = self.errors.get(key, 0) + 1
+
+
+@dataclass
+class Article:
+    """An article that this thread wrote, with its expected state."""
+
+    article_id: str
+    version: int
+    likes: set[str] = field(default_factory=set)
+    comments: list[str] = field(default_factory=list)
+    # After a write without a response the counts are unknown, and no delay is measured.
+    certain: bool = True
+
+
+def run(arguments: argparse.Namespace) -> int:
+    layout, _ = require_running(arguments.data)
+    terminal = Terminal()
+    figures = Figures()
+    stop, hurry = threading.Event(), threading.Event()
+
+    def end_now(number: int, frame: object) -> None:
+        stop.set()
+        hurry.set()
+
+    for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
+        signal.signal(number, end_now)
+    seed = arguments.seed if arguments.seed is not None else time.time_ns() % 1_000_000
+    tokens = log_in(layout, *WRITERS, *LIKERS, sample=True, minutes=int(arguments.seconds / 60) + MINUTES_TO_END)
+    place = Place(layout, ensure_board(layout, *BOARD), tokens)
+    try:
+        ledger = Ledger(layout.ledger_directory / f"{time.strftime('%Y%m%d-%H%M%S')}-{seed}.jsonl")
+    except OSError as error:
+        raise DemoError(f"the ledger cannot be written: {error}") from error
+    workers = [
+        Worker(place, figures, ledger, stop, hurry, seed=f"{seed}-{number}", rate=arguments.rate / THREADS, number=number)
+        for number in range(THREADS)
+    ]
+    threads = [threading.Thread(target=worker.run, daemon=True) for worker in workers]
+    began = time.monotonic()
+    for thread in threads:
+        thread.start()
+    _watch(terminal, arguments.seconds, figures, stop)
+    seconds = time.monotonic() - began
+    stop.set()
+    for thread in threads:
+        thread.join()
+    _print(terminal, figures, ledger, seconds, arguments.rate)
+    try:
+        ledger.close()
+    except OSError as error:
+        raise DemoError(
+            f"the ledger could not be written: {error}; it lacks the last writes, so remove {ledger.path} before {PROGRAM} verify"
+        ) from error
+    return 0 if figures.refused == 0 and figures.unseen == 0 else 1
+
+
+def _watch(terminal: Terminal, seconds: float, figures: Figures, stop: threading.Event) -> None:
+    columns = (*Progress.get_default_columns(), TimeElapsedColumn(), TextColumn("{task.fields[counts]}"))
+    with terminal.progress(*columns) as progress:
+        task = progress.add_task("load", total=seconds, counts="")
+        began = time.monotonic()
+        while (passed := time.monotonic() - began) < seconds and not stop.wait(0.2):
+            counts = f"{figures.requests} requests, {figures.refused + figures.unanswered} errors"
+            progress.update(task, completed=passed, counts=counts)
+
+
+@dataclass(frozen=True)
+class Place:
+    """The board and the users of the load."""
+
+    layout: Layout
+    board_id: str
+    tokens: dict[str, str]
+
+    def open(self) -> Board:
+        return Board.of(self.layout, self.tokens)
+
+
+class Worker:
+    """One thread of the load: paced requests, chosen by weight."""
+
+    def __init__(
+        self,
+        place: Place,
+        figures: Figures,
+        ledger: Ledger,
+        stop: threading.Event,
+        hurry: threading.Event,
+        *,
+        seed: str,
+        rate: float,
+        number: int = 0,
+    ) -> None:
+        self.board = place.open()
+        self.board_id = place.board_id
+        self.user_ids = list(place.tokens)
+        self.writer_id = self.user_ids[number]
+        self.figures = figures
+        self.ledger = ledger
+        self.stop = stop
+        # Do not wait for writes to appear.
+        self.hurry = hurry
+        self.rng = random.Random(seed)
+        self.interval_seconds = 1.0 / rate
+        self.articles: list[Article] = []
+
+    def run(self) -> None:
+        names, weights = zip(*ACTIONS, strict=True)
+        due = time.monotonic() + self.rng.random() * self.interval_seconds
+        while not self.stop.wait(max(0.0, due - time.monotonic())):
+            # A late thread skips missed turns: the rate is a goal, and the actual one is printed.
+            due = max(due + self.interval_seconds, time.monotonic() - self.interval_seconds)
+            action = self.rng.choices(names, weights)[0] if self.articles else "create"
+            self._do(action)
+
+    def _do(self, action: str) -> None:
+        with self.figures.lock:
+            self.figures.requests += 1
+        try:
+            getattr(self, f"_{action}")()
+        except Refused as refusal:
+            self.figures.error("refused", str(refusal))
+        except NoAnswer as error:
+            self.figures.error("unanswered", str(error).split("?")[0])
+        except OSError:  # of the ledger, which tells it when it is closed
+            self.stop.set()
+            self.hurry.set()
+
+    def _read(self) -> None:
+        self.board.find("read-view", f"articles/{self.rng.choice(self.articles).article_id}")
+        self.figures.reads += 1
+
+    def _list(self) -> None:
+        self.board.call("read-view", "GET", "articles", board_id=self.board_id)
+        self.figures.reads += 1
+
+    def _popular(self) -> None:
+        self.board.call("popular", "GET", "popular")
+        self.figures.reads += 1
+
+    def _create(self) -> None:
+        number = self.rng.randint(1, 10**9)
+        # Without a response there is no id to record: the article may exist, but nothing was promised.
+        made = self.board.create_article(self.board_id, f"글 {number} post", f"부하 시험 load {number}", self.writer_id)
+        article = Article(made["id"], int(made["version"]))
+        self._promised(Entry("create", article.article_id, version=article.version, writer_id=self.writer_id))
+        if len(self.articles) < ARTICLES_PER_THREAD_MAX:
+            self.articles.append(article)
+        self._sample(article, lambda view: int(view["version"]) >= article.version, lambda: self._newest(article))
+
+    def _update(self) -> None:
+        article = self.rng.choice(self.articles)
+        changes = {"title": f"고친 글 {self.rng.randint(1, 10**9)} edited"}
+        entry = Entry("update", article.article_id)
+        made = self._write(article, entry, lambda: self.board.update_article(article.article_id, changes, self.writer_id))
+        article.version = int(made["version"])
+        self._promised(Entry("update", article.article_id, version=article.version, writer_id=self.writer_id))
+        self._sample(article, lambda view: int(view["version"]) >= article.version)
+
+    def _delete(self) -> None:
+        article = self.articles.pop(self.rng.randrange(len(self.articles)))
+        self._write(
+            article, Entry("delete", article.article_id), lambda: self.board.delete_article(article.article_id, self.writer_id)
+        )
+        self._promised(Entry("delete", article.article_id))
+
+    def _like(self) -> None:
+        article = self.rng.choice(self.articles)
+        user_id = self.rng.choice(self.user_ids)
+        entry = Entry("like", article.article_id, user_id=user_id)
+        self._write(article, entry, lambda: self.board.like(article.article_id, user_id, liked=True))
+        article.likes.add(user_id)
+        self._promised(entry)
+        self._sample(article, lambda view: int(view["like_count"]) == len(article.likes))
+
+    def _unlike(self) -> None:
+        article = self.rng.choice(self.articles)
+        if not article.likes:
+            return
+        user_id = self.rng.choice(sorted(article.likes))
+        entry = Entry("unlike", article.article_id, user_id=user_id)
+        self._write(article, entry, lambda: self.board.like(article.article_id, user_id, liked=False))
+        article.likes.discard(user_id)
+        self._promised(entry)
+
+    def _comment(self) -> None:
+        article = self.rng.choice(self.articles)
+        made = self._write(
+            article, None, lambda: self.board.create_comment(article.article_id, f"댓글 {self.rng.random():.6f}", self.writer_id)
+        )
+        article.comments.append(made["id"])
+        self._promised(Entry("comment", article.article_id, comment_id=made["id"], writer_id=self.writer_id))
+        self._sample(article, lambda view: int(view["comment_count"]) == len(article.comments))
+
+    def _uncomment(self) -> None:
+        article = self.rng.choice(self.articles)
+        if not article.comments:
+            return
+        comment_id = article.comments.pop()
+        entry = Entry("uncomment", article.article_id, comment_id=comment_id)
+        self._write(article, entry, lambda: self.board.delete_comment(comment_id, self.writer_id))
+        self._promised(entry)
+
+    def _write(self, article: Article, entry: Entry | None, send: Callable[[], Json | None]) -> Json:
+        """Send a write; without a response that shows its effect, record it as uncertain."""
+        if entry is not None:
+            self.ledger.sent(entry)
+        try:
+            return send() or {}
+        except (NoAnswer, Refused) as error:
+            no_effect = isinstance(error, Refused) and error.status < SERVER_ERROR
+            article.certain = article.certain and no_effect
+            if entry is not None:
+                if no_effect:
+                    self.ledger.refused(entry)
+                else:
+                    self.ledger.add(replace(entry, certain=False))
+            raise
+
+    def _promised(self, entry: Entry) -> None:
+        self.ledger.add(entry)
+        with self.figures.lock:
+            self.figures.writes += 1
+
+    def _newest(self, article: Article) -> Json | None:
+        """Find a new article in the list of its board, where only its event adds it: a request by id would ask the origin."""
+        page = _projected(self.board.call("read-view", "GET", "articles", board_id=self.board_id, page_size=PAGE_SIZE))
+        return next((item for item in page.get("items", []) if item["id"] == article.article_id), None)
+
+    def _known(self, article: Article) -> Json | None:
+        answer = self.board.find("read-view", f"articles/{article.article_id}")
+        return _projected(answer) if answer is not None else None
+
+    def _sample(self, article: Article, shown: Callable[[Json], bool], look: Callable[[], Json | None] | None = None) -> None:
+        """For a share of the writes: wait until the projection shows the write, and record the delay."""
+        if not article.certain or self.rng.random() >= SAMPLE_SHARE:
+            return
+        began = time.monotonic()
+        while time.monotonic() - began < VIEW_TIMEOUT_SECONDS:
+            if self.hurry.is_set():
+                return
+            try:
+                view = look() if look is not None else self._known(article)
+            except (NoAnswer, Refused):
+                view = None
+            if view and shown(view):
+                with self.figures.lock:
+                    self.figures.delays_ms.append((time.monotonic() - began) * 1000)
+                return
+            time.sleep(VIEW_POLL_SECONDS)
+        self.figures.error(
+            "unseen", f"article {article.article_id} was not shown by the projection in {VIEW_TIMEOUT_SECONDS:.0f} s"
+        )
+
+
+def _projected(answer: requests.Response) -> Json:
+    """The body of a response from the projection; empty when it came from elsewhere."""
+    return dict(answer.json()) if answer.headers.get("X-Source") == "projection" else {}
+
+
+def _print(terminal: Terminal, figures: Figures, ledger: Ledger, seconds: float, aim: float) -> None:
+    terminal.say(
+        f"{figures.requests} requests in {seconds:.1f} s ({figures.requests / seconds:.1f}/s): {figures.reads} reads, "
+        f"{figures.writes} writes, {figures.refused} refused, {figures.unanswered} without an answer, {figures.unseen} never seen"
+    )
+    if figures.requests / seconds < aim * REACHED_SHARE:
+        terminal.say(f"the rate of {aim:g}/s was not reached: {THREADS} threads send one request after the other")
+    delays = sorted(figures.delays_ms)
+    if delays:
+        p50, p99 = delays[len(delays) // 2], delays[min(len(delays) - 1, int(len(delays) * 0.99))]
+        terminal.say(f"event to view: p50 {p50:.0f} ms, p99 {p99:.0f} ms over {len(delays)} samples")
+    for text, count in sorted(figures.errors.items(), key=lambda item: -item[1]):
+        terminal.say(f"  {count} x {text}")
+    terminal.say(f"{ledger.count} promises in the ledger {ledger.path}")

@@ -1,0 +1,106 @@
+"""`./board purge`: erase what was deleted or edited away from every file of the board, while it runs.
+
+`--job` is the periodic run, which purges only when there is something to erase. `--watch` repeats that whenever it is due:
+under Docker Compose, where there is no supervisor.
+"""
+
+import argparse
+import signal
+import time
+from dataclasses import replace
+from pathlib import Path
+from typing import NoReturn
+
+from confluent_kafka import KafkaException
+from redis import RedisError
+
+from board_cli.deployment import lock
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.purge_record import RETRY_SECONDS, History, Record, interval_seconds
+from board_cli.deployment.state import require_running
+from board_cli.drills import drill_lock
+from board_cli.errors import DemoError
+from board_cli.services import TOPICS
+from board_cli.terminal import Terminal
+from board_cli.upkeep.purging import cluster, reading, task
+from board_cli.upkeep.purging.steps import Purge, is_needed_by_a_service
+
+WATCH_SECONDS = 5.0
+
+
+def run(arguments: argparse.Namespace) -> int:
+    # As Ctrl-C, so that the topics get their settings back.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    terminal = Terminal()
+    try:
+        if arguments.watch:
+            _watch(arguments.data, terminal)
+        _once(arguments.data, terminal, is_job=arguments.job)
+    except OSError as error:
+        raise DemoError(f"the purge cannot keep its record: {error}") from error
+    return 0
+
+
+def _watch(data: Path, terminal: Terminal) -> NoReturn:
+    record, seconds = Record(data), interval_seconds()
+    record.note_start(seconds)
+    terminal.say(record.finding()[0])
+    while True:
+        time.sleep(WATCH_SECONDS)
+        try:
+            if record.is_due():
+                _once(data, terminal, is_job=True)
+        except DemoError as error:
+            terminal.say(f"the purge has failed: {error}")
+            time.sleep(min(RETRY_SECONDS, seconds))
+
+
+def _once(data: Path, terminal: Terminal, *, is_job: bool) -> None:
+    layout, state = require_running(data)
+    if state.phase != "ready":
+        raise DemoError(f"the board is {state.phase}; purge when it is ready")
+    drill = drill_lock.latest(layout)
+    if drill is not None and drill.state == "running":
+        raise DemoError(f"the drill {drill.name} is running; purge when it has ended")
+    record = Record(data)
+    try:
+        held = lock.take(record.lock_file)
+    except lock.Held:
+        raise DemoError("another purge is running; wait until it has ended") from None
+    try:
+        before = record.history()
+        record.note(replace(before, tried_at=time.time(), failures=before.failures + 1, problem="it was interrupted"))
+        _attempt(layout, record, terminal, is_job=is_job)
+    except (DemoError, KafkaException, RedisError, OSError) as error:
+        problem = _explain(error)
+        record.note(replace(record.history(), problem=problem))
+        raise DemoError(problem) from error
+    finally:
+        held.release()
+
+
+def _attempt(layout: Layout, record: Record, terminal: Terminal, *, is_job: bool) -> None:
+    history = record.history()
+    if is_job and not history.is_needed and not _has_something_to_erase(layout):
+        record.note(History(erased_until=history.tried_at))
+        terminal.say("nothing was deleted or edited since the last purge")
+        return
+    record.note(replace(history, is_needed=True))
+    purge = Purge(layout, terminal)
+    with task.held(layout):
+        purge.run()
+    record.note(History(erased_until=history.tried_at, is_needed=purge.has_left_some))
+    terminal.say(f"purged in {time.time() - history.tried_at:.0f} s: what was deleted or edited away before is erased")
+    for line in purge.remains:
+        terminal.say(f"not reached: {line}")
+
+
+def _has_something_to_erase(layout: Layout) -> bool:
+    servers = layout.bootstrap_servers
+    return reading.has_deletions(servers, cluster.ranges(servers, TOPICS)) or is_needed_by_a_service(layout)
+
+
+def _explain(error: Exception) -> str:
+    if isinstance(error, KafkaException):
+        return f"a broker has refused or not answered: {error.args[0].str()}"
+    return f"Valkey has refused or not answered: {error}" if isinstance(error, RedisError) else str(error)

@@ -1,0 +1,21 @@
+"""`./board republish`: publish the databases' present state again, and rebuild the projections from it."""
+
+import argparse
+
+from board_cli.deployment.state import require_running
+from board_cli.errors import DemoError
+from board_cli.terminal import Terminal
+from board_cli.upkeep.republishing import repair
+
+
+def run(arguments: argparse.Namespace) -> int:
+    layout, _ = require_running(arguments.data)
+    terminal = Terminal()
+    try:
+        layout.unfinished_republish_marker.touch()
+    except OSError as error:
+        raise DemoError(f"{layout.unfinished_republish_marker} cannot be written: {error.strerror}") from error
+    repair(layout, terminal.say, accept_loss=arguments.accept_loss)
+    layout.unfinished_republish_marker.unlink(missing_ok=True)
+    terminal.say("the log and the projections have the state of the databases")
+    return 0

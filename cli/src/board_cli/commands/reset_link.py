@@ -1,0 +1,14 @@
+"""`./board reset-link NAME`: a link with which somebody chooses a new password, alone on standard output."""
+
+import argparse
+
+from board_cli.clients.people import manage
+from board_cli.deployment.state import require_running
+from board_cli.terminal import Terminal
+
+
+def run(arguments: argparse.Namespace) -> int:
+    layout, _ = require_running(arguments.data)
+    Terminal().say(manage(layout, "reset_link", "--", arguments.name).strip())
+    Terminal(stderr=True).say(f"send it to {arguments.name} alone: it works once, for 24 hours")
+    return 0

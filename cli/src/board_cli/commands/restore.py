@@ -1,0 +1,145 @@
+"""`./board restore FILE --data DIR`: make a data directory of a backup. Whatever can be refused is, before the first change.
+
+The directory gets no brokers and no projections. The first start makes a new cluster, and republishes the databases into it.
+"""
+
+import argparse
+import itertools
+import os
+import shlex
+import shutil
+import sys
+import tempfile
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from functools import partial
+from pathlib import Path
+from typing import IO
+
+from board_cli.deployment import containers, first_location
+from board_cli.deployment.layout import PORT_BASE, Layout
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM, default_data
+from board_cli.services import SERVICES
+from board_cli.terminal import Terminal
+from board_cli.upkeep.backups import databases, destination, places
+from board_cli.upkeep.backups.archive import DATABASES, Archive, database_member
+
+# Bytes of a database, with its indexes, for one byte of its rows.
+GROWTH = 2
+COMPOSE_COMMAND = "docker compose run --rm -T restore - < FILE"
+
+
+def run(arguments: argparse.Namespace) -> int:
+    layout, terminal = places.layout_of(arguments.data), Terminal()
+    try:
+        if containers.is_inside():
+            _check_container(layout)
+        destination.check(layout)
+        with ExitStack() as stack:
+            archive = Archive(_open(arguments.file, stack), str(arguments.file or "standard input"))
+            _restore(layout, archive, terminal)
+    except OSError as error:
+        raise DemoError(
+            f"nothing was restored: {error.filename or layout.data}: {error.strerror}; fix that, and restore again"
+        ) from error
+    terminal.say(f"restored the backup of {archive.created}; start the board with")
+    if containers.is_inside():
+        terminal.say("    docker compose up --wait")
+    else:
+        option = "" if layout.data == default_data().resolve() else f" --data {shlex.quote(str(layout.data))}"
+        terminal.say(f"    {PROGRAM} up{option}")
+        terminal.say("set its variables first, such as BOARD_SMTP_URL; also BOARD_PUBLIC_URL, unless the board remembers it")
+        terminal.say(f"beside a running board, add other ports, such as --port-base {PORT_BASE + 10000}")
+    return 0
+
+
+def _check_container(layout: Layout) -> None:
+    if not all(os.access(directory, os.W_OK) for directory in places.key_directories(layout)):
+        raise DemoError(f"this container cannot write the keys; use: {COMPOSE_COMMAND}")
+
+
+def _open(path: Path | None, stack: ExitStack) -> IO[bytes]:
+    """The archive as a file that can be read twice: what comes through a pipe is kept in a temporary one."""
+    if path is None and sys.stdin.isatty():
+        raise DemoError(f"standard input is a terminal; use: {COMPOSE_COMMAND if containers.is_inside() else 'restore - < FILE'}")
+    try:
+        file = stack.enter_context(path.open("rb")) if path else sys.stdin.buffer
+    except OSError as error:
+        remedy = f"use: {COMPOSE_COMMAND}" if containers.is_inside() else "name a file that the command backup has written"
+        raise DemoError(f"{path} cannot be read: {error.strerror}; {remedy}") from error
+    if file.seekable():
+        return file
+    try:
+        copy = stack.enter_context(tempfile.TemporaryFile())  # noqa: SIM115 - the stack closes it
+        shutil.copyfileobj(file, copy)
+        copy.flush()
+    except OSError as error:
+        raise DemoError(
+            f"the archive cannot be kept in {tempfile.gettempdir()}: {error.strerror}; name another place with TMPDIR"
+        ) from error
+    return copy
+
+
+def _restore(layout: Layout, archive: Archive, terminal: Terminal) -> None:
+    for name in archive.services:
+        if name not in SERVICES or not SERVICES[name].database:
+            raise DemoError(f"the backup has a database of {name}, and this board has none; install the release that wrote it")
+    total = sum(archive.sizes.values())
+    destination.check_space(layout, total + (GROWTH - 1) * sum(archive.sizes[database_member(one)] for one in archive.services))
+    command = ("load_rows", "--replace") if layout.restore_marker.exists() else ("load_rows",)
+    with ExitStack() as stack:
+        loaders = [stack.enter_context(databases.started(layout, SERVICES[name], *command)) for name in archive.services]
+        progress = stack.enter_context(terminal.progress())
+        archive.check(partial(progress.advance, progress.add_task("checking", total=total)))
+        rows = {loader: _offer(loader, archive.chunks(database_member(loader.name))) for loader in loaders}
+        advance = partial(progress.advance, progress.add_task("restoring", total=total))
+        with destination.filling(layout):
+            for loader, chunks in rows.items():
+                _load(layout, loader, chunks, advance)
+            _write_files(layout, archive, advance)
+
+
+def _offer(loader: databases.Database, chunks: Iterator[bytes]) -> Iterator[bytes]:
+    """Send the first line, to which the service agrees if it knows those migrations; returns the rest."""
+    header, rest = b"", b""
+    for chunk in chunks:
+        more, end, rest = chunk.partition(b"\n")
+        header += more
+        if end:
+            break
+    loader.send(header + b"\n")
+    loader.line()
+    return itertools.chain([rest], chunks)
+
+
+def _load(layout: Layout, loader: databases.Database, chunks: Iterator[bytes], advance: Callable[[int], None]) -> None:
+    if not containers.is_inside():
+        layout.database_file(SERVICES[loader.name]).parent.mkdir(exist_ok=True)
+    try:
+        for chunk in chunks:
+            loader.send(chunk)
+            advance(len(chunk))
+        loader.finish()
+    except BaseException:
+        loader.kill()  # before its files are removed
+        raise
+
+
+def _write_files(layout: Layout, archive: Archive, advance: Callable[[int], None]) -> None:
+    """Keys and uploads, for their owner alone."""
+    directories = set()
+    for name in archive.sizes:
+        if name.startswith(f"{DATABASES}/"):
+            continue
+        path = places.path_of(layout, name)
+        path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        with open(path, "wb", opener=partial(os.open, mode=0o600)) as file:
+            for chunk in archive.chunks(name):
+                advance(file.write(chunk))
+        places.sync(path)
+        directories |= {path.parent, *(parent for parent in path.parents if parent.is_relative_to(layout.data))}
+    if not containers.is_inside():
+        first_location.note_unknown(layout.data)
+    for directory in directories:
+        places.sync(directory)

@@ -1,0 +1,13 @@
+"""`./board signup [open|invitation|closed]`: say or choose who may sign up."""
+
+import argparse
+
+from board_cli.clients.people import manage
+from board_cli.deployment.state import require_running
+from board_cli.terminal import Terminal
+
+
+def run(arguments: argparse.Namespace) -> int:
+    layout, _ = require_running(arguments.data)
+    Terminal().say(manage(layout, "signup", *([arguments.mode] if arguments.mode else [])).strip())
+    return 0

@@ -1,0 +1,18 @@
+"""`./board staff NAME`: make somebody who has signed up staff, who moderate and start drills from afar; `--revoke` undoes it."""
+
+import argparse
+
+from board_cli.clients.people import make_staff, revoke_staff
+from board_cli.deployment.state import require_running
+from board_cli.terminal import Terminal
+
+
+def run(arguments: argparse.Namespace) -> int:
+    layout, _ = require_running(arguments.data)
+    if arguments.revoke:
+        revoke_staff(layout, arguments.name)
+        Terminal().say(f"{arguments.name} is not staff now")
+    else:
+        make_staff(layout, arguments.name)
+        Terminal().say(f"{arguments.name} is staff now")
+    return 0

@@ -1,0 +1,137 @@
+"""`./board status`: every process, whether it answers, the lag of every group, what the last comparisons have seen, whether
+log and databases agree, and what the brokers' metrics show to be out of order.
+
+Exit status 0 only when all is well; a broker that is only slow is named, and is well.
+"""
+
+import argparse
+import contextlib
+
+import requests
+
+from board_cli.clients.broker_metrics import look
+from board_cli.clients.groups import BrokerSilent, group_positions
+from board_cli.deployment import containers
+from board_cli.deployment.layout import Layout, ProcessSpec
+from board_cli.deployment.loopback import probe
+from board_cli.deployment.purge_record import Record
+from board_cli.deployment.state import ProcessState, State, require_running
+from board_cli.drills import drill_lock
+from board_cli.installation import PROGRAM
+from board_cli.services import SERVICES
+from board_cli.terminal import Terminal, plain_table
+from board_cli.upkeep import republishing
+
+PROBE_TIMEOUT_SECONDS = 3.0
+# The component of a worker that compares its database with the log, and the health of one that has found a fault.
+LOG_WATCH, NEEDS_REPAIR = "log watch", "needs repair"
+# The warning of the web service that it refuses the requests that come through a proxy, and the health that says so.
+PROXY, REFUSES_VISITORS = "proxy", "refuses visitors"
+# The components whose warnings are shown although the worker is well, and how such a health begins.
+OF_TASKS, NOTED = ("tasks", "errands"), "ok, but "
+
+
+def run(arguments: argparse.Namespace) -> int:
+    layout, state = require_running(arguments.data)
+    specs = {spec.name: spec for spec in layout.processes()}
+    terminal = Terminal()
+    healthy = _show_containers(terminal, layout) if containers.is_inside() else _show_processes(terminal, state, specs)
+    run = drill_lock.latest(layout)
+    if run is not None and run.state == "running":
+        terminal.say(f"drill: {run.name}, began {run.began}, started by {run.by or 'a shell'}")
+    lag, problem = _lag(layout)
+    terminal.say(f"groups: {problem or f'total lag {lag}'}")
+    for service in SERVICES.values():
+        if service.jobs:
+            terminal.say(f"{service.name} and its origins: {_comparison(layout.url(service))}")
+    ready = [process.name for process in state.processes if process.status == "ready"]
+    findings = look({name: url for name in ready if (url := specs[name].metrics_url) is not None})
+    for finding in findings:
+        terminal.say(finding.text)
+    healthy &= not problem and not any(finding.is_fault for finding in findings)
+    if layout.unfinished_republish_marker.exists():
+        terminal.say(f"republish: it has not ended; unless it is still running, run {PROGRAM} republish again")
+        healthy = False
+    purge, is_fault = Record(layout.data).finding()
+    if purge:
+        terminal.say(purge)
+    healthy &= not is_fault
+    terminal.say("healthy" if healthy else f"not healthy (phase {state.phase})")
+    return 0 if healthy else 1
+
+
+def _show_processes(terminal: Terminal, state: State, specs: dict[str, ProcessSpec]) -> bool:
+    """Whether all are well."""
+    table = plain_table("process", "pid", "port", "state", "restarts", "health")
+    healthy, faults = state.phase == "ready", []
+    for process in state.processes:
+        spec = specs[process.name]
+        health = _health(process, spec)
+        if health.startswith((NEEDS_REPAIR, REFUSES_VISITORS)):
+            faults.append(f"{process.name.removesuffix(' worker')} {health}")
+            health = health.partition(":")[0]
+        if health.startswith(NOTED):
+            faults.append(f"{process.name}: {health.removeprefix(NOTED)}")
+            health = "ok"
+        healthy &= health == "ok"
+        name = f"{process.name} ({spec.kind})" if spec.kind else process.name
+        table.add_row(name, str(process.pid or "-"), str(spec.port), process.status, str(process.restarts), health)
+    terminal.show(table)
+    for fault in faults:
+        terminal.say(fault)
+    return healthy
+
+
+def _show_containers(terminal: Terminal, layout: Layout) -> bool:
+    """Whether the services answer, and their databases agree with the log. `docker compose ps` shows the other containers."""
+    healths = {service.name: _readiness(f"{layout.url(service)}/readyz") for service in SERVICES.values()}
+    for name, health in healths.items():
+        terminal.say(f"{name}: {health}")
+    faults = [fault for service in republishing.publishers() if (fault := republishing.fault(layout, service))]
+    for line in faults or ["the log and the databases agree"]:
+        terminal.say(line)
+    return not faults and set(healths.values()) == {"ok"}
+
+
+def _health(process: ProcessState, spec: ProcessSpec) -> str:
+    if process.status != "ready":
+        return process.status
+    return "ok" if spec.ready_url is None else _readiness(spec.ready_url)
+
+
+def _readiness(url: str) -> str:
+    try:
+        answer = probe(url, PROBE_TIMEOUT_SECONDS)
+    except requests.RequestException as error:
+        return f"no answer ({type(error).__name__})"
+    with contextlib.suppress(ValueError, LookupError, TypeError):
+        return f"{NEEDS_REPAIR}: {republishing.with_program(answer.json()['warnings'][LOG_WATCH])}"
+    with contextlib.suppress(ValueError, LookupError, TypeError):
+        return f"{REFUSES_VISITORS}: {answer.json()['warnings'][PROXY]}"
+    with contextlib.suppress(ValueError, LookupError, TypeError):
+        if answer.ok and (notes := [text for name, text in answer.json()["warnings"].items() if name in OF_TASKS]):
+            return NOTED + "; ".join(notes)
+    return "ok" if answer.ok else f"not ready: {answer.text[:120]}"
+
+
+def _comparison(url: str) -> str:
+    """What the last run of the job has seen that compares a projection."""
+    try:
+        answer = probe(f"{url}/v1/comparison", PROBE_TIMEOUT_SECONDS)
+        if answer.status_code == requests.codes.not_found:
+            return "not compared yet"
+        answer.raise_for_status()
+        found = answer.json()
+    except (requests.RequestException, ValueError) as error:
+        return f"no answer ({type(error).__name__})"
+    text = f"compared {found['compared']} articles at {found['began']}, repaired {found['repaired']}"
+    if found["problem"]:
+        return f"{text}, ended early: {found['problem']}"
+    return text if found["complete"] else f"{text}, the next run continues"
+
+
+def _lag(layout: Layout) -> tuple[int, str]:
+    try:
+        return sum(one.lag or 0 for one in group_positions(layout.bootstrap_servers)), ""
+    except BrokerSilent as silent:
+        return 0, str(silent)

@@ -1,0 +1,15 @@
+"""`./board suspend NAME --reason TEXT [--days N]`: keep somebody out; `--lift` lets them in again."""
+
+import argparse
+
+from board_cli.clients.people import manage
+from board_cli.deployment.state import require_running
+from board_cli.terminal import Terminal
+
+
+def run(arguments: argparse.Namespace) -> int:
+    layout, _ = require_running(arguments.data)
+    options = [f"--reason={arguments.reason}", *(["--lift"] if arguments.lift else [])]
+    options += [] if arguments.days is None else [f"--days={arguments.days}"]
+    Terminal().say(manage(layout, "suspend", *options, "--", arguments.name).strip())
+    return 0

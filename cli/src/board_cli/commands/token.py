@@ -1,0 +1,13 @@
+"""`./board token NAME`: a token, alone on standard output: `curl -H "Authorization: Bearer $(./board token mina)" …`."""
+
+import argparse
+
+from board_cli.clients.people import log_in
+from board_cli.deployment.state import require_running
+
+
+def run(arguments: argparse.Namespace) -> int:
+    layout, _ = require_running(arguments.data)
+    (token,) = log_in(layout, arguments.name, staff=arguments.staff, existing=arguments.existing, suspended=False).values()
+    print(token)  # noqa: T201 - a terminal's width must not break it
+    return 0

@@ -1,0 +1,157 @@
+"""`./board up`: the supervisor in the foreground, or in the background until it says ready.
+
+BOARD_BOOTSTRAP_SERVERS=host:port names a broker that runs elsewhere (Apache Kafka, for instance); the board then starts
+none of its own. BOARD_KAFKA_CONFIG names the properties of all clients, which may have that address too.
+"""
+
+import argparse
+import os
+import re
+import subprocess
+import sys
+import time
+from dataclasses import replace
+from pathlib import Path
+
+from board_cli.deployment import address, kafka_clients, lock
+from board_cli.deployment.layout import HOST, KAFKA_CONFIG, VALKEY_MAXMEMORY, Layout
+from board_cli.deployment.secret_paths import ADMIN, VALKEY_PASSWORD_FILE
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM
+from board_cli.securing import choice
+from board_cli.services import SERVICES
+from board_cli.startup.preconditions import check_brokers, check_data_directory
+from board_cli.startup.prepare import CLUSTER_FILE
+from board_cli.supervisor.supervisor import Supervisor, already_running
+from board_cli.terminal import Terminal, plain_table
+
+EXTERNAL_BROKER = "BOARD_BOOTSTRAP_SERVERS"
+MAXMEMORY = "BOARD_VALKEY_MAXMEMORY"
+# Every step of the supervisor has a shorter limit of its own; this one is for a supervisor that hangs.
+DETACH_TIMEOUT_SECONDS = 600.0
+# The first start after a restore takes as long as the board is large.
+REPUBLISH_TIMEOUT_SECONDS = 12 * 3600.0
+POLL_SECONDS = 0.1
+END_TIMEOUT_SECONDS = 15.0
+
+
+def run(arguments: argparse.Namespace) -> int:
+    if not SERVICES:
+        raise DemoError("no service is installed; install the whole board: pip install PATH/OF/THE/CHECKOUT")
+    servers, config = _cluster()
+    public_url = address.chosen(arguments.data, arguments.port_base)
+    layout = Layout(arguments.data, arguments.port_base, servers, arguments.brokers, valkey_maxmemory(), public_url, config)
+    wish, is_new = choice.wished(arguments.secure), not os.path.exists(layout.data / CLUSTER_FILE)
+    is_secure = choice.decide(layout.public_key_file.parent, wish, is_new_and_public=is_new and bool(layout.public_url))
+    layout = replace(layout, secure=is_secure)
+    terminal = Terminal()
+    if arguments.detach:
+        return _detach(layout, terminal, wish)
+    if ignored := [name for name in ("DATABASE_URL", "VALKEY_URL") if os.environ.get(name)]:
+        terminal.say(f"board: ignoring {' and '.join(ignored)}: only a service that you start yourself reads that")
+    if warning := address.warning_if_forgotten(layout.data, public_url):
+        terminal.say(f"board: {warning}")
+    supervisor = Supervisor(layout, say=lambda text: terminal.say(f"board: {text}"))
+    supervisor.run(on_ready=lambda: _announce(terminal, layout))
+    return 0
+
+
+def _cluster() -> tuple[str, str]:
+    """The address of brokers that run elsewhere, and the path of the client properties; each may be empty. DemoError."""
+    if not (path := os.environ.get(KAFKA_CONFIG, "").strip()):
+        return external_broker(), ""
+    file = kafka_clients.read(path)
+    if servers := external_broker():
+        return servers, file.path
+    if EXTERNAL_BROKER in os.environ:  # empty on purpose, as for the second board of the lessons
+        return "", "" if file.is_secured else file.path
+    if file.is_secured and not file.bootstrap_servers:
+        raise DemoError(
+            f"{KAFKA_CONFIG} has the security settings of a cluster, but nothing names its brokers; set {EXTERNAL_BROKER}, or "
+            f"bootstrap.servers in {file.path}. For brokers of the board's own, unset it and use {PROGRAM} up --secure"
+        )
+    return _checked(f"bootstrap.servers of {file.path}", file.bootstrap_servers), file.path
+
+
+def external_broker() -> str:
+    """The value of BOARD_BOOTSTRAP_SERVERS; DemoError when it is not host:port."""
+    return _checked(EXTERNAL_BROKER, os.environ.get(EXTERNAL_BROKER, "").strip())
+
+
+def _checked(name: str, value: str) -> str:
+    if value and not all(re.fullmatch(r"[^\s@]+:\d{1,5}", one) for one in value.split(",")):
+        shown = value.rpartition("@")[2]  # before it may be a password
+        raise DemoError(f"{name}={shown!r} is not allowed: host:port, several with commas between")
+    return value
+
+
+def valkey_maxmemory() -> str:
+    """The value of BOARD_VALKEY_MAXMEMORY; DemoError when it is not a size."""
+    value = os.environ.get(MAXMEMORY, "").strip() or VALKEY_MAXMEMORY
+    if not re.fullmatch(r"[1-9]\d{0,5}[mg]b", value):
+        raise DemoError(f"{MAXMEMORY}={value!r} is not allowed: a size such as 512mb or 2gb")
+    return value
+
+
+def _announce(terminal: Terminal, layout: Layout) -> None:
+    table = plain_table("service", "address", "")
+    for service in SERVICES.values():
+        table.add_row(service.name, layout.url(service), service.description)
+    brokers = [spec for spec in layout.processes() if spec.name in map(layout.broker_name, layout.broker_ids)]
+    for spec in brokers:
+        metrics = f"; metrics at {spec.metrics_url}" if spec.metrics_url is not None else ""
+        table.add_row(spec.name, f"{HOST}:{spec.port}", f"any Kafka client or tool{metrics}")
+    if not brokers:
+        table.add_row("broker", layout.bootstrap_servers, "any Kafka client or tool")
+    table.add_row("valkey", f"{HOST}:{layout.valkey_port}", "any Redis client")
+    terminal.show(table)
+    terminal.say(f"data {layout.data}   logs {layout.log_directory}")
+    if layout.has_secured_brokers:
+        terminal.say(f"secured: Kafka's tools need --command-config {layout.client_file()}")
+    if layout.secure:
+        terminal.say(f"Valkey's password is in {layout.secrets.of(ADMIN) / VALKEY_PASSWORD_FILE}")
+    elif layout.public_url and not layout.external_broker:
+        terminal.say(f"every program on this machine can read and change the events; {PROGRAM} up --secure ends that")
+    for line in address.announcement(layout.public_url) if layout.public_url else []:
+        terminal.say(line)
+    terminal.say("ready")
+
+
+def _detach(layout: Layout, terminal: Terminal, wish: bool | None = None) -> int:
+    """Start the supervisor in a session of its own and show its output until it is ready or has ended."""
+    check_data_directory(layout)
+    check_brokers(layout)
+    pid = lock.holder(layout.lock_file)
+    if pid is not None:
+        raise already_running(layout, pid)
+    log_path = layout.log_directory / "supervisor.log"
+    command = [sys.executable, "-P", "-m", "board_cli", "up", "--data", str(layout.data)]
+    command += ["--port-base", str(layout.port_base), "--brokers", str(layout.brokers)]
+    command += [] if wish is None else ["--secure" if wish else "--no-secure"]
+    log_path.write_bytes(b"")
+    with log_path.open("ab") as log:  # a purge empties it
+        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
+    try:
+        return _follow(process, log_path, terminal)
+    except BaseException:
+        process.terminate()  # also after Ctrl-C: nothing half-started is left
+        process.wait(END_TIMEOUT_SECONDS)
+        raise
+
+
+def _follow(process: "subprocess.Popen[bytes]", log_path: Path, terminal: Terminal) -> int:
+    """Show the supervisor's lines; 0 once one of them is "ready", its exit status when it has ended before."""
+    began, seconds = time.monotonic(), DETACH_TIMEOUT_SECONDS
+    with log_path.open(encoding="utf-8", errors="replace") as log:
+        while time.monotonic() < began + seconds:
+            ended = process.poll() is not None  # asked first: what it wrote before is then read below
+            for line in log.read().splitlines():
+                terminal.say(line)
+                if line == "ready":
+                    return 0
+                if line.startswith("board: republishing"):
+                    seconds = REPUBLISH_TIMEOUT_SECONDS
+            if ended:
+                return process.returncode or 1
+            time.sleep(POLL_SECONDS)
+    raise DemoError(f"the board was not ready within {seconds:.0f} s; see {log_path}")

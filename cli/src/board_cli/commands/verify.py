@@ -1,0 +1,152 @@
+"""`./board verify`: compare the projections with the origins, the event log and the load's ledger; exit 1 on any difference.
+
+Six checks, all without the projections' own code:
+1. the origins have every acknowledged write of the ledger
+2. read-view shows the origins' data from the projection, article by article and list by list
+3. the log is complete, and the counts in its newest events equal those of the origins
+4. the popular lists equal those computed from the log, read again from its beginning
+5. the search index has the origins' articles and comments, and finds them
+6. each member has one notification for every cause in the log, and no others
+"""
+
+import argparse
+import time
+from contextlib import closing
+from dataclasses import dataclass
+
+from rich.progress import Progress
+
+from board_cli.clients.api import Board, NoAnswer, Refused
+from board_cli.clients.groups import wait_for_groups
+from board_cli.clients.people import tokens_of, who_has_left
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.state import require_running
+from board_cli.errors import DemoError
+from board_cli.sample.ledger import read_ledgers
+from board_cli.services import GROUPS
+from board_cli.terminal import Terminal
+from board_cli.verify import (
+    Differences,
+    LogView,
+    Origins,
+    compare_ledger,
+    compare_popular,
+    compare_search,
+    compare_views,
+    read_log,
+)
+from board_cli.verify.notifications import compare_notifications, people_in
+
+# Events that a relay has not sent yet look like differences. Differences count once the log has not grown for this long: longer
+# than a relay waits for the lease of a killed one (8 s).
+QUIET_SECONDS = 12.0
+POLL_SECONDS = 0.5
+DIFFERENCES_SHOWN_MAX = 50
+# Their ids are the arguments of one command.
+TOKENS_AT_ONCE = 5000
+
+
+@dataclass
+class Findings:
+    """The result of one pass. `complete`: read-view's projection reported that it was complete."""
+
+    differences: Differences
+    origins: Origins
+    log: LogView
+    promises: int
+    complete: bool = True
+
+
+def run(arguments: argparse.Namespace) -> int:
+    layout, _ = require_running(arguments.data)
+    terminal = Terminal()
+    try:
+        findings = _compare_when_quiet(layout, terminal, time.monotonic() + arguments.timeout)
+    except (Refused, NoAnswer) as error:
+        raise DemoError(f"verification could not be completed: {error}") from error
+    _print(terminal, findings)
+    return 1 if findings.differences.texts else 0
+
+
+def _compare_when_quiet(layout: Layout, terminal: Terminal, deadline: float) -> Findings:
+    """Compare until nothing differs, or the log has stopped growing.
+
+    A difference that no later event explains counts, even if it has disappeared since: read-view repairs missing data by asking
+    the origin, so a mere request can hide the difference.
+    """
+    events, grew_at = -1, 0.0
+    unexplained: Findings | None = None
+    while True:
+        findings = _compare(layout, terminal, deadline)
+        now = time.monotonic()
+        if findings.log.events != events:
+            events, grew_at, unexplained = findings.log.events, now, None
+        if findings.differences.texts and findings.complete:
+            unexplained = unexplained or findings
+        if unexplained is None and not findings.differences.texts:
+            return findings
+        if now - grew_at > QUIET_SECONDS or now > deadline:
+            return unexplained or findings
+        time.sleep(POLL_SECONDS)
+
+
+def _compare(layout: Layout, terminal: Terminal, deadline: float) -> Findings:
+    ledger = list(read_ledgers(layout.ledger_directory))
+    people = frozenset(filter(None, (entry.user_id or entry.writer_id for entry in ledger)))
+    # Only the users themselves can request whether they like an article.
+    board = Board.of(layout, tokens_of(layout, people))
+    # A deleted account has taken its posts, comments and likes along.
+    left = who_has_left(layout, people)
+    promised = [entry for entry in ledger if (entry.user_id or entry.writer_id) not in left]
+    differences = Differences()
+    with terminal.progress() as progress:
+        log = read_log(layout.bootstrap_servers)
+        differences.texts += log.lacks()
+        # After reading the log, so that the projections have applied everything in it.
+        behind = wait_for_groups(layout.bootstrap_servers, GROUPS, max(0.0, deadline - time.monotonic()))
+        if behind:
+            raise DemoError("the groups do not reach the end: " + "; ".join(behind))
+        listed = board.call("read-view", "GET", "articles", board_id="1", page_size="1")
+        origins = Origins.read(board, log, ledger, progress)
+        compare_ledger(board, promised, origins, differences, progress)
+        compare_views(board, origins, log, differences, progress)
+        compare_popular(board, log, differences)
+        compare_search(board, origins, differences, progress)
+        _compare_notifications(layout, log, differences, progress)
+    board.close()
+    return Findings(differences, origins, log, len(ledger), listed.headers.get("X-Source") == "projection")
+
+
+def _compare_notifications(layout: Layout, log: LogView, differences: Differences, progress: Progress) -> None:
+    """Only the members themselves can request theirs."""
+    people, tokens = people_in(log.causes), dict[str, str]()
+    for first in range(0, len(people), TOKENS_AT_ONCE):
+        some = frozenset(people[first : first + TOKENS_AT_ONCE])
+        left = who_has_left(layout, some)
+        tokens |= {person: token for person, token in tokens_of(layout, some).items() if person not in left}
+    with closing(Board.of(layout, tokens)) as board:
+        # The worker says a moment later than its group that it has caught up, and until then the answers have no texts.
+        given_up_at, anybody = time.monotonic() + QUIET_SECONDS, next(iter(tokens), None)
+        while anybody and board.call("notification", "GET", "notifications", by=anybody).json()["delayed"]:
+            if time.monotonic() > given_up_at:
+                break
+            time.sleep(POLL_SECONDS)
+        asked = progress.track(tokens, description="comparing the notifications")
+        compare_notifications(
+            log.causes, asked, lambda one: board.pages("notification", "notifications/all", by=one), differences
+        )
+
+
+def _print(terminal: Terminal, findings: Findings) -> None:
+    origins, texts = findings.origins, findings.differences.texts
+    terminal.say(
+        f"compared {len(origins.articles)} articles ({len(origins.deleted)} deleted ones), {findings.differences.checks} facts, "
+        f"{findings.promises} promises of the ledger, {findings.log.events} events of the log"
+    )
+    if findings.log.unreadable:
+        terminal.say(f"{findings.log.unreadable} of the events cannot be read and count as dead letters")
+    for text in texts[:DIFFERENCES_SHOWN_MAX]:
+        terminal.say(f"  differs: {text}")
+    if len(texts) > DIFFERENCES_SHOWN_MAX:
+        terminal.say(f"  … and {len(texts) - DIFFERENCES_SHOWN_MAX} more")
+    terminal.say(f"{len(texts)} differences" if texts else "no difference")

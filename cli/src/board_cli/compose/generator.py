@@ -1,0 +1,297 @@
+"""The services' part of docker-compose.yml, generated from their manifests (`board_cli.services`).
+
+Everything outside the two marks in that file is written by hand: brokers, databases, and the services' shared settings.
+"""
+
+from collections.abc import Iterable, Iterator
+
+from board_cli.deployment.containers import BROKERS_DIRECTORY, MARK, PASSWORDS, SECRETS, database_env
+from board_cli.deployment.layout import BROKERS
+from board_cli.services import GROUPS, ROOT, SERVICES, TOPICS, Service
+
+FILE = ROOT / "docker-compose.yml"
+BEGIN = "  # Below: written by `./board compose` from the table [tool.board] of each service's pyproject.toml.\n"
+END = "  # Above: written by `./board compose`.\n"
+
+# `board_cli.compose.security`. The first stays, asleep, to renew the certificates every day. Brokers read their users only when
+# they start, so they are restarted when it is replaced. The user of their image is root.
+SECURING = """
+  secrets:
+    <<: *ours
+    build: { context: ., target: code }
+    image: board/secrets
+    entrypoint: [sh, -ec]
+    command:
+      - |
+        rm -f /tmp/written
+        python3 -m board_cli.compose.security start
+        touch /tmp/written
+        while sleep 86400; do python3 -m board_cli.compose.security renew || true; done
+    init: true
+    restart: unless-stopped
+    environment:
+      BOARD_SECURE: ${BOARD_SECURE:-}
+      BOARD_PUBLIC_URL: ${BOARD_PUBLIC_URL:-}
+    volumes: [private-keys:/keys/private, broker-1:/brokers/broker-1:ro, HOLDERS]
+    healthcheck:
+      <<: *health
+      test: [CMD, test, -e, /tmp/written]
+
+  acls:
+    <<: *ours
+    image: board/secrets
+    entrypoint: [sh, -ec]
+    command: ["[ ! -s $$BOARD_KAFKA_CONFIG ] || exec python3 -m board_cli.compose.security acls"]
+    environment: *service-environment
+    volumes: [admin-secrets:/secrets:ro]
+    depends_on: { secrets: *healthy, broker-1: *healthy, broker-2: *healthy, broker-3: *healthy }
+"""
+# Docker Compose replaces $$ by a $ for the shell. A listening broker may not have joined the cluster yet, and then there are too
+# few for three replicas: hence the retries. Then the feature levels rise, as in `board_cli.startup.feature_levels`.
+# With share groups a Celery worker makes its own topics; without them periodic jobs need one each.
+TOPICS_ONCE = """
+  topics:
+    <<: *ours
+    build: { context: ., target: broker }
+    image: board/broker
+    volumes: [admin-secrets:/secrets:ro]
+    depends_on: { broker-1: *healthy, broker-2: *healthy, broker-3: *healthy, acls: *completed }
+    entrypoint: [sh, -ec]
+    command:
+      - |
+        tries=0
+        cluster="--bootstrap-server broker-1:19092,broker-2:19092,broker-3:19092 --command-config /secrets/client.properties"
+        topics() {
+          tinykraft topics $$cluster "$$@"
+        }
+        attempt() {
+          until "$$@"; do
+            tries=$$((tries + 1))
+            [ $$tries -lt 30 ]
+            sleep 1
+          done
+        }
+        create() {
+          attempt topics --create --if-not-exists --replication-factor 3 "$$@"
+        }
+        keeps_events() {
+          topics --describe --topic $$1 | grep --quiet retention.ms=-1 ||
+            { echo "$$1 was there before and loses old events, but pages are made of all: set its retention.ms=-1"; false; }
+        }
+        for topic in TOPICS; do
+          create --topic $$topic --partitions 3 --config retention.ms=-1
+          attempt keeps_events $$topic
+          for group in GROUPS; do
+            create --topic $$topic.$$group.dlt --partitions 3 --config retention.ms=-1
+          done
+        done
+        features() {
+          tinykraft features $$cluster "$$@"
+        }
+        for wanted in transaction.version=2 group.version=1 share.version=1; do
+          for try in 1 2 3 4 5; do
+            features describe | grep --quiet "^Feature: $${wanted%=*} .* FinalizedVersionLevel: $${wanted#*=} " && break
+            features upgrade --feature $$wanted && break
+            sleep 1
+          done
+        done
+        features describe | grep --quiet "^Feature: share.version .* FinalizedVersionLevel: [1-9]" || for topic in QUEUES; do
+          create --topic $$topic --partitions 1 --config retention.ms=86400000
+        done
+"""
+# Gives each service a database, a role that owns it and can open no other, and a random password in a volume that only that
+# service mounts. It runs at every start, and so also hands over the tables that the superuser made in earlier versions.
+# REASSIGN OWNED cannot do that for the superuser; a table's indexes and sequences follow the table.
+DATABASES_ONCE = r"""
+  databases:
+    image: postgres:17
+    logging: *logging
+    environment: { PGHOST: /run/postgresql, PGUSER: board, PGDATABASE: postgres }
+    volumes: [postgres-socket:/run/postgresql, MOUNTS]
+    depends_on: { postgres: *healthy }
+    entrypoint: [sh, -ec]
+    command:
+      - |
+        umask 077
+        for name in DATABASES; do
+          file=DIRECTORY/$$name/pgpass
+          [ -s $$file ] || echo "*:*:*:$$name:$$(od -An -N24 -tx1 -w24 /dev/urandom | tr -d ' ')" >$$file
+          chown 1000 $$file
+          psql --quiet --set ON_ERROR_STOP=1 --set name=$$name --set password="$$(cut -d: -f5 $$file)" <<'SQL'
+            SELECT format('CREATE ROLE %I', :'name') WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'name') \gexec
+            ALTER ROLE :"name" LOGIN PASSWORD :'password';
+            SELECT format('CREATE DATABASE %I', :'name') WHERE NOT EXISTS (SELECT FROM pg_database WHERE datname = :'name') \gexec
+            ALTER DATABASE :"name" OWNER TO :"name";
+            \connect :name
+            SELECT format('ALTER TABLE %I OWNER TO %I', tablename, :'name') FROM pg_tables
+              WHERE schemaname = 'public' AND tableowner <> :'name' \gexec
+        SQL
+        done
+        psql --quiet --set ON_ERROR_STOP=1 <<'SQL'
+          SELECT format('REVOKE ALL ON DATABASE %I FROM PUBLIC', datname) FROM pg_database \gexec
+          ALTER ROLE board PASSWORD NULL;
+        SQL
+"""
+# The commands of `./board` (`board_cli.deployment.containers`). Its profile keeps `up` from starting it. It depends on nothing:
+# `run` would start a broker that was stopped on purpose, and replace containers when the shell lacks their original ports.
+COMMANDS = """
+  board:
+    <<: *ours
+    image: board/IMAGE
+    profiles: [commands]
+    entrypoint: [python3, -m, board_cli]
+    command: [--help]
+    init: true
+    environment: &commands-environment
+      <<: [*service-environment, *private-keys]
+      MARK: "1"
+      BOARD_COMMAND: docker compose run --rm board
+      BOARD_DATA: /data
+    volumes: &commands-volumes
+      [data:/data, ledger:/data/ledger, public-keys:/keys/public:ro, private-keys:/keys/private:ro,
+       admin-secrets:/secrets:ro, LOGS, MOUNTS]
+"""
+# The periodic purge, which the supervisor starts for `./board up`. It has written its schedule when it runs.
+PURGING = """
+  purge:
+    <<: *ours
+    image: board/IMAGE
+    entrypoint: [python3, -m, board_cli, purge]
+    command: [--watch]
+    init: true
+    restart: unless-stopped
+    environment:
+      <<: *commands-environment
+      BOARD_PURGE_SECONDS: ${BOARD_PURGE_SECONDS:-}
+    volumes: *commands-volumes
+    depends_on: { republish: *completed }
+    healthcheck:
+      <<: *health
+      test: [CMD, test, -s, /data/purge/schedule.json]
+"""
+# `restore` writes the keys, and needs databases that nothing has migrated. At the next `up`, `republish` does what `./board up`
+# does after a restore. The periodic jobs wait for it: `up --wait` fails when a container ends that nothing waits for.
+RESTORING = """
+  restore:
+    <<: *ours
+    image: board/IMAGE
+    profiles: [commands]
+    entrypoint: [python3, -m, board_cli, restore]
+    command: ["-"]
+    init: true
+    environment: *commands-environment
+    volumes: [data:/data, public-keys:/keys/public, private-keys:/keys/private, MOUNTS]
+    depends_on: { databases: *completed }
+
+  republish:
+    <<: *ours
+    image: board/IMAGE
+    entrypoint: [sh, -ec]
+    command:
+      - |
+        [ -e /data/republish-pending ] || exit 0
+        python3 -m board_cli republish
+        rm -f /data/republish-pending
+    init: true
+    environment: *commands-environment
+    volumes: [data:/data, public-keys:/keys/public:ro, private-keys:/keys/private:ro, admin-secrets:/secrets:ro, MOUNTS]
+    depends_on: { STARTED }
+"""
+
+
+def write() -> bool:
+    """Update the part in the file; returns whether anything has changed."""
+    before = FILE.read_text("utf-8")
+    after = renewed(before, SERVICES.values())
+    FILE.write_text(after, "utf-8")
+    return after != before
+
+
+def renewed(text: str, services: Iterable[Service]) -> str:
+    """The file's text with the part generated for these services."""
+    head, _, rest = text.partition(BEGIN)
+    _, _, tail = rest.partition(END)
+    assert tail, f"{FILE} has lost its marks: {BEGIN.strip()} … {END.strip()}"
+    return head + BEGIN + "".join(_blocks(list(services))) + END + tail
+
+
+def _blocks(services: list[Service]) -> Iterator[str]:
+    holders = {f"{name}-secrets": name for name in ("authority", "brokers", "valkey", "admin")}
+    holders |= {_secrets(service): f"services/{service.name}" for service in services}
+    yield SECURING.replace("HOLDERS", ", ".join(f"{volume}:{SECRETS}/{directory}" for volume, directory in holders.items()))
+    topics = TOPICS_ONCE.replace("TOPICS", " ".join(TOPICS)).replace("GROUPS", " ".join(GROUPS))
+    yield topics.replace("QUEUES", " ".join(service.jobs_topic for service in services if service.jobs))
+    owners = [service for service in services if service.database]
+    databases = DATABASES_ONCE.replace("DATABASES", " ".join(owner.name for owner in owners)).replace("DIRECTORY", PASSWORDS)
+    yield databases.replace("MOUNTS", ", ".join(_password(owner) for owner in owners))
+    keys = [f"{service.name}-keys" for service in services if service.keys]
+    for service in services:
+        yield from _service(service, keys)
+    started = ", ".join(f"{service.name}{kind}: *started" for service in services for kind in ("", "-worker"))
+    logs = ", ".join(f"broker-{one}:{BROKERS_DIRECTORY}/broker-{one}:ro" for one in range(1, BROKERS + 1))
+    commands = (COMMANDS + RESTORING + PURGING).replace("IMAGE", services[0].name).replace("MARK", MARK)
+    commands = commands.replace("STARTED", started).replace("LOGS", logs)
+    yield commands.replace("MOUNTS", ", ".join(f"{_password(owner)}:ro" for owner in owners))
+    yield "\nvolumes:\n" + "".join(f"  {owner.name}-password:\n" for owner in owners)
+    yield "".join(f"  {volume}:\n" for volume in holders)
+
+
+def _secrets(service: Service) -> str:
+    """The volume with a service's passwords for Kafka and Valkey."""
+    return f"{service.name}-client"
+
+
+def _password(service: Service) -> str:
+    """The mount of the volume with the password of a service's database role."""
+    return f"{service.name}-password:{PASSWORDS}/{service.name}"
+
+
+def _service(service: Service, keys: list[str]) -> Iterator[str]:
+    """The containers of a service: one-time commands, web process, worker, and periodic jobs."""
+    name = service.name
+    once = dict.fromkeys(keys, "completed") | {"topics": "completed", "valkey": "healthy"}
+    own: dict[str, str] = {}
+    if service.keys:
+        yield _container(service, "keys", {"secrets": "healthy"}, first=True)
+        own[f"{name}-keys"] = "completed"
+    if service.database:
+        yield _container(service, "migrate", own | {"secrets": "healthy", "databases": "completed"}, first=not own)
+        own[f"{name}-migrate"] = "completed"
+    yield _container(service, "web", once | own, first=not own)
+    # Only one container defines the build; Compose builds the image before it starts containers that depend on that one.
+    own = own or {name: "started"}
+    yield _container(service, "worker", once | own)
+    if service.jobs:
+        yield _container(service, "jobs", once | own | {"republish": "completed"})
+
+
+def _container(service: Service, kind: str, needs: dict[str, str], *, first: bool = False) -> str:
+    """`first`: the container that defines the image's build and the environment of all."""
+    name = service.name
+    lines = [f"  {name}:" if kind == "web" else f"  {name}-{kind}:", f"    <<: *{kind}"]
+    if first:
+        lines += [f"    build: {{ context: ., target: service, args: {{ MEMBER: {name} }} }}"]
+    lines += [f"    image: board/{name}"]
+    if first:
+        shared = "[*service-environment, *private-keys]" if service.keys else "*service-environment"
+        lines += [f"    environment: &{name}-environment", f"      <<: {shared}"]
+        lines += [f"      {variable}: {value}" for variable, value in database_env(service).items()]
+    elif service.keys and kind in ("web", "worker"):
+        lines += ["    environment:", f"      <<: [*{name}-environment, *mail]"]
+    else:
+        lines += [f"    environment: *{name}-environment"]
+    volumes = ["public-keys:/keys/public", "private-keys:/keys/private"] if service.keys else ["public-keys:/keys/public:ro"]
+    volumes += [f"{_secrets(service)}:{SECRETS}:ro"]
+    volumes += [f"{_password(service)}:ro"] * service.database
+    # `down --volumes` would leave a volume that only a container with a profile has, and `verify` would miss the old posts.
+    volumes += ["data:/data", "ledger:/data/ledger"] * (kind == "keys")
+    # The uploads are where the commands back them up.
+    volumes += ["data:/data"] * (service.keys and kind in ("web", "worker"))
+    lines += [f"    volumes: [{', '.join(volumes)}]"]
+    if needs:
+        lines += ["    depends_on: { " + ", ".join(f"{other}: *{state}" for other, state in needs.items()) + " }"]
+    if kind == "web":
+        # Browsers need the pages alone.
+        address = "${WEB_ADDRESS:-127.0.0.1}" if service.keys else "127.0.0.1"
+        lines += [f'    ports: ["{address}:${{{service.variable}_PORT:-{8000 + service.port}}}:8000"]']
+    return "\n" + "\n".join(lines) + "\n"

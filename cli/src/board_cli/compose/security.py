@@ -1,0 +1,98 @@
+"""The containers `secrets` and `acls` of docker-compose.yml: `python -m board_cli.compose.security start|renew|acls`.
+
+The other containers always read the same files, which are empty on a plain board. So one docker-compose.yml runs both kinds, and
+the choice is remembered in a volume.
+"""
+
+import os
+import shlex
+import sys
+from pathlib import Path
+
+from board_cli.deployment import kafka_clients
+from board_cli.deployment.containers import BROKERS_DIRECTORY, SECRETS
+from board_cli.deployment.layout import BROKERS, HOST, KAFKA_CONFIG
+from board_cli.deployment.secret_paths import ADMIN, CLIENT_FILE, VALKEY_PASSWORD_FILE, Secrets
+from board_cli.errors import DemoError
+from board_cli.securing import choice
+from board_cli.services import SERVICES
+
+KEYS = Path("/keys/private")
+# Of the services' and the brokers' images.
+USER_ID = 1000
+# Those of docker-compose.yml. The first keeps its name on a secured board: the image apache/kafka wants other files for a
+# listener whose name ends in SSL.
+LISTENERS = ("PLAINTEXT", "EXTERNAL", "CONTROLLER")
+HOSTS = (*(f"broker-{one}" for one in range(1, BROKERS + 1)), HOST, "localhost")
+
+
+def start(places: Secrets, keys: Path, brokers: Path) -> None:
+    """`brokers` has their data directories. DemoError, OSError."""
+    is_public, is_new = bool(os.environ.get("BOARD_PUBLIC_URL", "").strip()), not any(brokers.glob("*/meta.properties"))
+    is_secure = choice.decide(keys, choice.wished(), is_new_and_public=is_new and is_public)
+    choice.remember(keys, is_secure)
+    if is_secure:
+        _secure(places)
+    else:
+        clients_files = [places.of(user) / name for user in (ADMIN, *SERVICES) for name in (CLIENT_FILE, VALKEY_PASSWORD_FILE)]
+        for path in (_environment_file(places), places.valkey_file, *clients_files):
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_bytes(b"")
+    _hand_over(places, keys)
+    remedy = f"; {choice.VARIABLE}=on secures them" if is_public else ""
+    sys.stdout.write("Kafka and Valkey are secured\n" if is_secure else f"Kafka and Valkey need no password{remedy}\n")
+
+
+def renew(places: Secrets, keys: Path) -> None:
+    """OSError."""
+    if _environment_file(places).stat().st_size:
+        _secure(places)
+        _hand_over(places, keys)
+
+
+def _secure(places: Secrets) -> None:
+    from board_cli.securing import files  # noqa: PLC0415 - a plain board makes no certificates
+
+    files.write(places, HOSTS, {})
+    variables = {f"KAFKA_{name.upper().replace('.', '_')}": value for name, value in places.broker_settings(LISTENERS).items()}
+    lines = [f"export {name}={shlex.quote(value)}\n" for name, value in variables.items()]
+    files.put(_environment_file(places), "".join(lines) + f'export KAFKA_OPTS="${{KAFKA_OPTS:-}} {places.jaas_option}"\n')
+
+
+def _environment_file(places: Secrets) -> Path:
+    """A broker's container reads it with its shell."""
+    return places.brokers / "environment"
+
+
+def _hand_over(places: Secrets, keys: Path) -> None:
+    """Valkey's image has a user of its own, and its file only a digest."""
+    places.valkey_file.parent.chmod(0o755)
+    places.valkey_file.chmod(0o644)
+    if os.geteuid() == 0:
+        for path in (*places.root.rglob("*"), *keys.glob(choice.FILE)):
+            os.chown(path, USER_ID, USER_ID)
+
+
+def grant(bootstrap_servers: str, client_file: str) -> None:
+    """DemoError."""
+    from board_cli.securing import acls  # noqa: PLC0415 - it imports Kafka's protocol
+
+    kafka_clients.use_file(bootstrap_servers, client_file)
+    acls.grant(bootstrap_servers, lambda: None)
+
+
+def main(step: str) -> None:
+    places = Secrets(Path(SECRETS))
+    try:
+        if step == "start":
+            start(places, KEYS, Path(BROKERS_DIRECTORY))
+        elif step == "renew":
+            renew(places, KEYS)
+        else:
+            grant(os.environ["KAFKA_BOOTSTRAP_SERVERS"], os.environ[KAFKA_CONFIG])
+    except (DemoError, OSError) as error:
+        sys.exit(f"board: {error}")
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,95 @@
+"""The address under which people reach a board: as BOARD_PUBLIC_URL gives it, as the board remembers it, and as a running
+board says it.
+"""
+
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+from board_cli.deployment import first_location
+from board_cli.deployment.inherited import inherited
+from board_cli.deployment.loopback import probe
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM
+
+VARIABLE = "BOARD_PUBLIC_URL"
+TIMEOUT_SECONDS = 10.0
+# Among the keys, so that a backup has it too.
+FILE = Path("keys", "public-url.json")
+
+
+def public_url() -> str:
+    """The variable as the services will read it; empty when it is not set. DemoError when they would refuse it."""
+    if not os.environ.get(VARIABLE, "").strip():
+        return ""
+    command = [sys.executable, "-P", "-m", "servicekit.public_url"]
+    done = subprocess.run(command, env=inherited(), capture_output=True, text=True, check=False)
+    if done.returncode != 0:
+        raise DemoError(done.stderr.strip())
+    return done.stdout.strip()
+
+
+def chosen(data: Path, port_base: int) -> str:
+    """The address for this start: the variable if it is set, even to nothing, or else the remembered one. Raises DemoError."""
+    return public_url() if VARIABLE in os.environ else remembered(data, port_base)
+
+
+def remembered(data: Path, port_base: int) -> str:
+    """The address of the last start. A copy beside its original does not take the original's address. Raises DemoError."""
+    try:
+        stored = json.loads((data / FILE).read_bytes())
+        return "" if first_location.is_elsewhere(stored, data, port_base) else str(stored["url"])
+    except (FileNotFoundError, NotADirectoryError):
+        return ""
+    except (OSError, ValueError, KeyError, TypeError) as error:
+        # Starting without the address would open the console, and make the next person who signs up staff.
+        raise DemoError(
+            f"the board's public address cannot be read from {data / FILE} ({error}); set {VARIABLE} for this start, "
+            "to nothing if the board is not public"
+        ) from error
+
+
+def remember(data: Path, port_base: int, url: str) -> None:
+    """Store the address of this start, or forget it when it is empty. Raises OSError."""
+    path = data / FILE
+    if not url:
+        path.unlink(missing_ok=True)
+        return
+    path.parent.mkdir(mode=0o700, exist_ok=True)
+    temporary = path.with_suffix(".tmp")
+    with temporary.open("w", encoding="utf-8") as file:
+        json.dump({"url": url, **first_location.place(data, port_base)}, file)
+        file.flush()
+        os.fsync(file.fileno())
+    temporary.replace(path)
+
+
+def warning_if_forgotten(data: Path, url: str) -> str:
+    """What to tell the operator when a board that was public starts with no address; otherwise empty."""
+    if url or not os.path.exists(data / FILE):
+        return ""
+    reason = f"{VARIABLE} is empty" if VARIABLE in os.environ else "it has another directory and other ports, as a trial copy has"
+    return (
+        f"warning: this board was public and starts as a local one, because {reason}; "
+        f"if it is to stay public, stop it and start it with {VARIABLE} set to its address"
+    )
+
+
+def announcement(url: str) -> list[str]:
+    """What the operator of a public board is told at its start."""
+    lines = [f"public at {url}, through your proxy; to become staff, sign up there and run {PROGRAM} staff NAME"]
+    lines += [f"the board remembers this address; to forget it, start with {VARIABLE}= (empty)"]
+    if url.startswith("http://"):
+        lines += ["warning: without https:// passwords cross the network readable; use this in a private network only"]
+    return lines
+
+
+def variables_of(web_url: str) -> dict[str, str]:
+    """The variables with which a command prints the links of the web service at `web_url`; none when that does not answer."""
+    try:
+        site = probe(f"{web_url}/v1/site", TIMEOUT_SECONDS).json()
+        return {VARIABLE: site["url"]} if site["is_public"] else {VARIABLE: "", "BOARD_LOCAL_URL": site["url"]}
+    except (OSError, KeyError):  # requests' exceptions are some
+        return {}

@@ -1,0 +1,111 @@
+"""Brokers of the board that run Apache Kafka: their ids, the installation, and the start command.
+
+A migrated broker keeps its directory, its ports and its settings (docs/migration.md), also when the board restarts. Owns the file
+that records this. The migration itself is in `drills`.
+"""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass
+from pathlib import Path
+
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM
+
+FILE = "apache-kafka.json"
+HOME = "KAFKA_HOME"
+START_SCRIPT = "kafka-server-start.sh"
+HEAP = "512m"
+JARS = "libs/kafka_2.13-*.jar"
+VERSION = re.compile(r"-(\d+)\.(\d+)[^-]*\.jar$")
+OLDEST, OLDEST_JAVA = (4, 3), 17
+JAVA_VERSION = re.compile(r'version "(\d+)')
+JAVA_SECONDS = 30
+
+
+@dataclass(frozen=True)
+class ApacheKafka:
+    """An installation, and the brokers that use it."""
+
+    java: str
+    home: str
+    brokers: tuple[int, ...] = ()
+
+    def command(self, settings: Mapping[str, str], log_directory: Path, java_options: Sequence[str] = ()) -> tuple[str, ...]:
+        """The command of Kafka's own start script; all settings are overrides of an empty file."""
+        logging = Path(self.home) / "config" / "log4j2.yaml"
+        options = [f"-Dkafka.logs.dir={log_directory / 'apache-kafka'}", *java_options]
+        if logging.exists():
+            options.append(f"-Dlog4j2.configurationFile={logging.as_uri()}")
+        overrides = [part for name, value in settings.items() for part in ("--override", f"{name}={value}")]
+        classes = str(Path(self.home) / "libs" / "*")
+        return (self.java, f"-Xmx{HEAP}", "-XX:+UseG1GC", *options, "-cp", classes, "kafka.Kafka", os.devnull, *overrides)
+
+    def save(self, data: Path) -> None:
+        """Write the file atomically: the supervisor may read it at any time."""
+        temporary = data / f"{FILE}.tmp"
+        with temporary.open("w", encoding="utf-8") as file:
+            file.write(json.dumps(asdict(self)) + "\n")
+            file.flush()
+            os.fsync(file.fileno())
+        temporary.replace(data / FILE)
+
+    def check(self, data: Path) -> None:
+        """DemoError when brokers need the installation, and it no longer exists."""
+        for path in (self.java, self.home) if self.brokers else ():
+            if not Path(path).exists():
+                raise DemoError(
+                    f"brokers of this board are Apache Kafka, and {path} is no longer there: put it back, "
+                    f"or remove {data / FILE} and they start as tinykraft"
+                )
+
+
+def chosen(data: Path) -> ApacheKafka | None:
+    """The installation for this data directory; None when no broker ever ran Apache Kafka. DemoError."""
+    try:
+        found = json.loads((data / FILE).read_text("utf-8"))
+        return ApacheKafka(found["java"], found["home"], tuple(found["brokers"]))
+    except FileNotFoundError:
+        return None
+    except (ValueError, KeyError, TypeError) as error:
+        raise DemoError(f"{data / FILE} is damaged: remove it, and all brokers start as tinykraft") from error
+
+
+def installed() -> ApacheKafka:
+    """The installation in KAFKA_HOME, or that of the start script in PATH. DemoError."""
+    found = [shutil.which("java", path=f"{os.environ.get('JAVA_HOME')}/bin"), shutil.which("java")]
+    java = next((one for one in found if one is not None and _java_version(one) >= OLDEST_JAVA), None)
+    if java is None:
+        raise DemoError(
+            f"Apache Kafka needs Java {OLDEST_JAVA} or newer, and there is none in "
+            "JAVA_HOME or PATH (Debian: default-jre-headless)"
+        )
+    script = shutil.which(START_SCRIPT)
+    home = os.environ.get(HOME) or (str(Path(script).resolve().parents[1]) if script else "")
+    if not home:
+        raise DemoError(
+            f"unpack Apache Kafka 4.3 or newer (https://kafka.apache.org/downloads), and name its directory in {HOME}, "
+            f"as in {HOME}=/opt/kafka_2.13-4.3.1 {PROGRAM} drill move-to-kafka"
+        )
+    if not any(_is_new_enough(jar.name) for jar in Path(home).glob(JARS)):
+        raise DemoError(f"{home} is not an unpacked Apache Kafka 4.3 or newer: its {JARS} is missing, or older")
+    return ApacheKafka(java, str(Path(home).resolve()))
+
+
+def _java_version(java: str) -> int:
+    """The major version of Java; 0 when unknown."""
+    try:
+        done = subprocess.run([java, "-version"], capture_output=True, text=True, timeout=JAVA_SECONDS, check=False)
+    except (OSError, subprocess.TimeoutExpired):
+        return 0
+    found = JAVA_VERSION.search(done.stderr)
+    return int(found[1]) if found else 0
+
+
+def _is_new_enough(jar: str) -> bool:
+    found = VERSION.search(jar)
+    return found is not None and (int(found[1]), int(found[2])) >= OLDEST

@@ -1,0 +1,83 @@
+"""The board of docker-compose.yml as the commands see it from their own container: `docker compose run --rm board seed`.
+
+That container has the services' variables, keys and database passwords, so the commands run `manage.py` there as elsewhere.
+"""
+
+import os
+import socket
+from dataclasses import dataclass
+from urllib.parse import urlsplit
+
+from board_cli.deployment.layout import KAFKA_CONFIG, Layout
+from board_cli.deployment.secret_paths import ADMIN
+from board_cli.errors import DemoError
+from board_cli.services import SERVICES, Service
+
+# The variable that docker-compose.yml sets in that container.
+MARK = "BOARD_IN_COMPOSE"
+# Has a directory for each service with a database.
+PASSWORDS = "/passwords"
+# Has the secrets of the container's service or of the operator; in the container `secrets`, a directory for each holder.
+SECRETS = "/secrets"
+# Has the data directory of each broker, for reading.
+BROKERS_DIRECTORY = "/brokers"
+# The others need the supervisor or a checkout.
+COMMANDS = (
+    *("seed", "groups", "status", "verify", "republish", "load", "jobs", "backup", "restore", "purge"),
+    *("token", "staff", "suspend", "signup", "invite", "reset-link", "delete-account"),
+)
+
+
+@dataclass(frozen=True)
+class ComposeLayout(Layout):
+    """Addresses and settings come from the container's variables."""
+
+    def url(self, service: Service) -> str:
+        return os.environ[f"{service.variable}_URL"]
+
+    def client_file(self, user: str = ADMIN) -> str:
+        return os.environ.get(KAFKA_CONFIG, "")
+
+    def service_env(self, service: Service) -> dict[str, str]:
+        from board_cli.deployment import address  # noqa: PLC0415 - it needs requests, and --help runs before anything is installed
+
+        # This container has the variables of the command's shell, which may lack those that the board was started with.
+        links = address.variables_of(self.url(service)) if service.keys else {}
+        env = {**os.environ, **database_env(service), **links}
+        if url := os.environ.get(f"{service.variable}_DATABASE_URL"):
+            env["DATABASE_URL"] = url
+        # A restore comes before the first start, which writes the secrets, and needs none.
+        if not os.path.exists(env.get("VALKEY_PASSWORD_FILE", "")):
+            env.pop("VALKEY_PASSWORD_FILE", None)
+        return env
+
+
+def is_inside() -> bool:
+    return bool(os.environ.get(MARK))
+
+
+def database_env(service: Service) -> dict[str, str]:
+    """How a service's containers reach its database. libpq finds the password in PGPASSFILE."""
+    name = service.name
+    found = {"DATABASE_URL": f"postgresql://{name}@postgres:5432/{name}", "PGPASSFILE": f"{PASSWORDS}/{name}/pgpass"}
+    return found if service.database else {}
+
+
+def require_offered(command: str) -> None:
+    """DemoError for a command that cannot work in the container."""
+    if is_inside() and command not in COMMANDS:
+        raise DemoError(
+            f"{command} does not work under Docker Compose; these do: {', '.join(COMMANDS)}. "
+            "`docker compose ps`, `up` and `down` show, start and stop the containers"
+        )
+
+
+def require_up(layout: Layout) -> None:
+    """DemoError when no service runs: Docker resolves the names of running containers only."""
+    for service in SERVICES.values():
+        try:
+            socket.getaddrinfo(urlsplit(layout.url(service)).hostname, None)
+        except OSError:
+            continue
+        return
+    raise DemoError("the board is not running; start it with docker compose up --build --wait")

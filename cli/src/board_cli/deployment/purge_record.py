@@ -1,0 +1,139 @@
+"""When the next purge is due, and how the last one went: two small files, so that a restart changes neither.
+
+The schedule is written when the board starts; the history only by the purge that holds the lock.
+"""
+
+import json
+import os
+import time
+from dataclasses import asdict, dataclass
+from datetime import datetime
+from pathlib import Path
+from typing import Any, TypeVar
+
+from board_cli.deployment import lock
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM
+
+VARIABLE = "BOARD_PURGE_SECONDS"
+SECONDS_DEFAULT, SECONDS_MAX = 24 * 3600, 366 * 24 * 3600
+# A board that has just started has other things to do.
+START_SECONDS = 60
+# Doubled with each failure: an attempt may add the whole state to the log.
+RETRY_SECONDS, RETRY_SECONDS_MAX = 600, 6 * 3600
+OVERDUE_SECONDS = 3600
+T = TypeVar("T")
+
+
+@dataclass(frozen=True)
+class Schedule:
+    """`seconds` is 0 when the job is turned off. Times are seconds since the epoch."""
+
+    seconds: int = 0
+    first_start: float = 0.0
+    last_start: float = 0.0
+
+
+@dataclass(frozen=True)
+class History:
+    """Times are seconds since the epoch, and 0 for never."""
+
+    # Everything that was deleted before this time is erased.
+    erased_until: float = 0.0
+    # Whether there is something to erase that the log may not show any more.
+    is_needed: bool = False
+    # An attempt counts as failed from its beginning until it has succeeded.
+    tried_at: float = 0.0
+    failures: int = 0
+    problem: str = ""
+
+
+class Record:
+    """The files in the directory `purge` of a board's data."""
+
+    def __init__(self, data: Path) -> None:
+        self.directory = data / "purge"
+        self.lock_file = self.directory / "lock"
+
+    def schedule(self) -> Schedule:
+        return _read(Schedule, self.directory / "schedule.json")
+
+    def history(self) -> History:
+        return _read(History, self.directory / "history.json")
+
+    def note_start(self, seconds: int) -> None:
+        """OSError."""
+        now = time.time()
+        write_json(self.directory / "schedule.json", asdict(Schedule(seconds, self.schedule().first_start or now, now)))
+
+    def note(self, history: History) -> None:
+        """OSError."""
+        write_json(self.directory / "history.json", asdict(history))
+
+    def is_running(self) -> bool:
+        return lock.holder(self.lock_file) is not None
+
+    def due_at(self) -> float | None:
+        """None when the job is turned off."""
+        schedule, history = self.schedule(), self.history()
+        if not schedule.seconds:
+            return None
+        if history.failures:
+            pause = min(RETRY_SECONDS << min(history.failures - 1, 10), RETRY_SECONDS_MAX, schedule.seconds)
+            due_at = history.tried_at + pause
+        else:
+            due_at = (history.erased_until or schedule.first_start) + schedule.seconds
+        # A clock that was set back leaves times in the future.
+        due_at = 0.0 if due_at > time.time() + schedule.seconds + OVERDUE_SECONDS else due_at
+        return max(due_at, schedule.last_start + min(START_SECONDS, schedule.seconds))
+
+    def is_due(self) -> bool:
+        due_at = self.due_at()
+        return due_at is not None and due_at <= time.time() and not self.is_running()
+
+    def finding(self) -> tuple[str, bool]:
+        """For `status`: a line, and whether it is a fault. Empty for a board that has noted nothing."""
+        is_running, history, due_at = self.is_running(), self.history(), self.due_at()
+        if is_running:
+            return f"purge: running since {_shown(history.tried_at)}", False
+        if history.failures:
+            again = f"the job tries again at {_shown(due_at)}, or run" if due_at is not None else "run"
+            return f"purge: failed at {_shown(history.tried_at)}: {history.problem}; {again} {PROGRAM} purge", True
+        if due_at is not None and time.time() > due_at + OVERDUE_SECONDS:
+            return f"purge: overdue since {_shown(due_at)}; run {PROGRAM} purge", True
+        if not self.schedule().first_start and not history.erased_until:
+            return "", False
+        done = f"what was deleted before {_shown(history.erased_until)} is erased" if history.erased_until else "none yet"
+        following = f"the next is due at {_shown(due_at)}" if due_at is not None else f"the job is off ({VARIABLE}=0)"
+        return f"purge: {done}; {following}", False
+
+
+def interval_seconds() -> int:
+    """The value of BOARD_PURGE_SECONDS; DemoError when it is not a number of seconds."""
+    value = os.environ.get(VARIABLE, "").strip() or str(SECONDS_DEFAULT)
+    if not (value.isascii() and value.isdigit()) or int(value[:20]) > SECONDS_MAX:
+        raise DemoError(f"{VARIABLE}={value!r} is not allowed: a whole number of seconds up to {SECONDS_MAX}, or 0 for never")
+    return int(value)
+
+
+def write_json(path: Path, value: Any) -> None:
+    """Atomically and durably. OSError."""
+    path.parent.mkdir(exist_ok=True)
+    temporary = path.with_suffix(".tmp")
+    with temporary.open("w", encoding="utf-8") as file:
+        json.dump(value, file)
+        file.flush()
+        os.fsync(file.fileno())
+    temporary.replace(path)
+
+
+def _read(kind: type[T], path: Path) -> T:
+    """The defaults when the file is missing or damaged."""
+    try:
+        return kind(**json.loads(path.read_text("utf-8")))
+    except (OSError, ValueError, TypeError):
+        return kind()
+
+
+def _shown(moment: float) -> str:
+    return datetime.fromtimestamp(moment).astimezone().isoformat(timespec="seconds")

@@ -1,0 +1,86 @@
+"""The supervisor's state: a small JSON file that the other commands read.
+
+Only the supervisor writes it, atomically. The lock next to it, not the file, shows whether the supervisor still runs.
+"""
+
+import json
+import os
+from dataclasses import asdict, dataclass, field, replace
+from pathlib import Path
+
+from board_cli.deployment import containers, kafka_clients, lock
+from board_cli.deployment.layout import BROKERS, PORT_BASE, Layout
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM
+
+
+@dataclass
+class ProcessState:
+    """One child as the supervisor sees it."""
+
+    name: str
+    status: str = "waiting"  # waiting | starting | ready | held | restarting | stopped
+    pid: int | None = None
+    restarts: int = 0
+
+
+@dataclass
+class State:
+    """The state for `./board status` and `./board up --detach`."""
+
+    pid: int
+    port_base: int
+    # host:port of a broker that is not the board's own; empty when it is.
+    external_broker: str = ""
+    brokers: int = BROKERS
+    phase: str = "starting"  # starting | ready | stopping
+    processes: list[ProcessState] = field(default_factory=list)
+    public_url: str = ""
+    # The process of which the services are copies (`board_cli.processes.fork_server`); None while there is none.
+    fork_server_pid: int | None = None
+    # As in `Layout`.
+    kafka_config: str = ""
+    secure: bool | None = None
+
+    def save(self, path: Path) -> None:
+        temporary = path.with_suffix(".tmp")
+        temporary.write_text(json.dumps(asdict(self), indent=1))
+        temporary.replace(path)
+
+    @classmethod
+    def load(cls, path: Path) -> "State | None":
+        """Read the file; None when it is missing or written by another version."""
+        try:
+            raw = json.loads(path.read_text())
+            processes = [ProcessState(**process) for process in raw.pop("processes")]
+            return cls(**raw, processes=processes)
+        except (FileNotFoundError, ValueError, TypeError, KeyError, AttributeError):
+            return None
+
+
+def running_state(layout: Layout) -> State | None:
+    """The state of the supervisor that holds the lock; None when none runs. The file of a killed one is ignored."""
+    pid = lock.holder(layout.lock_file)
+    if pid is None:
+        return None
+    state = State.load(layout.state_file)
+    return state if state is not None and state.pid == pid else State(pid=pid, port_base=PORT_BASE)
+
+
+def require_running(data: Path) -> tuple[Layout, State]:
+    """Layout and state of the board that runs on `data`, which `clients` then serves; DemoError when none does."""
+    if containers.is_inside():
+        layout: Layout = containers.ComposeLayout(data, external_broker=os.environ["KAFKA_BOOTSTRAP_SERVERS"])
+        containers.require_up(layout)
+        kafka_clients.use(layout)
+        return layout, State(os.getpid(), layout.port_base, layout.external_broker, phase="ready")
+    try:
+        state = running_state(Layout(data))
+    except OSError as error:
+        raise DemoError(f"the data directory {data} cannot be read: {error.strerror}") from error
+    if state is None:
+        raise DemoError(f"no board is running on {data}; start it with {PROGRAM} up")
+    layout = Layout(data, state.port_base, state.external_broker, state.brokers, public_url=state.public_url)
+    layout = replace(layout, kafka_config=state.kafka_config, secure=state.secure)
+    kafka_clients.use(layout)
+    return layout, state

@@ -1,0 +1,36 @@
+"""Which drills a board can run. Most lessons only write and read; the others break brokers, and need three of the board's own."""
+
+from board_lessons import tools
+from board_lessons.drills import DRILLS
+
+from board_cli.deployment.layout import BROKERS, Layout
+from board_cli.errors import DemoError
+
+ON_ANY_BOARD = frozenset(
+    {
+        *("one-post", "one-comment", "six-posts", "likes-in-turn", "deleted-post"),
+        *("popular-stops", "popular-is-killed", "one-group-stops", "four-consumers", "worker-dies"),
+        "task-is-interrupted",
+    }
+)
+
+
+def offered(layout: Layout) -> list[str]:
+    """The names of the drills that this board can run."""
+    has_own_cluster = not layout.external_broker and len(layout.broker_ids) >= BROKERS
+    return [name for name in DRILLS if has_own_cluster or name in ON_ANY_BOARD]
+
+
+def check(layout: Layout, name: str, replicas: int) -> None:
+    """DemoError when this board cannot run the drill."""
+    if replicas != BROKERS and DRILLS[name].single is None:
+        single = ", ".join(drill.name for drill in DRILLS.values() if drill.single is not None)
+        raise DemoError(f"{name} runs with {BROKERS} replicas only; with 1 run {single}")
+    if name in offered(layout):
+        return
+    if layout.external_broker:
+        why = f"{name} needs three brokers, and those of this board are not its own"
+    else:
+        why = f"{name} needs three brokers, and this board has one"
+    others = f"on every board run {', '.join(sorted(ON_ANY_BOARD))}"
+    raise DemoError("\n    ".join([f"{why}; {others}. A second board can run it:", *tools.on_second_board(DRILLS[name])]))

@@ -1,0 +1,268 @@
+"""Drills that kill, suspend or restart brokers while people post."""
+
+import time
+
+from board_lessons.facts import say
+from board_lessons.text import Text
+from tinykraft_cluster.values import Cluster
+
+from board_cli.drills import playground, texts
+from board_cli.drills.direct import PARTITION, DirectWriting, has_enough_replicas
+from board_cli.drills.drill import SHORT_SECONDS, TOPIC, Drill, Outcome
+from board_cli.drills.posting import Posting
+from board_cli.drills.view import has_left
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM
+
+GROUP = "read-view"
+# A killed leader stays away until another one has taken over, or this long.
+AWAY_SECONDS = 15.0
+# A session expires nine seconds after the last heartbeat, which may be two seconds old. Posts that wait for it have been stopped.
+STOPPED_SECONDS = 7.0
+# A partition that the controller has left without a leader gets none by waiting; this is long enough to see writes stop.
+LEADERLESS_SECONDS = STOPPED_SECONDS + 2
+# When a broker hangs, its session expires first, and a busy controller may need some time.
+SESSION_SECONDS = 40.0
+# From then on people notice that a post is not shown.
+NOTICED_SECONDS = 3.0
+NO_MAJORITY_SECONDS = 8.0
+BUSY_WRITERS, BUSY_SECONDS = 8, 8.0
+SLOW_RATE, FAST_RATE = 10.0, 50.0
+
+STOPS, HARDLY_STOPS, LOSES = range(3)
+
+
+def leader_dies(drill: Drill) -> Outcome:
+    if drill.replicas > 1:
+        with drill.posting() as posting:
+            return _kill_leader(drill, TOPIC, posting)
+    # The board's own topics have three replicas, so records are written to another one.
+    servers = drill.layout.bootstrap_servers
+    topic = playground.ensure(servers, drill.replicas)
+    with DirectWriting(servers, topic, drill.view.ends(topic)[topic, PARTITION]) as writing:
+        return _kill_leader(drill, topic, writing)
+
+
+def _kill_leader(drill: Drill, topic: str, writing: Posting | DirectWriting) -> Outcome:
+    has_successor, leaders = _is_taken_over(drill, topic, writing)
+    facts = drill.settle(writing)
+    answer = after_death(lost=facts["lost"] != 0, silence_seconds=writing.silence_seconds)
+    return Outcome(answer, has_successor and answer != LOSES, {**leaders, **facts})
+
+
+def _is_taken_over(drill: Drill, topic: str, writing: Posting | DirectWriting) -> tuple[bool, dict[str, int]]:
+    """Kill the leader of a partition; whether another broker leads it and takes records while the first is away, and who led."""
+    # Without something acknowledged before the death, nothing could be lost by it.
+    if not writing.wait_for_next(SESSION_SECONDS):
+        raise DemoError(f"nothing arrived within {SESSION_SECONDS:.0f} s, before anything was broken; see {PROGRAM} status")
+    victim, place = drill.leader(topic), (topic, PARTITION)
+    with drill.killed(victim):
+        began = time.monotonic()
+
+        def is_decided(look: Cluster) -> bool:
+            is_leaderless = place in look.partitions and look.partitions[place].leader is None
+            return _is_led_by_others(look, victim, topic) or (is_leaderless and time.monotonic() - began > LEADERLESS_SECONDS)
+
+        look = drill.view.becomes(is_decided, AWAY_SECONDS)
+        if look is None or not _is_led_by_others(look, victim, topic):
+            seconds = AWAY_SECONDS if look is None else LEADERLESS_SECONDS
+            drill.tell(texts.NO_SUCCESSOR, partition=f"{topic}-{PARTITION}", seconds=seconds)
+            return False, {"old_leader": victim}
+        successor = look.partitions[place].leader
+        assert successor is not None
+        end = drill.view.ends(topic)[place]
+
+        def has_grown(look: Cluster) -> bool:
+            return place in look.partitions and (look.partitions[place].log_end or 0) > end
+
+        grows = drill.view.becomes(has_grown, SESSION_SECONDS) is not None
+        if grows:
+            drill.tell(texts.SUCCESSOR_WRITES, partition=f"{topic}-{PARTITION}")
+        return grows, {"old_leader": victim, "new_leader": successor}
+
+
+def after_death(*, lost: bool, silence_seconds: float) -> int:
+    if lost:
+        return LOSES
+    return STOPS if silence_seconds > STOPPED_SECONDS else HARDLY_STOPS
+
+
+def _is_led_by_others(look: Cluster, broker_id: int, topic: str) -> bool:
+    leaders = {one.leader for one in look.partitions.values() if one.topic == topic}
+    return bool(leaders) and not {None, broker_id} & leaders
+
+
+UNTIL_IT_IS_BACK, UNTIL_IT_HAS_LEFT, NOT_NOTICED = range(3)
+
+
+def follower_falls_behind(drill: Drill) -> Outcome:
+    with drill.posting() as posting:
+        follower = drill.follower()
+        with drill.suspended(follower):
+            left = drill.view.becomes(lambda look: has_left(look, follower), SESSION_SECONDS) is not None
+            flows = left and posting.wait_for_next(SHORT_SECONDS)
+        facts = drill.settle(posting)
+    answer = while_follower_hangs(refused=posting.refused, silence_seconds=posting.silence_seconds, flows=flows)
+    return Outcome(answer, answer == UNTIL_IT_HAS_LEFT, facts)
+
+
+def while_follower_hangs(*, refused: int, silence_seconds: float, flows: bool) -> int | None:
+    """`flows`: whether events were delivered again while it was still hanging. None: only when it was back."""
+    if refused:
+        return UNTIL_IT_IS_BACK
+    if silence_seconds < NOTICED_SECONDS:
+        return NOT_NOTICED
+    return UNTIL_IT_HAS_LEFT if flows else None
+
+
+POSTS_REFUSED, EVENTS_WAIT, POSTS_LOST = range(3)
+
+
+def no_majority(drill: Drill) -> Outcome:
+    minimum_decides, by_minimum = _try_minimum(drill)
+    drill.in_sync()
+    drill.tell(texts.TWO_HANG)
+    first, second, *_ = drill.layout.broker_ids
+    with drill.posting() as posting:
+        with drill.suspended(first, second):
+            # Posts from before may still arrive.
+            began = time.monotonic()
+            drill.view.becomes(lambda look: False, NO_MAJORITY_SECONDS)
+            shown, waited = posting.newest_shown > began, posting.waiting
+            drill.tell(texts.EVENTS_WAIT, count=waited)
+        facts = drill.settle(posting)
+    answer = without_majority(refused=posting.refused, lost=facts["lost"] != 0, shown=shown, waited=waited)
+    return Outcome(answer, answer == EVENTS_WAIT and minimum_decides, {**by_minimum, "waited": waited, **facts})
+
+
+def _try_minimum(drill: Drill) -> tuple[bool, dict[str, str]]:
+    """Whether an ISR of two is enough for min.insync.replicas=2, and not for 3; and the answers to both writes, that for 3 first.
+
+    Two brokers that hang cannot show this. Without a majority of the controllers no ISR shrinks, and acks=all waits whatever
+    the minimum is.
+    """
+    servers = drill.layout.bootstrap_servers
+    topics = {2: playground.ensure(servers, drill.replicas), 3: playground.ensure_strict(servers)}
+    away = drill.follower(topics[3])
+    drill.tell(texts.ONE_IS_AWAY)
+    with drill.killed(away):
+        look = drill.view.watch(lambda look: has_left(look, away), SESSION_SECONDS, f"broker {away} has left the ISR")
+        others = ",".join(f"{one.host}:{one.port}" for one in look.brokers.values() if one.node_id != away)
+        taken = {minimum: has_enough_replicas(others, topic) for minimum, topic in topics.items()}
+        facts = {f"minimum_{minimum}": "OK" if taken[minimum] else "NOT_ENOUGH_REPLICAS" for minimum in (3, 2)}
+        for name, value in facts.items():
+            drill.tell(Text(say(name, value, "ko"), say(name, value, "en")))
+    return taken[2] and not taken[3], facts
+
+
+def without_majority(*, refused: int, lost: bool, shown: bool, waited: int) -> int | None:
+    """`shown`: whether a post from that time was. None: they arrived all the same."""
+    if refused or lost:
+        return POSTS_REFUSED if refused else POSTS_LOST
+    return EVENTS_WAIT if waited and not shown else None
+
+
+CLUSTER_STOPS, OTHERS_ELECT, ALL_RESTART = range(3)
+
+
+def controller_dies(drill: Drill) -> Outcome:
+    before = drill.view.watch(lambda look: look.quorum is not None, SHORT_SECONDS, "a controller is active").quorum
+    assert before is not None
+    others = [drill.layout.broker_name(one) for one in drill.layout.broker_ids if one != before.leader]
+    pids = [drill.pid_of(name) for name in others]
+
+    def is_elected(look: Cluster) -> bool:
+        return look.quorum is not None and look.quorum.epoch > before.epoch and look.quorum.leader in drill.layout.broker_ids
+
+    with drill.posting() as posting:
+        with drill.killed(before.leader):
+            look = drill.view.becomes(is_elected, SHORT_SECONDS)
+            # To change the state of the cluster, the two that are left must agree on a record.
+            agree = look is not None and drill.view.becomes(lambda now: has_left(now, before.leader), SESSION_SECONDS) is not None
+        facts = drill.settle(posting)
+    answer = after_controller(elected=look is not None, restarted=[drill.pid_of(name) for name in others] != pids)
+    after = look.quorum if look is not None else None
+    if after is not None:
+        facts |= {"before": before.leader, "after": after.leader, "epoch_before": before.epoch, "epoch_after": after.epoch}
+    return Outcome(answer, answer == OTHERS_ELECT and agree, facts)
+
+
+def after_controller(*, elected: bool, restarted: bool) -> int:
+    if restarted:
+        return ALL_RESTART
+    return OTHERS_ELECT if elected else CLUSTER_STOPS
+
+
+FROM_THE_BEGINNING, TAKEN_OVER, GROUP_STOPS = range(3)
+
+
+def coordinator_dies(drill: Drill) -> Outcome:
+    def is_taken_over(look: Cluster) -> bool:
+        return GROUP in look.groups and look.groups[GROUP].coordinator != victim
+
+    with drill.posting() as posting:
+        # On a new board the group has no offsets before these posts.
+        known = drill.view.watch(lambda look: _offsets(look) > 0, SHORT_SECONDS, f"the offsets of {GROUP} can be read")
+        victim, before = known.groups[GROUP].coordinator, _offsets(known)
+        with drill.killed(victim):
+            look = drill.view.becomes(is_taken_over, SHORT_SECONDS)
+            flows = look is not None and posting.wait_for_next(SHORT_SECONDS)
+        facts = drill.settle(posting)
+    after = _offsets(look) if look is not None else 0
+    answer = after_coordinator(before=before, after=after, flows=flows)
+    if look is not None:
+        drill.tell(texts.COORDINATOR_CHANGED, group=GROUP, before=victim, after=look.groups[GROUP].coordinator)
+        facts |= {"before": victim, "after": look.groups[GROUP].coordinator}
+    return Outcome(answer, answer == TAKEN_OVER, facts)
+
+
+def after_coordinator(*, before: int, after: int, flows: bool) -> int:
+    """From the sums of the committed offsets; `flows`: whether the group read on without the broker."""
+    if not flows:
+        return GROUP_STOPS
+    return FROM_THE_BEGINNING if after < before else TAKEN_OVER
+
+
+def _offsets(look: Cluster) -> int:
+    """The sum of the group's committed offsets."""
+    return sum(one.committed or 0 for one in look.groups[GROUP].positions) if GROUP in look.groups else 0
+
+
+SILENT_EACH_TIME, HARDLY_NOTICED, SOME_REFUSED = range(3)
+
+
+def rolling_restart(drill: Drill) -> Outcome:
+    with drill.posting() as posting:
+        for broker_id in drill.layout.broker_ids:
+            drill.restart(broker_id)
+        facts = drill.settle(posting)
+    answer = during_restarts(refused=posting.refused, silence_seconds=posting.silence_seconds)
+    return Outcome(answer, answer == HARDLY_NOTICED and not facts["lost"], facts)
+
+
+def during_restarts(*, refused: int, silence_seconds: float) -> int:
+    if refused:
+        return SOME_REFUSED
+    return SILENT_EACH_TIME if silence_seconds > STOPPED_SECONDS else HARDLY_NOTICED
+
+
+BELOW_10, FROM_10_TO_50, ABOVE_50 = range(3)
+
+
+def busy_and_broken(drill: Drill) -> Outcome:
+    with drill.posting(BUSY_WRITERS, interval_seconds=0.0) as posting:
+        began = time.monotonic()
+        has_successor, _leaders = _is_taken_over(drill, TOPIC, posting)
+        drill.view.becomes(lambda look: time.monotonic() - began > BUSY_SECONDS, BUSY_SECONDS)
+        posting.stop()
+        rate = posting.taken / (time.monotonic() - began)
+        drill.tell(texts.RATE, rate=rate)
+        facts = drill.settle(posting)
+    holds = has_successor and not posting.refused and not facts["lost"]
+    return Outcome(speed(rate), holds, facts | {"posts_per_second": round(rate, 1)})
+
+
+def speed(rate: float) -> int:
+    if rate < SLOW_RATE:
+        return BELOW_10
+    return FROM_10_TO_50 if rate <= FAST_RATE else ABOVE_50

@@ -1,0 +1,182 @@
+"""Drills that stop and kill a consumer of the board."""
+
+import signal
+import statistics
+import time
+from collections.abc import Collection, Mapping, Sequence
+
+from confluent_kafka import OFFSET_STORED
+
+from board_cli.clients.api import NoAnswer, Refused
+from board_cli.drills import texts
+from board_cli.drills.drill import BACK_SECONDS, SHORT_SECONDS, TOPIC, Drill, Outcome
+from board_cli.drills.people import People
+from board_cli.drills.process_log import ProcessLog
+from board_cli.drills.tail import Place, Record, Tail
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM
+
+GROUP, OTHER_GROUP = "popular", "read-view"
+WORKER = f"{GROUP} worker"
+POSTS = 5
+# How many posts are written for each partition, until each has one.
+TRIES_MAX = 50
+POLL_SECONDS = 0.1
+# A group is slower when a typical post takes this much longer than the slowest one before.
+SLOWER_FACTOR, SLOWER_SECONDS = 2.0, 1.0
+
+REFUSED, NEVER_READ, READ_LATER = range(3)
+
+
+def popular_stops(drill: Drill) -> Outcome:
+    people = drill.people()
+    with drill.tail(TOPIC) as tail, drill.held(WORKER):
+        log = drill.log_of(WORKER)
+        posts, refused = _post(people)
+        drill.tell(texts.POSTS_TAKEN, taken=len(posts), refused=refused)
+        written = tail.of(posts, len(posts))
+        lag = drill.view.known_lag(GROUP)
+        drill.tell(texts.GROUP_LAG, group=GROUP, lag=lag)
+    if len(written) < len(posts):
+        raise DemoError(f"{len(posts) - len(written)} posts did not reach {TOPIC}; look at the log of the article worker")
+    began = _wait_for_offsets(log, {one.place for one in written})
+    read = _wait_until_read(drill, [one for one in written if began[one.place] <= one.offset])
+    drill.tell(texts.GROUP_HAS_READ_POSTS, group=GROUP, count=read)
+    answer = after_stop(taken=len(posts), refused=refused, read=read)
+    return Outcome(answer, answer == READ_LATER, {"taken": len(posts), "refused": refused, "lag": lag, "read_later": read})
+
+
+def _post(people: People) -> tuple[set[str], int]:
+    """The ids of new posts, and how many others were refused."""
+    posts: set[str] = set()
+    refused = 0
+    for _ in range(POSTS):
+        try:
+            posts.add(people.post())
+        except (Refused, NoAnswer):
+            refused += 1
+    return posts, refused
+
+
+def after_stop(*, taken: int, refused: int, read: int) -> int:
+    if refused:
+        return REFUSED
+    return READ_LATER if read == taken else NEVER_READ
+
+
+def _wait_until_read(drill: Drill, records: Sequence[Record]) -> int:
+    """How many of the records the group has committed in time."""
+    left, deadline = list(records), time.monotonic() + BACK_SECONDS
+    while left and time.monotonic() < deadline:
+        left = [one for one in left if GROUP not in drill.view.readers_of(one.place, one.offset)]
+        time.sleep(POLL_SECONDS)
+    return len(records) - len(left)
+
+
+def _wait_for_offsets(log: ProcessLog, places: Collection[Place]) -> Mapping[Place, int]:
+    """Where the group began to read these partitions again. A killed member keeps them until its session expires."""
+    deadline = time.monotonic() + BACK_SECONDS
+    while not set(places) <= (found := log.first_offsets()).keys():
+        if time.monotonic() > deadline:
+            raise DemoError(f"{GROUP} did not get its partitions back within {BACK_SECONDS:.0f} s; see {PROGRAM} groups")
+        time.sleep(POLL_SECONDS)
+    return found
+
+
+BEGINNING, WHERE_IT_WAS, END = range(3)
+
+
+def popular_is_killed(drill: Drill) -> Outcome:
+    """Each partition gets a post that popular reads, and one while it is dead: its position is neither beginning nor end.
+
+    popular continues from a copy of the position in its own store, so another consumer shows that the group has kept it.
+    """
+    people, ends = drill.people(), drill.view.ends(TOPIC)
+    places = sorted(ends)
+    with drill.tail_from(ends) as tail:
+        read = _post_into(people, tail, places)
+        if _wait_until_read(drill, list(read.values())) < len(read):
+            raise DemoError(f"{GROUP} did not read new posts, before anything was killed; see {PROGRAM} groups")
+        with drill.held(WORKER, signal.SIGKILL):
+            log = drill.log_of(WORKER)
+            missed = _post_into(people, tail, places)
+            committed, ends = {place: drill.view.committed(GROUP, place) for place in places}, drill.view.ends(TOPIC)
+            for place in places:
+                drill.tell(texts.GROUP_STANDS, group=GROUP, partition=place[1], committed=committed[place], end=ends[place])
+            newcomer = _where_a_newcomer_begins(drill, places)
+    began = _wait_for_offsets(log, places)
+    for place in places:
+        drill.tell(texts.GROUP_CONTINUES, group=GROUP, partition=place[1], offset=began[place])
+    answers = {after_kill(committed=committed[one], missed=missed[one].offset, began=began[one]) for one in places}
+    answer = answers.pop() if len(answers) == 1 else None
+    is_kept = all(read[one].offset < newcomer.get(one, -1) <= missed[one].offset for one in places)
+    offsets = {"committed": committed, "end": ends, "continued_at": began, "newcomer_at": newcomer}
+    facts = {name: "/".join(str(found.get(one, "–")) for one in places) for name, found in offsets.items()}
+    return Outcome(answer, answer == WHERE_IT_WAS and is_kept, facts)
+
+
+def _post_into(people: People, tail: Tail, places: Collection[Place]) -> dict[Place, Record]:
+    """The record of the first new post in each of the partitions."""
+    first: dict[Place, Record] = {}
+    for _ in range(TRIES_MAX * len(places)):
+        found = tail.of({people.post()}, 1)
+        if not found:
+            break
+        first.setdefault(found[0].place, found[0])
+        if len(first) == len(places):
+            return first
+    raise DemoError(f"posts did not reach every partition of {TOPIC}; look at the log of the article worker")
+
+
+def _where_a_newcomer_begins(drill: Drill, places: Collection[Place]) -> dict[Place, int]:
+    """The first offset that a consumer reads which has nothing but the name of the group."""
+    with Tail(drill.layout.bootstrap_servers, dict.fromkeys(places, OFFSET_STORED), GROUP) as tail:
+        tail.read_to_the_end(SHORT_SECONDS)
+    first = {one.place: one.offset for one in reversed(tail.records)}
+    for (_, partition), offset in sorted(first.items()):
+        drill.tell(texts.NEWCOMER_BEGINS, partition=partition, offset=offset)
+    return first
+
+
+def after_kill(*, committed: int, missed: int, began: int) -> int | None:
+    """`missed`: the offset of the first record that was written while nobody read. A position may be ahead of its commit."""
+    if began == 0:
+        return BEGINNING
+    if began < committed:
+        return None
+    return WHERE_IT_WAS if began <= missed else END
+
+
+STOPS_TOO, GETS_SLOWER, CONTINUES = range(3)
+
+
+def one_group_stops(drill: Drill) -> Outcome:
+    """Compare how long posts take until read-view shows them, before and while the other group is stopped."""
+    people = drill.people()
+    before = _seconds_until_shown(people)
+    with drill.held(WORKER):
+        meanwhile = _seconds_until_shown(people)
+        lags = {group: drill.view.known_lag(group) for group in (GROUP, OTHER_GROUP)}
+        for group, lag in lags.items():
+            drill.tell(texts.GROUP_LAG, group=group, lag=lag)
+    if None in before:
+        raise DemoError(f"{OTHER_GROUP} did not show a post within {SHORT_SECONDS:.0f} s, before anything was stopped")
+    answer = effect(before, meanwhile)
+    shown = [one for one in meanwhile if one is not None]
+    if shown:
+        drill.tell(texts.SHOWN_MEANWHILE, group=OTHER_GROUP, count=len(shown), seconds=statistics.median(shown))
+    # What one group has read must still be there for the other.
+    holds = answer == CONTINUES and lags[GROUP] >= POSTS
+    return Outcome(answer, holds, {"posts": POSTS, "shown": len(shown), "lag": lags[GROUP]})
+
+
+def _seconds_until_shown(people: People) -> list[float | None]:
+    return [people.seconds_until_shown(people.post(), SHORT_SECONDS) for _ in range(POSTS)]
+
+
+def effect(before: Sequence[float | None], meanwhile: Sequence[float | None]) -> int:
+    """From the seconds until each post was shown; None: it was not."""
+    if None in meanwhile:
+        return STOPS_TOO
+    usual, now = max(one or 0.0 for one in before), statistics.median(one or 0.0 for one in meanwhile)
+    return GETS_SLOWER if now > usual * SLOWER_FACTOR + SLOWER_SECONDS else CONTINUES

@@ -1,0 +1,117 @@
+"""Records that are written to the playground by producers of the drills, not by the board."""
+
+import threading
+import time
+
+from confluent_kafka import KafkaError, Message, Producer
+
+from board_cli.deployment import kafka_clients
+from board_cli.drills import texts
+from board_cli.drills.tail import Tail
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM
+
+POLL_SECONDS = 0.01
+INTERVAL_SECONDS = 0.05
+TIMEOUT_SECONDS = 20.0
+END_SECONDS = 90.0
+PARTITION = 0
+ATTEMPT_MS = 3000
+
+
+class Writer:
+    """A producer for one partition, which writes one record at a time."""
+
+    def __init__(self, bootstrap_servers: str, topic: str, partition: int = PARTITION, acks: str = "all") -> None:
+        self._topic, self._partition = topic, partition
+        settings = {"acks": acks, "linger.ms": 0, "reconnect.backoff.max.ms": 1000}
+        self._producer = Producer(kafka_clients.for_producer(bootstrap_servers, settings))
+
+    def write(self, value: bytes, timeout_seconds: float = TIMEOUT_SECONDS) -> float | None:
+        """Seconds until the record is acknowledged; None when it is not in time."""
+        answers: list[KafkaError | None] = []
+
+        def on_delivery(error: KafkaError | None, message: Message) -> None:
+            answers.append(error)
+
+        began = time.monotonic()
+        self._producer.produce(self._topic, value, partition=self._partition, on_delivery=on_delivery)
+        while not answers and time.monotonic() - began < timeout_seconds:
+            self._producer.poll(POLL_SECONDS)
+        return time.monotonic() - began if answers == [None] else None
+
+    def known_brokers(self) -> list[int]:
+        """The ids of the brokers whose addresses the producer has."""
+        return sorted(self._producer.list_topics(timeout=TIMEOUT_SECONDS).brokers)
+
+
+def has_enough_replicas(bootstrap_servers: str, topic: str) -> bool:
+    """Write with acks=all: True when it is acknowledged, False when the leader answers NOT_ENOUGH_REPLICAS.
+
+    Other answers, such as those of a broker that leads no longer, say nothing about it. DemoError when there are only those.
+    """
+    # A producer that retries hides the answer behind a time-out.
+    settings = {"acks": "all", "retries": 0, "request.timeout.ms": ATTEMPT_MS}
+    producer = Producer(kafka_clients.for_producer(bootstrap_servers, settings))
+    answers: list[KafkaError | None] = []
+    deadline = time.monotonic() + TIMEOUT_SECONDS
+    while time.monotonic() < deadline:
+        producer.produce(topic, b"acks=all", partition=PARTITION, on_delivery=lambda error, _: answers.append(error))
+        producer.flush(TIMEOUT_SECONDS)
+        for error in answers:
+            if error is None or error.code() == KafkaError.NOT_ENOUGH_REPLICAS:
+                return error is None
+        time.sleep(INTERVAL_SECONDS)
+    raise DemoError(f"{topic} neither took nor refused a record within {TIMEOUT_SECONDS:.0f} s; see {PROGRAM} status")
+
+
+class DirectWriting:
+    """Numbered records in one partition while a drill runs: a context manager with the figures of `Posting`."""
+
+    SUMMARY = texts.RECORDS_MEANWHILE
+
+    def __init__(self, bootstrap_servers: str, topic: str, start: int) -> None:
+        """`start`: the present end of the partition."""
+        self.taken = self.refused = 0
+        # The longest time until a record was acknowledged.
+        self.silence_seconds = 0.0
+        self._bootstrap_servers, self._topic, self._start = bootstrap_servers, topic, start
+        self._accepted: set[bytes] = set()
+        self._stop, self._acknowledged = threading.Event(), threading.Event()
+        self._thread = threading.Thread(target=self._write, daemon=True)
+
+    def __enter__(self) -> "DirectWriting":
+        self._thread.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._stop.set()
+        self._thread.join()
+
+    def wait_for_next(self, timeout_seconds: float) -> bool:
+        """Whether another record is acknowledged in time."""
+        self._acknowledged.clear()
+        return self._acknowledged.wait(timeout_seconds)
+
+    def lost(self, timeout_seconds: float) -> int:
+        """Stop writing, and read the partition; returns how many acknowledged records are not in it."""
+        self._stop.set()
+        self._thread.join()
+        with Tail(self._bootstrap_servers, {(self._topic, PARTITION): self._start}) as tail:
+            if not tail.read_to_the_end(timeout_seconds):
+                raise DemoError(f"{self._topic}-{PARTITION} cannot be read within {timeout_seconds:.0f} s; see {PROGRAM} status")
+        return len(self._accepted - {one.value for one in tail.records})
+
+    def _write(self) -> None:
+        writer, number = Writer(self._bootstrap_servers, self._topic), 0
+        while not self._stop.wait(INTERVAL_SECONDS):
+            number += 1
+            value = f"{self._start}: {number}".encode()
+            seconds = writer.write(value, END_SECONDS)
+            if seconds is None:
+                self.refused += 1
+            else:
+                self.taken += 1
+                self._accepted.add(value)
+                self._acknowledged.set()
+                self.silence_seconds = max(self.silence_seconds, seconds)

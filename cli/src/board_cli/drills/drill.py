@@ -1,0 +1,229 @@
+"""What every drill needs: the board's processes, the view of the cluster, and words for the terminal and the report.
+
+Owns breaking and restoring processes. Each change is in the journal before it is made, so that it is restored after any death.
+"""
+
+import os
+import signal
+import time
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import dataclass, field
+
+from board_lessons.drill import SINGLE
+from board_lessons.facts import FACTS
+from board_lessons.text import Text
+from tinykraft_cluster.values import Cluster
+
+from board_cli.deployment.layout import BROKERS, Layout
+from board_cli.deployment.state import ProcessState, running_state
+from board_cli.drills import texts
+from board_cli.drills.direct import DirectWriting
+from board_cli.drills.drill_lock import Turn
+from board_cli.drills.people import People
+from board_cli.drills.posting import INTERVAL_SECONDS, Posting
+from board_cli.drills.process_log import ProcessLog
+from board_cli.drills.tail import Place, Tail
+from board_cli.drills.view import ClusterView
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM
+from board_cli.terminal import Terminal
+
+TOPIC = "article-topic"
+SHORT_SECONDS, BACK_SECONDS = 20.0, 90.0
+POLL_SECONDS = 0.05
+LINGER_SECONDS = 4.0
+Facts = dict[str, int | float | str]
+
+
+@dataclass(frozen=True)
+class Outcome:
+    """What a drill has measured.
+
+    `answer` is the index of the right answer, None when none is right. `holds`: whether the sentence of the lesson does.
+    """
+
+    answer: int | None
+    holds: bool
+    facts: Mapping[str, int | float | str] = field(default_factory=dict)
+
+
+class Drill:
+    """One run of a drill."""
+
+    def __init__(
+        self,
+        layout: Layout,
+        terminal: Terminal,
+        language: str,
+        turn: Turn,
+        replicas: int = BROKERS,
+        *,
+        topic: str = TOPIC,
+        is_watched: bool = False,
+    ) -> None:
+        """`topic`: the one whose leaders are reported. `is_watched`: it was started on a page, next to the map."""
+        self.layout = layout
+        # Of the topic that is broken: 1 or 3.
+        self.replicas = replicas
+        self.view = ClusterView(layout.bootstrap_servers, self.tell, SINGLE if replicas == 1 else topic)
+        self._is_watched = is_watched
+        self._terminal, self._language = terminal, language
+        self._journal, self._report = turn.journal, turn.report
+        self._people: People | None = None
+        self._began = time.monotonic()
+
+    def tell(self, text: Text, **values: object) -> None:
+        self._terminal.say(f"{time.monotonic() - self._began:6.1f} s  {text.of(self._language, **values)}")
+        self._report.step(text, **values)
+
+    def linger(self) -> None:
+        """Leave the cluster as it is for a moment: a failover is over before a person has found it on the map."""
+        if self._is_watched:
+            self.tell(texts.LOOK, seconds=LINGER_SECONDS)
+            self.view.becomes(lambda look: False, LINGER_SECONDS)
+
+    # People and records.
+
+    def people(self, count: int = 1) -> People:
+        self._people = People(self.layout, count)
+        return self._people
+
+    def delete_posts(self) -> int:
+        """What this drill and earlier ones have written on their board; how many were deleted."""
+        if self._people is None or not self._people.have_posts():
+            return 0
+        self.tell(texts.DELETE_POSTS)
+        return self._people.delete_posts()
+
+    def posting(self, writers: int = 1, interval_seconds: float = INTERVAL_SECONDS) -> Posting:
+        """People who post all the time."""
+        return Posting(self.people(writers), interval_seconds)
+
+    def tail(self, *topics: str) -> Tail:
+        """What is written to these topics from now on."""
+        return self.tail_from(self.view.ends(*topics))
+
+    def tail_from(self, starts: Mapping[Place, int]) -> Tail:
+        return Tail(self.layout.bootstrap_servers, starts)
+
+    # Processes.
+
+    def log_of(self, name: str) -> ProcessLog:
+        """What this process writes to its log from now on."""
+        return ProcessLog(self.layout.log_directory / f"{name.replace(' ', '-')}.log")
+
+    def process(self, name: str) -> ProcessState:
+        """DemoError when the board has ended."""
+        state = running_state(self.layout)
+        if state is None:
+            raise DemoError("the board stopped during the drill")
+        return next(process for process in state.processes if process.name == name)
+
+    def pid_of(self, name: str) -> int:
+        """DemoError when it does not run."""
+        pid = self.process(name).pid
+        if pid is None:
+            raise DemoError(f"{name} is not running; see {PROGRAM} status")
+        return pid
+
+    def end(self, name: str, number: signal.Signals) -> None:
+        """SIGKILL or SIGTERM; the supervisor starts the process again."""
+        pid = self.pid_of(name)
+        self.tell(texts.KILL if number == signal.SIGKILL else texts.TERMINATE, name=name, pid=pid)
+        os.kill(pid, number)
+
+    @contextmanager
+    def suspended(self, *broker_ids: int) -> Iterator[None]:
+        """Brokers that hang: they keep their connections, and do nothing (SIGSTOP)."""
+        names = [self.layout.broker_name(one) for one in broker_ids]
+        pids = {name: self.pid_of(name) for name in names}
+        try:
+            for name, pid in pids.items():
+                self.tell(texts.SUSPEND, name=name, pid=pid)
+                self._journal.suspend(pid)
+            yield
+        finally:
+            self._journal.resume()
+            for name in names:
+                self.tell(texts.RESUME, name=name)
+
+    @contextmanager
+    def held(self, name: str, number: signal.Signals = signal.SIGTERM) -> Iterator[None]:
+        """A process that is ended, and that the supervisor starts again only afterwards."""
+        self._journal.hold(name)
+        try:
+            self.end(name, number)
+            self._wait_for(name, lambda process: process.pid is None, "ended")
+            yield
+            self.linger()
+        finally:
+            self._journal.release(name)
+            self.tell(texts.START, name=name)
+        self.wait_ready(name)
+
+    def killed(self, broker_id: int) -> AbstractContextManager[None]:
+        """A broker that ends without a word (SIGKILL), and stays away meanwhile."""
+        return self.held(self.layout.broker_name(broker_id), signal.SIGKILL)
+
+    def wait_ready(self, name: str) -> None:
+        self._wait_for(name, lambda process: process.status == "ready", "ready")
+
+    def _wait_for(self, name: str, so: Callable[[ProcessState], bool], what: str) -> None:
+        deadline = time.monotonic() + BACK_SECONDS
+        while not so(self.process(name)):
+            if time.monotonic() > deadline:
+                raise DemoError(f"{name} is not {what} after {BACK_SECONDS:.0f} s; see {PROGRAM} status")
+            time.sleep(POLL_SECONDS)
+
+    # The cluster.
+
+    def in_sync(self) -> None:
+        """Wait until every broker is alive, and every replica in the ISR."""
+        whole = self._is_whole
+        self.view.watch(lambda look: whole(look) and self.view.all_say(whole), BACK_SECONDS, "every replica is in the ISR")
+
+    def leader(self, topic: str = TOPIC, partition: int = 0) -> int:
+        """DemoError when it has none."""
+        return self._leader_and_controller(topic, partition)[0]
+
+    def follower(self, topic: str = TOPIC, partition: int = 0) -> int:
+        """Another broker, and not the active controller: when that hangs, nobody expires sessions for a while."""
+        taken = self._leader_and_controller(topic, partition)
+        return next(one for one in self.layout.broker_ids if one not in taken)
+
+    def _leader_and_controller(self, topic: str, partition: int) -> tuple[int, int]:
+        """From one look that knows both: a busy broker may leave a look without an answer."""
+
+        def found(look: Cluster) -> tuple[int | None, int | None]:
+            place = look.partitions.get((topic, partition))
+            return None if place is None else place.leader, look.controller
+
+        look = self.view.watch(lambda look: None not in found(look), SHORT_SECONDS, f"{topic}-{partition} has a leader")
+        leader, controller = found(look)
+        assert leader is not None and controller is not None
+        return leader, controller
+
+    def settle(self, writing: Posting | DirectWriting) -> Facts:
+        """Wait until everything that was accepted has arrived; the figures."""
+        self.in_sync()
+        lost = writing.lost(BACK_SECONDS)
+        self.tell(writing.SUMMARY, taken=writing.taken, refused=writing.refused, lost=lost)
+        silence = round(writing.silence_seconds, 2)
+        self.tell(FACTS["silence_seconds"], value=silence)
+        return {"taken": writing.taken, "refused": writing.refused, "lost": lost, "silence_seconds": silence}
+
+    def restart(self, broker_id: int, timeout_seconds: float = BACK_SECONDS) -> None:
+        """End a broker in order; the supervisor starts it again. DemoError when it does not come back."""
+        name = self.layout.broker_name(broker_id)
+        pid = self.pid_of(name)
+
+        def is_back(look: Cluster) -> bool:
+            process = self.process(name)
+            return process.status == "ready" and process.pid != pid and self._is_whole(look)
+
+        self.end(name, signal.SIGTERM)
+        self.view.watch(is_back, timeout_seconds, f"{name} has restarted and is in the ISR")
+
+    def _is_whole(self, look: Cluster) -> bool:
+        return look.in_sync and len(look.unfenced) >= len(self.layout.broker_ids)

@@ -1,0 +1,108 @@
+"""One drill at a time: a drill runs exactly while it holds the lock in the data directory.
+
+The lock comes with the journal of the drill's changes and the report of its run. When a drill has died, its lock is free and its
+journal still exists: the supervisor restores everything (`restore_dead`), within a tenth of a second once it has seen the lock.
+It ends a drill that is suspended, which would keep the lock and leave the board broken.
+"""
+
+import contextlib
+import os
+import signal
+import time
+from dataclasses import dataclass, replace
+
+from board_cli.deployment import lock
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.purge_record import Record
+from board_cli.drills import journal, report
+from board_cli.drills.journal import Journal
+from board_cli.drills.report import Report, Run
+from board_cli.errors import DemoError
+
+END_SECONDS = 4.0
+POLL_SECONDS = 0.05
+DIED = "the drill was killed; what it had changed was restored"
+
+
+class Busy(DemoError):
+    """Another drill runs."""
+
+    def __init__(self, run: Run | None) -> None:
+        self.run = run
+        what = f"the drill {run.name} (began {run.began}, started by {run.by or 'a shell'})" if run else "another drill"
+        super().__init__(f"{what} is running, and one runs at a time: wait until it has ended")
+
+
+@dataclass(frozen=True)
+class Turn:
+    """What the drill that runs holds."""
+
+    lock: lock.Lock
+    journal: Journal
+    report: Report
+
+
+def take(layout: Layout, name: str, *, by: str = "", replicas: int = 3) -> Turn:
+    """Begin a run; the caller releases the lock at its end. Busy when another one is running, DemoError when it cannot begin."""
+    if Record(layout.data).is_running():
+        raise DemoError("a purge is running, and its events would disturb the drill: wait until it has ended")
+    if lock.holder(layout.drill_lock_file) is None:  # asked first: to take a lock that is held needs half a second
+        try:
+            held = lock.take(layout.drill_lock_file)
+            journal.restore(layout.drill_journal)
+            report.begin(layout.drill_report, name, by=by, replicas=replicas)
+            return _turn(layout, held)
+        except lock.Held:
+            pass  # by another drill, since the look
+        except OSError as error:
+            raise DemoError(f"{layout.drill_directory} cannot be written: {error.strerror}") from error
+    raise Busy(latest(layout))
+
+
+def inherited(layout: Layout, descriptor: int) -> Turn:
+    """The turn that the supervisor has taken for this process (`board_cli.supervisor.control`)."""
+    return _turn(layout, lock.inherited(layout.drill_lock_file, descriptor))
+
+
+def latest(layout: Layout) -> Run | None:
+    """The latest run. One without an end whose lock is free has died."""
+    is_free = lock.holder(layout.drill_lock_file) is None  # asked first: it may end meanwhile
+    run = report.read(layout.drill_report)
+    return replace(run, state="failed", problem=DIED) if run is not None and run.state == "running" and is_free else run
+
+
+def restore_dead(layout: Layout) -> bool:
+    """Restore what a dead drill has left; returns whether there was something. After False, ask again."""
+    if not layout.drill_journal.exists() or lock.holder(layout.drill_lock_file) is not None:
+        return False
+    try:
+        held = lock.take(layout.drill_lock_file)
+    except (lock.Held, OSError):  # the next drill, which restores it; a full disk
+        return False
+    journal.restore(layout.drill_journal)
+    held.release()
+    return True
+
+
+def is_suspended(layout: Layout) -> bool:
+    """Whether a drill has the turn, and a signal has stopped it."""
+    pid = lock.holder(layout.drill_lock_file)
+    return pid is not None and journal.is_suspended(pid)
+
+
+def end(layout: Layout) -> None:
+    """End the drill that runs, if any, and not the next one; kill it when it does not end in time."""
+    pid = lock.holder(layout.drill_lock_file)
+    for numbers in ((signal.SIGTERM, signal.SIGCONT), (signal.SIGKILL,)):  # it may be suspended itself
+        if not pid or lock.holder(layout.drill_lock_file) != pid:
+            return
+        with contextlib.suppress(ProcessLookupError):
+            for number in numbers:
+                os.kill(pid, number)
+        deadline = time.monotonic() + END_SECONDS
+        while lock.holder(layout.drill_lock_file) == pid and time.monotonic() < deadline:
+            time.sleep(POLL_SECONDS)
+
+
+def _turn(layout: Layout, held: lock.Lock) -> Turn:
+    return Turn(held, Journal(layout.drill_journal), Report(layout.drill_report))

@@ -1,0 +1,113 @@
+"""What a drill has changed and not yet restored: a file that is written before each change, and that outlives the drill.
+
+A drill restores everything itself. When it has died, the supervisor or the next drill does (`turn`). Only holders of the drills'
+lock write the file. Without changes there is no file. A copy of the file names the processes of another board, and is ignored.
+"""
+
+import contextlib
+import json
+import os
+import signal
+from pathlib import Path
+
+from board_cli.errors import DemoError
+
+# Fields of /proc/PID/stat, counted from behind the name of the program.
+STATE, START_TIME = 0, 19
+
+
+class Journal:
+    """The changes of the drill that runs in this process. Every method raises DemoError when the file cannot be written."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        # Process id -> start time of each process that is stopped by SIGSTOP.
+        self._suspended: dict[int, str] = {}
+        # The names of processes that the supervisor must not restart.
+        self._held: list[str] = []
+
+    def suspend(self, pid: int) -> None:
+        """Stop a process with SIGSTOP. ProcessLookupError when it has ended."""
+        self._suspended[pid] = start_time(pid)
+        self._save()
+        os.kill(pid, signal.SIGSTOP)
+
+    def resume(self) -> None:
+        """All suspended processes continue, also when the file cannot be written."""
+        for pid, started in self._suspended.items():
+            _resume(pid, started)
+        self._suspended.clear()
+        self._save()
+
+    def hold(self, name: str) -> None:
+        """Have the supervisor leave this process alone when it ends, until `release`."""
+        self._held.append(name)
+        self._save()
+
+    def release(self, name: str) -> None:
+        self._held.remove(name)
+        self._save()
+
+    def _save(self) -> None:
+        if not self._suspended and not self._held:
+            self._path.unlink(missing_ok=True)
+            return
+        temporary = self._path.with_suffix(".tmp")
+        try:
+            temporary.write_text(json.dumps({"suspended": self._suspended, "held": self._held, "place": _place(self._path)}))
+            temporary.replace(self._path)
+        except OSError as error:
+            raise DemoError(f"{self._path} cannot be written: {error.strerror}") from error
+
+
+def held(path: Path) -> frozenset[str]:
+    """The names of the processes that a drill holds stopped."""
+    return frozenset(_read(path)[1])
+
+
+def restore(path: Path) -> None:
+    """Undo what a dead drill has left. Only the holder of the drills' lock may do this."""
+    for pid, started in _read(path)[0].items():
+        _resume(int(pid), started)
+    path.unlink(missing_ok=True)
+
+
+def start_time(pid: int) -> str:
+    """When a process was started, in ticks since the machine was; empty when it has ended, and where /proc is missing."""
+    return _stat(pid, START_TIME)
+
+
+def is_suspended(pid: int) -> bool:
+    """Whether a signal has stopped the process; False where /proc is missing."""
+    return _stat(pid, STATE) == "T"
+
+
+def _stat(pid: int, field: int) -> str:
+    try:
+        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[field]
+    except OSError:
+        return ""
+
+
+def _resume(pid: int, started: str) -> None:
+    """Continue the process, unless its id belongs to another one by now."""
+    if start_time(pid) == started:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGCONT)
+
+
+def _place(path: Path) -> list[int]:
+    """Device and inode of the file's directory: they stay when that is renamed, and no copy has them."""
+    found = path.parent.stat()
+    return [found.st_dev, found.st_ino]
+
+
+def _read(path: Path) -> tuple[dict[str, str], list[str]]:
+    """Suspended and held processes; none when a power cut has damaged the file, which has ended them as well."""
+    try:
+        found = json.loads(path.read_text())
+        if "place" in found and found["place"] != _place(path):
+            return {}, []
+        return dict(found["suspended"]), list(found["held"])
+    except (FileNotFoundError, ValueError):
+        return {}, []

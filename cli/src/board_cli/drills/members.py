@@ -1,0 +1,246 @@
+"""The drill that adds a consumer to a group which has one for each partition, under both protocols at once.
+
+Two groups read the same records, which arrive all the time. A member's pause is its longest time between two of them, from the
+start of the fourth consumer until both groups are stable and read again. So it is never less than the time between two writes.
+"""
+
+import threading
+import time
+import uuid
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from itertools import pairwise
+
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient
+from tinykraft_cluster.values import CLASSIC, CONSUMER, Cluster
+from tinykraft_wire.client.offers import offers_consumer_groups
+
+from board_cli.deployment import kafka_clients
+from board_cli.drills import playground, texts
+from board_cli.drills.drill import BACK_SECONDS, SHORT_SECONDS, Drill, Facts, Outcome
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM
+from board_cli.startup.prepare import PARTITIONS
+
+GROUP = "four-consumers"
+GROUPS = {CLASSIC: GROUP, CONSUMER: f"{GROUP}-new"}
+RECORDS = 30
+POLL_SECONDS = 0.1
+SESSION_TIMEOUT_MS = 6000
+# Classic members learn of a rebalance by their next heartbeat, and all wait for the last of them.
+HEARTBEAT_INTERVAL_MS = 200
+# Under the consumer protocol the brokers decide these. `range` is the default of Kafka's clients, and revokes everything.
+CLASSIC_SETTINGS = {
+    "session.timeout.ms": SESSION_TIMEOUT_MS,
+    "heartbeat.interval.ms": HEARTBEAT_INTERVAL_MS,
+    "partition.assignment.strategy": "range",
+}
+TICK, TICK_MS = b"tick", 20
+HELPS, IDLES, REFUSED = range(3)
+
+
+class Member:
+    """A consumer of the group of its protocol, in a thread of its own; a context manager."""
+
+    def __init__(self, bootstrap_servers: str, topic: str, name: str, protocol: str = CLASSIC) -> None:
+        self.name = name
+        self.values: list[bytes] = []
+        # When it read each record, and when each partition was taken from it.
+        self.read_at: list[float] = []
+        self.revoked_at: list[float] = []
+        # The group is full, or the brokers have its protocol turned off.
+        self.is_refused = False
+        own = {"group.id": GROUPS[protocol], "group.protocol": protocol, "client.id": name}
+        # It commits what it gives up, and so continues there.
+        settings = kafka_clients.for_consumer(
+            bootstrap_servers, own | {"auto.offset.reset": "latest", "enable.auto.commit": True}
+        )
+        common = {setting: value for setting, value in settings.items() if setting not in CLASSIC_SETTINGS}
+        self._consumer = Consumer(common | CLASSIC_SETTINGS if protocol == CLASSIC else common)
+        self._consumer.subscribe([topic], on_revoke=self._revoked)
+        self._stop = threading.Event()
+        self._thread = threading.Thread(target=self._run, daemon=True)
+
+    def __enter__(self) -> "Member":
+        self._thread.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._stop.set()
+        self._thread.join()
+
+    def _revoked(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
+        self.revoked_at += [time.monotonic()] * len(partitions)
+
+    def _run(self) -> None:
+        while not self._stop.is_set():
+            message = self._consumer.poll(POLL_SECONDS)
+            if message is None:
+                continue
+            error, value = message.error(), message.value()
+            if error is not None:
+                if error.code() in (KafkaError.GROUP_MAX_SIZE_REACHED, KafkaError._FATAL):
+                    self.is_refused = True
+            elif isinstance(value, bytes):
+                self.read_at.append(time.monotonic())
+                self.values.append(value)
+        self._consumer.close()
+
+
+# Protocol -> the members of its group; protocol -> consumer -> the number of its partitions.
+Teams = dict[str, list[Member]]
+Shares = dict[str, dict[str, int]]
+
+
+def four_consumers(drill: Drill) -> Outcome:
+    servers = drill.layout.bootstrap_servers
+    topic = playground.ensure(servers, drill.replicas)
+    offers = offers_consumer_groups(servers, kafka_clients.security(servers), SHORT_SECONDS)
+    teams: Teams = {protocol: [] for protocol in GROUPS if offers or protocol == CLASSIC}
+    with ExitStack() as stack:
+        for protocol in teams:
+            stack.callback(_delete_group, servers, GROUPS[protocol])
+
+        def grow(size: int) -> Shares:
+            for protocol, members in teams.items():
+                while len(members) < size:
+                    members.append(stack.enter_context(Member(servers, topic, f"consumer-{len(members) + 1}", protocol)))
+            return _wait_for_shares(drill, teams)
+
+        with _ticking(servers, topic):
+            before = grow(PARTITIONS)
+            teams = {protocol: teams[protocol] for protocol in before}
+            if CONSUMER not in teams:
+                drill.tell(texts.ONLY_CLASSIC)
+            drill.tell(texts.FOURTH_JOINS, milliseconds=TICK_MS)
+            began = time.monotonic()
+            shares = grow(PARTITIONS + 1)
+            pauses = _pauses(drill, teams, shares, began)
+        written = _write(servers, topic)
+        read = [_wait_until_read(members, written) for members in teams.values()]
+    each = " + ".join(str(len(one)) for one in read[-1])
+    drill.tell(texts.RECORDS_READ, written=len(written), read=each)
+    answers = {use_of_last(list(shares[one].values()), refused=members[-1].is_refused) for one, members in teams.items()}
+    answer = answers.pop() if len(answers) == 1 else None
+    twice, unread = map(sum, zip(*(compare(written, one) for one in read), strict=True))
+    facts: Facts = {
+        "consumers": min(map(len, shares.values())),
+        "records": len(written),
+        "read_by_each": each,
+        "read_twice": twice,
+        "unread": unread,
+        **pauses,
+    }
+    is_divided = all(sum(one.values()) == PARTITIONS for one in shares.values())
+    return Outcome(answer, answer == IDLES and is_divided and not twice and not unread, facts)
+
+
+def compare(written: Collection[bytes], read: Sequence[Sequence[bytes]]) -> tuple[int, int]:
+    """How many records were read again, and how many by no consumer."""
+    distinct = len(set().union(*read))
+    return sum(map(len, read)) - distinct, len(written) - distinct
+
+
+def use_of_last(shares: Sequence[int], *, refused: bool) -> int:
+    """From the number of partitions of each consumer."""
+    if refused:
+        return REFUSED
+    return IDLES if 0 in shares else HELPS
+
+
+def longest_pause(read_at: Sequence[float], began: float) -> float:
+    """Between two records of which the second was read after `began`."""
+    return max((second - first for first, second in pairwise(read_at) if second > began), default=0.0)
+
+
+def _pauses(drill: Drill, teams: Teams, shares: Shares, began: float) -> Facts:
+    """Of the members that were there before. One that has no partition any more did not pause: it has ended its work."""
+    facts: Facts = {}
+    for protocol, members in teams.items():
+        earlier = members[:PARTITIONS]
+        revoked = sum(at > began for one in earlier for at in one.revoked_at)
+        seconds = max((longest_pause(one.read_at[:], began) for one in earlier if shares[protocol].get(one.name)), default=0.0)
+        drill.tell(texts.PAUSED, protocol=protocol, revoked=revoked, milliseconds=round(seconds * 1000))
+        facts |= {f"{protocol}_revoked": revoked, f"{protocol}_pause_ms": round(seconds * 1000)}
+    return facts
+
+
+def _wait_for_shares(drill: Drill, teams: Teams) -> Shares:
+    """Once all partitions are divided among those that were not refused, and read; without a group that has refused all."""
+
+    def admitted() -> dict[str, int]:
+        counts = {protocol: sum(not one.is_refused for one in members) for protocol, members in teams.items()}
+        return {protocol: count for protocol, count in counts.items() if count or protocol == CLASSIC}
+
+    def is_divided(look: Cluster) -> bool:
+        found = [(_shares(look, protocol), count) for protocol, count in admitted().items()]
+        return all(len(shares) == count and sum(shares.values()) >= PARTITIONS for shares, count in found)
+
+    # Each step of the consumer protocol takes a heartbeat, and other clusters may ask for one in 15 seconds.
+    look = drill.view.watch(is_divided, BACK_SECONDS, f"{len(teams[CLASSIC])} consumers share the partitions")
+    shares, settled = {protocol: _shares(look, protocol) for protocol in admitted()}, time.monotonic()
+    for protocol, found in shares.items():
+        listed = ", ".join(f"{name}: {count}" for name, count in sorted(found.items()))
+        drill.tell(texts.SHARES, shares=f"{listed} (group.protocol={protocol})")
+    owners = [one for protocol, found in shares.items() for one in teams[protocol] if found.get(one.name)]
+    while not all(one.read_at and one.read_at[-1] > settled for one in owners):
+        if time.monotonic() > settled + SHORT_SECONDS:
+            raise DemoError(f"the consumers read nothing within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
+        time.sleep(POLL_SECONDS)
+    return shares
+
+
+def _shares(look: Cluster, protocol: str) -> dict[str, int]:
+    """Consumer -> number of its partitions; nothing during a rebalance."""
+    group = look.groups.get(GROUPS[protocol])
+    return {one.client_id: len(one.assignment) for one in group.members} if group is not None and group.state == "Stable" else {}
+
+
+@contextmanager
+def _ticking(bootstrap_servers: str, topic: str) -> Iterator[None]:
+    """Meanwhile each partition gets a record every TICK_MS."""
+    producer, stop = Producer(kafka_clients.for_producer(bootstrap_servers, {"linger.ms": 0})), threading.Event()
+
+    def tick() -> None:
+        while not stop.wait(TICK_MS / 1000):
+            for partition in range(PARTITIONS):
+                producer.produce(topic, TICK, partition=partition)
+            producer.poll(0)
+
+    thread = threading.Thread(target=tick, daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        thread.join()
+    producer.flush(SHORT_SECONDS)
+
+
+def _write(bootstrap_servers: str, topic: str) -> set[bytes]:
+    """New records in all partitions."""
+    producer = Producer(kafka_clients.for_producer(bootstrap_servers))
+    written = {uuid.uuid4().bytes for _ in range(RECORDS)}
+    for number, value in enumerate(written):
+        producer.produce(topic, value, partition=number % PARTITIONS)
+    if producer.flush(SHORT_SECONDS):
+        raise DemoError(f"the records did not reach {topic} within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
+    return written
+
+
+def _wait_until_read(members: Sequence[Member], written: Collection[bytes]) -> list[list[bytes]]:
+    """Which of the records each consumer has read, once all of them are read or time is short."""
+    deadline = time.monotonic() + SHORT_SECONDS
+    while time.monotonic() < deadline and not set(written) <= {value for one in members for value in one.values}:
+        time.sleep(POLL_SECONDS)
+    return [[value for value in one.values if value in written] for one in members]
+
+
+def _delete_group(bootstrap_servers: str, group: str) -> None:
+    admin = AdminClient(kafka_clients.for_producer(bootstrap_servers))
+    try:
+        admin.delete_consumer_groups([group], request_timeout=SHORT_SECONDS)[group].result()
+    except KafkaException as error:
+        if error.args[0].code() != KafkaError.GROUP_ID_NOT_FOUND:
+            raise

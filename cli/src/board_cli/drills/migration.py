@@ -1,0 +1,116 @@
+"""Drills that turn the brokers into Apache Kafka, and back, while people post."""
+
+import os
+import re
+import subprocess
+import time
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack
+from dataclasses import replace
+from pathlib import Path
+from typing import BinaryIO
+
+from board_lessons.text import Text
+
+from board_cli.deployment import apache_kafka, kafka_clients
+from board_cli.deployment.apache_kafka import ApacheKafka
+from board_cli.drills import texts
+from board_cli.drills.drill import BACK_SECONDS, TOPIC, Drill, Outcome
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM, tinykraft
+
+# A JVM starts slowly on a busy machine.
+MOVE_SECONDS = 180.0
+# A replica of another topic may be behind for a moment.
+CHECK_SECONDS, CHECK_AGAIN_SECONDS = 30.0, 1.0
+ORDER = re.compile(r"^order: ([\d, ]+) ", re.MULTILINE)
+
+
+def move_to_kafka(drill: Drill) -> Outcome:
+    kafka = apache_kafka.installed()
+
+    def move_next(left: Sequence[int]) -> None:
+        brokers = tuple(one for one in drill.layout.broker_ids if one not in left[1:])
+        _move(drill, left[0], replace(kafka, brokers=brokers), texts.TO_KAFKA)
+
+    return _move_all(drill, move_next)
+
+
+def move_back(drill: Drill) -> Outcome:
+    kafka = apache_kafka.chosen(drill.layout.data)
+    if kafka is None or not kafka.brokers:
+        raise DemoError(f"no broker of this board is Apache Kafka; {PROGRAM} drill move-to-kafka moves them there")
+
+    def move_next(left: Sequence[int]) -> None:
+        _move(drill, left[0], replace(kafka, brokers=tuple(left[1:])), texts.BACK_FROM_KAFKA)
+
+    return _move_all(drill, move_next, "--back")
+
+
+BOARD_STOPS, FILES_ARE_COPIED, SAME_FILES = range(3)
+
+
+def _move_all(drill: Drill, move_next: Callable[[Sequence[int]], None], *options: str) -> Outcome:
+    """Move one broker after the other, in the order of `tinykraft migrate check`."""
+    took = []
+    with drill.posting() as posting, ExitStack() as stack:
+        segments = {path: stack.enter_context(path.open("rb")) for path in _segments(drill)}
+        while left := check(drill, *options):
+            began = time.monotonic()
+            move_next(left)
+            took.append(time.monotonic() - began)
+        if not took:
+            raise DemoError("every broker has been moved already, so there is nothing to measure")
+        copied = not all(_is_same(path, file) for path, file in segments.items())
+        facts = drill.settle(posting)
+    stopped = bool(posting.refused) or posting.silence_seconds > min(took)
+    answer = after_move(stopped=stopped, copied=copied)
+    return Outcome(answer, answer == SAME_FILES and not facts["lost"], facts)
+
+
+def _segments(drill: Drill) -> list[Path]:
+    """The files in which the brokers have the records of a topic."""
+    directories = [drill.layout.data / drill.layout.broker_name(one) for one in drill.layout.broker_ids]
+    return [path for directory in directories for path in directory.glob(f"{TOPIC}-*/*.log")]
+
+
+def _is_same(path: Path, file: BinaryIO) -> bool:
+    """Whether the file that was opened there is still that of the path. Its inode is not reused while it is open."""
+    return path.exists() and os.path.samestat(path.stat(), os.fstat(file.fileno()))
+
+
+def after_move(*, stopped: bool, copied: bool) -> int:
+    """`stopped`: posts were refused, or one was not shown for as long as a broker was away."""
+    if stopped:
+        return BOARD_STOPS
+    return FILES_ARE_COPIED if copied else SAME_FILES
+
+
+def _move(drill: Drill, broker_id: int, kafka: ApacheKafka, text: Text) -> None:
+    """Restart a broker as what `kafka` says; when it does not come back, it is what it was at its next start."""
+    data = drill.layout.data
+    before = apache_kafka.chosen(data) or replace(kafka, brokers=())
+    kafka.save(data)
+    drill.tell(text, name=drill.layout.broker_name(broker_id))
+    try:
+        drill.restart(broker_id, MOVE_SECONDS)
+    except BaseException:
+        before.save(data)
+        raise
+
+
+def check(drill: Drill, *options: str) -> list[int]:
+    """The order in which `tinykraft migrate check` would take the brokers; DemoError with what stands in the way."""
+    command = (tinykraft(), "migrate", "check", *options, *kafka_clients.options(drill.layout))
+    deadline = time.monotonic() + CHECK_SECONDS
+    while True:
+        try:
+            done = subprocess.run(command, capture_output=True, text=True, timeout=BACK_SECONDS, check=False)
+        except subprocess.TimeoutExpired as error:
+            raise DemoError(f"the brokers did not answer within {BACK_SECONDS:.0f} s; see {PROGRAM} status") from error
+        order = ORDER.search(done.stdout)
+        if done.returncode == 0:
+            return [int(one) for one in order[1].split(",")] if order is not None else []
+        if time.monotonic() > deadline:
+            raise DemoError(f"the brokers cannot be moved now:\n{done.stdout}{done.stderr}")
+        time.sleep(CHECK_AGAIN_SECONDS)

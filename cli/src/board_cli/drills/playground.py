@@ -1,0 +1,67 @@
+"""Topics for what would hurt the board: `playground`, `playground-single` with one replica, `playground-strict` that needs three,
+`playground-orders` for transactions, and those of a Celery queue.
+
+They are created by the first drill that needs them, and keep their records for a day; the queue's, as long as its transport does.
+"""
+
+import time
+
+from board_lessons.drill import ORDERS, PLAYGROUND, SINGLE, STRICT, TASKS_QUEUE
+from confluent_kafka import KafkaError, KafkaException
+from confluent_kafka.admin import AdminClient, NewTopic
+from tinykraft_celery.options import Options
+from tinykraft_celery.topics import QueueTopics
+
+from board_cli.deployment import kafka_clients
+from board_cli.deployment.layout import BROKERS
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM
+from board_cli.startup.prepare import PARTITIONS
+
+NAME = PLAYGROUND
+TOPICS = (NAME, SINGLE, STRICT, ORDERS, *(one.name for one in QueueTopics.of(Options((), NAME), TASKS_QUEUE).always))
+RETENTION_MS = 24 * 3600 * 1000
+TIMEOUT_SECONDS = 20.0
+POLL_SECONDS = 0.1
+
+
+def ensure(bootstrap_servers: str, replicas: int) -> str:
+    """The name of the topic with one replica, or with as many as the board's topics. DemoError."""
+    name, factor = (SINGLE, 1) if replicas == 1 else (NAME, -1)
+    return _create(bootstrap_servers, name, PARTITIONS, factor, {})
+
+
+def ensure_strict(bootstrap_servers: str) -> str:
+    """The name of the topic that is below its min.insync.replicas as soon as one broker is away. DemoError."""
+    return _create(bootstrap_servers, STRICT, 1, BROKERS, {"min.insync.replicas": str(BROKERS)})
+
+
+def ensure_orders(bootstrap_servers: str) -> str:
+    """The name of the topic with one partition for transactions. DemoError."""
+    return _create(bootstrap_servers, ORDERS, 1, -1, {})
+
+
+def _create(bootstrap_servers: str, name: str, partitions: int, factor: int, settings: dict[str, str]) -> str:
+    admin = AdminClient(kafka_clients.for_producer(bootstrap_servers))
+    topic = NewTopic(name, partitions, replication_factor=factor, config={"retention.ms": str(RETENTION_MS), **settings})
+    try:
+        try:
+            admin.create_topics([topic], request_timeout=TIMEOUT_SECONDS)[name].result()
+        except KafkaException as error:
+            if error.args[0].code() != KafkaError.TOPIC_ALREADY_EXISTS:
+                raise
+        _wait_for_leaders(admin, name)
+    except KafkaException as error:
+        raise DemoError(f"the topic {name} could not be created: {error.args[0].str()}") from error
+    return name
+
+
+def _wait_for_leaders(admin: AdminClient, name: str) -> None:
+    deadline = time.monotonic() + TIMEOUT_SECONDS
+    while True:
+        partitions = admin.list_topics(name, timeout=TIMEOUT_SECONDS).topics[name].partitions.values()
+        if partitions and all(one.leader >= 0 for one in partitions):
+            return
+        if time.monotonic() > deadline:
+            raise DemoError(f"some partitions of {name} have no leader after {TIMEOUT_SECONDS:.0f} s; see {PROGRAM} status")
+        time.sleep(POLL_SECONDS)

@@ -1,0 +1,119 @@
+"""People who post while a drill runs, and whether each of their posts arrives on the read side."""
+
+import threading
+import time
+
+from board_cli.clients.api import Board, NoAnswer, Refused
+from board_cli.drills import texts
+from board_cli.drills.people import TITLE, People
+
+INTERVAL_SECONDS = 0.2
+
+
+class Posting:
+    """A context manager: each writer is a thread, and one more looks for what they have written.
+
+    Posts are looked for in the list of a board that has the drills' posts alone: an article by its id would be fetched from its
+    origin.
+    """
+
+    SUMMARY = texts.POSTS_MEANWHILE
+
+    def __init__(self, people: People, interval_seconds: float = INTERVAL_SECONDS) -> None:
+        """Everybody posts, with this pause between two posts of one writer."""
+        # Accepted, and refused or not answered.
+        self.taken = self.refused = 0
+        # On the read side.
+        self.shown = 0
+        # The longest time from a post to its view, for those that are shown.
+        self.silence_seconds = 0.0
+        # When the newest post that is shown was written, by time.monotonic().
+        self.newest_shown = 0.0
+        self._people, self._interval_seconds = people, interval_seconds
+        # Id -> when it was written; what has not been shown yet.
+        self._waiting: dict[str, float] = {}
+        self._lock = threading.Lock()
+        self._stop, self._all_written = threading.Event(), threading.Event()
+        self._writers = [threading.Thread(target=self._write, args=(one,), daemon=True) for one in people.ids]
+        self._looker = threading.Thread(target=self._look_for_all, daemon=True)
+
+    def __enter__(self) -> "Posting":
+        for thread in (*self._writers, self._looker):
+            thread.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.stop()
+        self._all_written.set()
+        self._looker.join()
+
+    @property
+    def waiting(self) -> int:
+        """Posts that were taken and are not shown yet."""
+        return len(self._waiting)
+
+    def stop(self) -> None:
+        """Write no further posts."""
+        self._stop.set()
+        for thread in self._writers:
+            thread.join()
+
+    def lost(self, timeout_seconds: float) -> int:
+        """Stop writing, and wait for every post; returns how many are not shown in time."""
+        self.stop()
+        deadline = time.monotonic() + timeout_seconds
+        while self._waiting and time.monotonic() < deadline:
+            time.sleep(INTERVAL_SECONDS)
+        return len(self._waiting)
+
+    def wait_for_next(self, timeout_seconds: float) -> bool:
+        """Whether another post is shown in time."""
+        shown, deadline = self.shown, time.monotonic() + timeout_seconds
+        while self.shown == shown:
+            if time.monotonic() > deadline:
+                return False
+            time.sleep(INTERVAL_SECONDS)
+        return True
+
+    def _write(self, writer_id: str) -> None:
+        board = self._people.open()
+        while not self._stop.wait(self._interval_seconds):
+            began = time.monotonic()
+            try:
+                article = board.create_article(self._people.board_id, TITLE, "", writer_id)
+            except (Refused, NoAnswer):
+                with self._lock:
+                    self.refused += 1
+            else:
+                with self._lock:
+                    self._waiting[str(article["id"])] = began
+                    self.taken += 1
+        board.close()
+
+    def _look_for_all(self) -> None:
+        board = self._people.open()
+        while not self._all_written.wait(INTERVAL_SECONDS):
+            self._look(board)
+        board.close()
+
+    def _look(self, board: Board) -> None:
+        """Take what is shown by now from what is waited for. Ids grow with time, and the list has the newest first."""
+        with self._lock:
+            waiting = dict(self._waiting)
+        if not waiting:
+            return
+        oldest = min(map(int, waiting))
+        try:
+            for item in board.pages("read-view", "articles", board_id=self._people.board_id):
+                if int(item["id"]) < oldest:
+                    return
+                since = waiting.get(item["id"])
+                if since is not None:
+                    self.silence_seconds = max(self.silence_seconds, time.monotonic() - since)
+                    self.newest_shown = max(self.newest_shown, since)
+                    self.shown += 1
+                    # Last, because `lost` returns when nothing is waited for.
+                    with self._lock:
+                        del self._waiting[item["id"]]
+        except (Refused, NoAnswer):
+            return

@@ -1,0 +1,151 @@
+"""Drills that write to the playground with producers of their own: who leads, who has a copy, who is waited for."""
+
+import time
+import uuid
+from collections.abc import Mapping
+from concurrent.futures import ThreadPoolExecutor, as_completed
+from pathlib import Path
+
+from confluent_kafka import ElectionType, TopicPartition
+from confluent_kafka.admin import AdminClient
+from tinykraft_cluster.values import Cluster, Partition
+
+from board_cli.deployment import kafka_clients
+from board_cli.deployment.layout import HOST
+from board_cli.drills import playground, texts
+from board_cli.drills.direct import Writer
+from board_cli.drills.drill import POLL_SECONDS, SHORT_SECONDS, Drill, Outcome
+from board_cli.drills.view import has_left
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM
+
+# A follower that hangs leaves the ISR when its session expires, after about nine seconds.
+SESSION_SECONDS = 40.0
+AT_ONCE_SECONDS = 3.0
+# Only drills write to the playground.
+END_BYTES = 64 << 10
+
+CANNOT_WRITE, NEEDS_ALL_ADDRESSES, CAN_WRITE = range(3)
+
+
+def one_address(drill: Drill) -> Outcome:
+    first, *_, last = drill.layout.broker_ids
+    topic = playground.ensure(drill.layout.bootstrap_servers, drill.replicas)
+    partition = _led_by(drill, topic, last)
+    address = f"{HOST}:{drill.layout.broker_port(first)}"
+    drill.tell(texts.ONE_ADDRESS, address=address, partition=f"{topic}-{partition.index}", leader=partition.leader)
+    writer = Writer(address, topic, partition.index)
+    brokers = writer.known_brokers()
+    drill.tell(texts.ADDRESSES_LEARNED, brokers=", ".join(map(str, brokers)))
+    with_one = writer.write(b"one address")
+    with_all = with_one if with_one is not None else Writer(drill.layout.bootstrap_servers, topic, partition.index).write(b"all")
+    if with_one is not None:
+        drill.tell(texts.WRITTEN, leader=partition.leader, milliseconds=round(with_one * 1000))
+    answer = reach(with_one, with_all)
+    return Outcome(answer, answer == CAN_WRITE, {"leader": partition.leader or 0, "addresses_learned": len(brokers)})
+
+
+def reach(with_one: float | None, with_all: float | None) -> int:
+    """From the seconds of a write with one address, and with all of them."""
+    if with_one is not None:
+        return CAN_WRITE
+    return CANNOT_WRITE if with_all is None else NEEDS_ALL_ADDRESSES
+
+
+def _led_by(drill: Drill, topic: str, wanted: int) -> Partition:
+    """A partition that `wanted` leads, as the question says, while other brokers lead others."""
+
+    def by_leader(look: Cluster) -> dict[int, Partition]:
+        return {one.leader: one for one in look.partitions.values() if one.topic == topic and one.leader is not None}
+
+    admin = AdminClient(kafka_clients.for_producer(drill.layout.bootstrap_servers))
+    partitions = [TopicPartition(*place) for place in drill.view.ends(topic)]
+
+    def is_spread(look: Cluster) -> bool:
+        if by_leader(look).keys() > {wanted}:
+            return True
+        # Leaders that have moved return to the first replica, once that is in the ISR.
+        admin.elect_leaders(ElectionType.PREFERRED, partitions).result(SHORT_SECONDS)
+        return False
+
+    what = f"broker {wanted} and another one lead partitions of {topic}"
+    return by_leader(drill.view.watch(is_spread, SHORT_SECONDS, what))[wanted]
+
+
+ON_ONE, ON_TWO, ON_THREE = range(3)
+
+
+def three_copies(drill: Drill) -> Outcome:
+    """Look for a record in the files of each broker."""
+    topic = playground.ensure(drill.layout.bootstrap_servers, drill.replicas)
+    text = f"record {uuid.uuid4()}"
+    if Writer(drill.layout.bootstrap_servers, topic, 0).write(text.encode()) is None:
+        raise DemoError(f"{topic} did not take a record within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
+    drill.tell(texts.RECORD_WRITTEN, value=text, topic=topic)
+    directories = {one: drill.layout.data / drill.layout.broker_name(one) / f"{topic}-0" for one in drill.layout.broker_ids}
+    having: dict[int, Path] = {}
+    deadline = time.monotonic() + AT_ONCE_SECONDS
+    while len(having) < len(directories) and time.monotonic() < deadline:
+        having = {one: path for one, directory in directories.items() if (path := _file_with(text.encode(), directory))}
+        time.sleep(POLL_SECONDS)
+    for broker, path in having.items():
+        drill.tell(texts.COPY_FOUND, broker=broker, path=path.relative_to(drill.layout.data))
+    answer = copies(len(having))
+    return Outcome(answer, answer == ON_THREE, {"copies": len(having), "brokers": ", ".join(map(str, having))})
+
+
+def copies(count: int) -> int:
+    if not count:
+        raise DemoError("the record is acknowledged, and no broker has it in its files")
+    return (ON_ONE, ON_TWO, ON_THREE)[count - 1]
+
+
+def _file_with(text: bytes, directory: Path) -> Path | None:
+    """The newest segment, when this text is near its end."""
+    for path in sorted(directory.glob("*.log"))[-1:]:
+        with path.open("rb") as segment:
+            segment.seek(max(0, path.stat().st_size - END_BYTES))
+            return path if text in segment.read() else None
+    return None
+
+
+ALL_AT_ONCE, WITHOUT_FOLLOWERS, NOBODY_ASKED = range(3)
+ACKS = ("0", "1", "all")
+
+
+def acks(drill: Drill) -> Outcome:
+    """A record with each setting at the same time, while a broker hangs that does not lead the partition."""
+    servers = drill.layout.bootstrap_servers
+    topic = playground.ensure(servers, drill.replicas)
+    writers = {name: Writer(servers, topic, 0, name) for name in ACKS}
+    for writer in writers.values():
+        writer.write(b"connected")
+    hanging = drill.follower(topic)
+    took: dict[str, float | None] = {}
+    left = False
+    drill.view.tell_changes()
+    # The pool waits for its writers at its end, and they for the broker.
+    with ThreadPoolExecutor(len(writers)) as pool, drill.suspended(hanging):
+        drill.tell(texts.THREE_WRITES, partition=f"{topic}-0")
+        running = {pool.submit(writer.write, name.encode(), SESSION_SECONDS): name for name, writer in writers.items()}
+        for done in as_completed(running):
+            name = running[done]
+            took[name] = seconds = done.result()
+            if seconds is None:
+                drill.tell(texts.NOT_ACKNOWLEDGED, acks=name, seconds=SESSION_SECONDS)
+            elif name == "0":
+                drill.tell(texts.NOT_WAITED)
+            else:
+                if seconds > AT_ONCE_SECONDS:  # what it waited for comes first
+                    left = drill.view.becomes(lambda look: has_left(look, hanging), SHORT_SECONDS) is not None
+                drill.tell(texts.ACKNOWLEDGED, acks=name, seconds=seconds)
+    facts = {f"acks_{name}_seconds": round(seconds, 3) for name, seconds in took.items() if seconds is not None}
+    answer = answered_at_once(took)
+    # A write that is never answered, or while the follower is still in the ISR, has waited for something else.
+    return Outcome(answer, answer == WITHOUT_FOLLOWERS and left, facts)
+
+
+def answered_at_once(took: Mapping[str, float | None]) -> int | None:
+    """From the seconds until each setting's answer; None when no answer of the question says it."""
+    quick = tuple(name for name in ACKS if (seconds := took[name]) is not None and seconds < AT_ONCE_SECONDS)
+    return {ACKS: ALL_AT_ONCE, ACKS[:2]: WITHOUT_FOLLOWERS, ACKS[:1]: NOBODY_ASKED}.get(quick)

@@ -1,0 +1,227 @@
+"""Drills that write posts, comments and likes, and look for their records in the topics.
+
+The key of every record about a post, a comment or a like is the id of the post.
+"""
+
+import os
+import time
+from collections import Counter
+from collections.abc import Callable, Collection, Sequence
+from pathlib import Path
+
+from board_cli.drills import texts
+from board_cli.drills.drill import SHORT_SECONDS, TOPIC, Drill, Outcome
+from board_cli.drills.people import TITLE
+from board_cli.drills.tail import Record, Tail
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM
+from board_cli.services import GROUPS
+
+COMMENT_TOPIC = "comment-topic"
+READER = "popular"
+POSTS = 6
+LIKERS = 5
+# Whether six posts are in one partition by chance is seen after this many rounds; the same for two posts in one.
+ROUNDS_MAX = 20
+# Another record that the same request causes would arrive within this time.
+SETTLE_SECONDS = 1.0
+
+CALLED, READ_DATABASE, READ_EVENT = range(3)
+
+
+def one_post(drill: Drill) -> Outcome:
+    """Follow a post to its readers, and look for other ways in which one of them may have learned of it."""
+    people, log = drill.people(), drill.log_of(READER)
+    with drill.tail(TOPIC) as tail:
+        began, began_at = time.monotonic(), time.time()
+        article_id, request_id = people.post_with_request_id()
+        drill.tell(texts.POST_TAKEN, milliseconds=_milliseconds(began))
+        found = tail.of({article_id}, 1)
+    took: dict[str, int] = {}
+    if found:
+        took["log"] = max(0, round((found[0].written - began_at) * 1000))
+        drill.tell(texts.POST_IN_THE_LOG, record=found[0], milliseconds=took["log"])
+        took |= _wait_for_readers(drill, found[0], began)
+    # A service that is called writes the id of the request to its log.
+    called = request_id in log.new_text()
+    opened = any(has_open(drill.pid_of(name), drill.layout.data / "article") for name in (READER, f"{READER} worker"))
+    answer = way_of_learning(called=called, reads_database=opened, has_read_event=READER in took)
+    return Outcome(answer, answer == READ_EVENT, {f"{name}_ms": milliseconds for name, milliseconds in took.items()})
+
+
+def way_of_learning(*, called: bool, reads_database: bool, has_read_event: bool) -> int:
+    if called or reads_database:
+        return CALLED if called else READ_DATABASE
+    if not has_read_event:
+        raise DemoError(f"{READER} did not learn of the post within {SHORT_SECONDS:.0f} s; see {PROGRAM} groups")
+    return READ_EVENT
+
+
+def _wait_for_readers(drill: Drill, record: Record, began: float) -> dict[str, int]:
+    """Group -> milliseconds until it has committed an offset behind the record; without groups that are too slow."""
+    took: dict[str, int] = {}
+    deadline = time.monotonic() + SHORT_SECONDS
+    while len(took) < len(GROUPS) and time.monotonic() < deadline:
+        for group in drill.view.readers_of(record.place, record.offset):
+            if group not in took:
+                took[group] = _milliseconds(began)
+                drill.tell(texts.GROUP_HAS_READ, group=group, milliseconds=took[group])
+    return took
+
+
+def has_open(pid: int, directory: Path) -> bool:
+    """Whether the process has a file of this directory open."""
+    for link in Path(f"/proc/{pid}/fd").glob("*"):
+        try:
+            if Path(os.readlink(link)).is_relative_to(directory):
+                return True
+        except OSError:  # closed meanwhile
+            continue
+    return False
+
+
+def _milliseconds(began: float) -> int:
+    return round((time.monotonic() - began) * 1000)
+
+
+ARTICLE_TOPIC_GROWS, COMMENT_TOPIC_GROWS, BOTH_GROW = range(3)
+
+
+def one_comment(drill: Drill) -> Outcome:
+    people = drill.people()
+    with drill.tail(TOPIC, COMMENT_TOPIC) as tail:
+        article_id = people.post()
+        tail.of({article_id}, 1)
+        drill.tell(texts.POST_TO_COMMENT_ON)
+        drill.linger()
+        people.board.create_comment(article_id, TITLE, people.ids[0])
+        drill.tell(texts.COMMENT_TAKEN)
+        tail.of({article_id}, 2)
+        tail.read(SETTLE_SECONDS)
+    found = tail.of({article_id})[1:]
+    for record in found:
+        drill.tell(texts.RECORD, record=record, type=record.event["type"])
+    drill.linger()
+    answer = grown({one.topic for one in found})
+    counts = Counter(one.topic for one in found)
+    return Outcome(answer, answer == COMMENT_TOPIC_GROWS, {topic: counts[topic] for topic in (TOPIC, COMMENT_TOPIC)})
+
+
+def grown(topics: Collection[str]) -> int:
+    if not topics:
+        raise DemoError("the comment did not reach any topic; look at the log of the comment worker")
+    if len(topics) > 1:
+        return BOTH_GROW
+    return COMMENT_TOPIC_GROWS if COMMENT_TOPIC in topics else ARTICLE_TOPIC_GROWS
+
+
+INTO_ONE, COPIED, SPREAD = range(3)
+
+
+def six_posts(drill: Drill) -> Outcome:
+    people = drill.people()
+    posts: set[str] = set()
+    with drill.tail(TOPIC) as tail:
+        for _ in range(ROUNDS_MAX):
+            posts |= {people.post() for _ in range(POSTS)}
+            records = tail.of(posts, len(posts))
+            if len({one.partition for one in records}) > 1:
+                break
+        tail.read(SETTLE_SECONDS)
+    records = tail.of(posts)
+    counts = Counter(one.partition for one in records)
+    for partition, count in sorted(counts.items()):
+        drill.tell(texts.POSTS_IN_PARTITION, partition=partition, count=count)
+    drill.linger()
+    answer = placement(posts, records)
+    return Outcome(answer, answer == SPREAD, {"posts": len(posts), "records": len(records), "partitions": len(counts)})
+
+
+def placement(posts: Collection[str], records: Sequence[Record]) -> int:
+    places = {key: {one.partition for one in records if one.key == key} for key in posts}
+    if not all(places.values()):
+        raise DemoError(f"not all posts reached {TOPIC}; look at the log of the article worker")
+    if any(len(partitions) > 1 for partitions in places.values()):
+        return COPIED
+    return SPREAD if len(set.union(*places.values())) > 1 else INTO_ONE
+
+
+ALL_IN_ORDER, IN_ORDER_PER_POST, NO_ORDER = range(3)
+Like = tuple[str, int]
+
+
+def likes_in_turn(drill: Drill) -> Outcome:
+    """Likes are numbered by the article service, for each post separately."""
+    people = drill.people(LIKERS)
+    with drill.tail(TOPIC) as tail:
+        posts = _in_different_partitions(tail, people.post)
+        starts = drill.view.ends(TOPIC)
+        for liker in people.ids:
+            for article_id in posts:
+                people.board.like(article_id, liker, liked=True)
+        drill.tell(texts.LIKES_TAKEN, count=LIKERS * len(posts))
+        tail.of(posts, len(posts) * (1 + LIKERS))
+    written = [(article_id, number) for number in range(1, LIKERS + 1) for article_id in posts]
+    # Another consumer, which finds all of them in the log.
+    with drill.tail_from(starts) as again:
+        read = [(one.key, int(one.event["data"]["like_count"])) for one in again.of(posts, len(written))]
+    names = dict(zip(posts, "AB", strict=True))
+    answer = order_of(written, read)
+    orders = {"order_written": written, "order": read}
+    facts = {name: " ".join(f"{names[key]}{number}" for key, number in likes) for name, likes in orders.items()}
+    # What is not guaranteed may still happen: only disorder within a partition contradicts the sentence.
+    return Outcome(answer, answer != NO_ORDER, facts)
+
+
+def _in_different_partitions(tail: Tail, post: Callable[[], str]) -> tuple[str, str]:
+    """Two new posts."""
+    first = tail.of({post()}, 1)
+    for _ in range(ROUNDS_MAX):
+        other = tail.of({post()}, 1)
+        if first and other and first[0].partition != other[0].partition:
+            return first[0].key, other[0].key
+    raise DemoError(f"{ROUNDS_MAX} posts are in one partition, or did not reach {TOPIC}")
+
+
+def order_of(written: Sequence[Like], read: Sequence[Like]) -> int:
+    if sorted(written) != sorted(read):
+        raise DemoError(f"{len(written)} likes were written, and {len(read)} read")
+    if written == read:
+        return ALL_IN_ORDER
+    per_post = all([one for one in read if one[0] == key] == [one for one in written if one[0] == key] for key, _ in written)
+    return IN_ORDER_PER_POST if per_post else NO_ORDER
+
+
+OFFSET_IS_FREE, RECORD_STAYS, RECORDS_MOVE_UP = range(3)
+
+
+def deleted_post(drill: Drill) -> Outcome:
+    """Write a post, change it, delete it, and read the partition again from the first of these records on."""
+    people = drill.people()
+    with drill.tail(TOPIC) as tail:
+        article_id = people.post()
+        people.board.update_article(article_id, {"content": TITLE}, people.ids[0])
+        before = tail.of({article_id}, 2)
+        people.board.delete_article(article_id, people.ids[0])
+        written = tail.of({article_id}, 3)
+    for record in written:
+        drill.tell(texts.RECORD, record=record, type=record.event["type"])
+    if len(before) < 2 or len(written) < 3:
+        raise DemoError(f"not every change of the post reached {TOPIC}; look at the log of the article worker")
+    created, changed, deleted = written
+    with drill.tail_from({created.place: created.offset}) as again:
+        now = again.of({article_id}, 3)
+    answer = after_deletion(created, changed, now)
+    if answer == RECORD_STAYS:
+        drill.tell(texts.STILL_THERE, record=created)
+    return Outcome(
+        answer, answer == RECORD_STAYS, {"created_at": created.offset, "changed_at": changed.offset, "deleted_at": deleted.offset}
+    )
+
+
+def after_deletion(created: Record, changed: Record, now: Sequence[Record]) -> int:
+    """`now`: what the partition has from the offset of the first record on."""
+    at_offset = next((one.value for one in now if one.offset == created.offset), None)
+    if at_offset == created.value:
+        return RECORD_STAYS
+    return RECORDS_MOVE_UP if at_offset == changed.value else OFFSET_IS_FREE

@@ -1,0 +1,86 @@
+"""The report of the latest run of a drill: a line of JSON for its beginning, each step, and its end.
+
+Written while it runs, from the shell and from the page alike; the next run replaces it. `turn.latest` reads it.
+"""
+
+import contextlib
+import json
+import secrets
+import time
+from dataclasses import asdict, dataclass, field, replace
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+from board_lessons.text import LANGUAGES, Text
+
+# Further steps are left out.
+STEPS_MAX = 200
+PROBLEM_CHARACTERS_MAX = 2000
+
+
+@dataclass(frozen=True)
+class Run:
+    """A run of a drill, in the shape of its JSON."""
+
+    id: str
+    name: str
+    # The account that started it on the page; empty: it was started in a shell.
+    by: str
+    replicas: int
+    began: str
+    state: str = "running"  # running | finished | failed
+    # Seconds since the beginning, and the text in each language.
+    steps: list[dict[str, Any]] = field(default_factory=list)
+    # The fields of the script's Outcome.
+    outcome: dict[str, Any] | None = None
+    problem: str | None = None
+
+
+class Report:
+    """Writes the lines after the first one."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._began = time.monotonic()
+        self._steps = 0
+
+    def step(self, text: Text, **values: object) -> None:
+        self._steps += 1
+        if self._steps <= STEPS_MAX:
+            seconds = round(time.monotonic() - self._began, 1)
+            self._add({"seconds": seconds} | {language: text.of(language, **values) for language in LANGUAGES})
+
+    def finish(self, outcome: dict[str, Any]) -> None:
+        self._add({"state": "finished", "outcome": outcome})
+
+    def fail(self, problem: str) -> None:
+        self._add({"state": "failed", "problem": problem[:PROBLEM_CHARACTERS_MAX]})
+
+    def _add(self, line: dict[str, Any]) -> None:
+        """Without a word when the disk is full: the drill has processes to restore."""
+        with contextlib.suppress(OSError), self._path.open("a", encoding="utf-8") as file:
+            file.write(json.dumps(line) + "\n")
+
+
+def begin(path: Path, name: str, *, by: str, replicas: int) -> None:
+    """Replace the report of the previous run."""
+    run = Run(secrets.token_hex(8), name, by, replicas, datetime.now(UTC).isoformat(timespec="seconds"))
+    temporary = path.with_suffix(".tmp")
+    temporary.write_text(json.dumps(asdict(run)) + "\n", encoding="utf-8")
+    temporary.replace(path)
+
+
+def read(path: Path) -> Run | None:
+    """The latest run; None before the first one, and when a power cut has damaged the file."""
+    try:
+        head, *lines = [json.loads(line) for line in path.read_text("utf-8").split("\n")[:-1]]
+        run = Run(**head)
+        for line in lines:
+            if "seconds" in line:
+                run.steps.append(line)
+            else:
+                run = replace(run, **line)
+    except (FileNotFoundError, ValueError, TypeError):
+        return None
+    return run

@@ -1,0 +1,57 @@
+"""All drills by name, and running one."""
+
+import contextlib
+from collections.abc import Callable
+from dataclasses import replace
+
+from confluent_kafka import KafkaException
+
+from board_cli.clients.api import NoAnswer, Refused
+from board_cli.drills import brokers, consumers, members, migration, producers, records, tasks, texts, transactions
+from board_cli.drills.drill import BACK_SECONDS, Drill, Outcome
+from board_cli.errors import DemoError
+
+SCRIPTS: dict[str, Callable[[Drill], Outcome]] = {
+    "one-post": records.one_post,
+    "one-comment": records.one_comment,
+    "six-posts": records.six_posts,
+    "likes-in-turn": records.likes_in_turn,
+    "popular-stops": consumers.popular_stops,
+    "one-address": producers.one_address,
+    "deleted-post": records.deleted_post,
+    "popular-is-killed": consumers.popular_is_killed,
+    "one-group-stops": consumers.one_group_stops,
+    "four-consumers": members.four_consumers,
+    "three-copies": producers.three_copies,
+    "leader-dies": brokers.leader_dies,
+    "acks": producers.acks,
+    "no-majority": brokers.no_majority,
+    "controller-dies": brokers.controller_dies,
+    "busy-and-broken": brokers.busy_and_broken,
+    "worker-dies": transactions.worker_dies,
+    "task-is-interrupted": tasks.task_is_interrupted,
+    "follower-falls-behind": brokers.follower_falls_behind,
+    "coordinator-dies": brokers.coordinator_dies,
+    "rolling-restart": brokers.rolling_restart,
+    "move-to-kafka": migration.move_to_kafka,
+    "move-back": migration.move_back,
+}
+
+
+def measure(name: str, drill: Drill) -> Outcome:
+    """From a whole cluster to a whole cluster. DemoError when it cannot be measured, or something does not come back."""
+    drill.in_sync()
+    try:
+        outcome = SCRIPTS[name](drill)
+    except KafkaException as error:
+        raise DemoError(f"it could not be measured, the brokers do not answer: {error.args[0].str()}") from error
+    except (Refused, NoAnswer) as error:
+        raise DemoError(f"it could not be measured: {error}") from error
+    drill.in_sync()
+    with contextlib.suppress(Refused, NoAnswer):  # the next drill that posts deletes what is left
+        if deleted := drill.delete_posts():
+            # Their events move the map as well, which would seem to contradict the other facts.
+            outcome = replace(outcome, facts={**outcome.facts, "deleted_posts": deleted})
+    drill.view.watch_lag(BACK_SECONDS)
+    drill.tell(texts.BACK)
+    return outcome

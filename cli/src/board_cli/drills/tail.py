@@ -1,0 +1,110 @@
+"""The records of some topics from chosen offsets on, read by an ordinary consumer that joins no group and commits nothing."""
+
+import json
+import time
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
+
+from board_cli.deployment import kafka_clients
+
+Place = tuple[str, int]
+POLL_SECONDS = 0.1
+VIEWED = "article.viewed"
+TIMEOUT_SECONDS = 20.0
+
+
+@dataclass(frozen=True)
+class Record:
+    """`written` is the producer's time, in seconds since 1970."""
+
+    topic: str
+    partition: int
+    offset: int
+    key: str
+    value: bytes
+    written: float
+
+    @property
+    def place(self) -> Place:
+        return self.topic, self.partition
+
+    @property
+    def event(self) -> dict[str, Any]:
+        """The event in it. ValueError."""
+        return dict(json.loads(self.value))
+
+    def __str__(self) -> str:
+        return f"{self.topic}-{self.partition}@{self.offset}"
+
+
+class Tail:
+    """A context manager. All records that were read are kept, in the order in which they arrived. KafkaException."""
+
+    def __init__(
+        self, bootstrap_servers: str, starts: Mapping[Place, int], group: str = "board-drill", isolation: str = "read_committed"
+    ) -> None:
+        """A start of OFFSET_STORED is the offset that `group` has committed."""
+        self.records: list[Record] = []
+        settings = {
+            # Required by the client. Nothing is committed, so no group appears.
+            "group.id": group,
+            "enable.partition.eof": True,
+            "auto.offset.reset": "error",
+            "isolation.level": isolation,
+            # The end of a partition is told when a Fetch has waited there in vain.
+            "fetch.wait.max.ms": 100,
+        }
+        self._consumer = Consumer(kafka_clients.for_consumer(bootstrap_servers, settings))
+        self._consumer.assign([TopicPartition(*place, offset) for place, offset in starts.items()])
+        self._unread = set(starts)
+
+    def __enter__(self) -> "Tail":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._consumer.close()
+
+    def read(self, seconds: float) -> None:
+        """Read for this long."""
+        self._poll_until(lambda: False, seconds)
+
+    def read_to_the_end(self, timeout_seconds: float) -> bool:
+        """Whether every partition was read to its end in time."""
+        return self._poll_until(lambda: not self._unread, timeout_seconds)
+
+    def of(self, keys: Collection[str], count: int = 0, timeout_seconds: float = TIMEOUT_SECONDS) -> list[Record]:
+        """The records with these keys as soon as there are `count`; fewer when the others do not come in time.
+
+        Without views: anybody may open a post of a drill.
+        """
+
+        def found() -> list[Record]:
+            return [one for one in self.records if one.key in keys and one.event["type"] != VIEWED]
+
+        self._poll_until(lambda: len(found()) >= count, timeout_seconds)
+        return found()
+
+    def _poll_until(self, so: Callable[[], bool], seconds: float) -> bool:
+        deadline = time.monotonic() + seconds
+        while not so():
+            if time.monotonic() > deadline:
+                return False
+            message = self._consumer.poll(POLL_SECONDS)
+            if message is not None:
+                self._take(message)
+        return True
+
+    def _take(self, message: Message) -> None:
+        topic, partition, offset, error = message.topic(), message.partition(), message.offset(), message.error()
+        if error is not None and error.code() != KafkaError._PARTITION_EOF:
+            raise KafkaException(error)
+        assert topic is not None and partition is not None and offset is not None
+        if error is not None:
+            self._unread.discard((topic, partition))
+            return
+        (_, written_ms), value = message.timestamp(), message.value()
+        key = (message.key() or b"").decode(errors="replace")
+        self.records.append(Record(topic, partition, offset, key, value or b"", written_ms / 1000))

@@ -1,0 +1,182 @@
+"""What can be seen of the cluster while it is broken: brokers, leaders, ISRs and lag, in short sentences.
+
+`tinykraft_cluster` looks and finds the differences; here they become words. A look that gets no answer is shown as well.
+"""
+
+import asyncio
+import time
+from collections import Counter, defaultdict
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from typing import TypeVar
+
+from tinykraft_cluster.changes import (
+    BrokerStarted,
+    BrokerStopped,
+    Change,
+    ControllerChanged,
+    IsrChanged,
+    LeaderChanged,
+    changes,
+)
+from tinykraft_cluster.look import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, NoAnswer, look
+from tinykraft_cluster.values import Cluster
+
+from board_cli.deployment import kafka_clients
+from board_cli.drills import playground, texts
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM
+from board_cli.services import GROUPS, TOPICS
+
+POLL_SECONDS = 0.1
+SHOWN = frozenset({*TOPICS, *playground.TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC})
+KNOWN_SECONDS = 20.0
+Place = tuple[str, int]
+T = TypeVar("T")
+
+
+class ClusterView:
+    """Looks at the board's topics again and again, and tells what changed."""
+
+    def __init__(self, bootstrap_servers: str, tell: Callable[..., None], topic: str) -> None:
+        """`tell` takes a text and its values. `topic`: the one whose leaders are told; a broker leads many partitions."""
+        self._bootstrap_servers, self._topic = bootstrap_servers, topic
+        self._tell = tell
+        # The last look that was answered.
+        self._last: Cluster | None = None
+        self._silent = False
+
+    def look(self) -> Cluster:
+        """With the partitions of the board, the playgrounds and the coordinators; without any broker when none answers."""
+        return self._look_at(self._bootstrap_servers)
+
+    def all_say(self, so: Callable[[Cluster], bool]) -> bool:
+        """Whether each broker that answers sees it so. One that has just been resumed still has the metadata from before."""
+        return all(so(one) for one in map(self._look_at, self._bootstrap_servers.split(",")) if one.brokers)
+
+    def _look_at(self, servers: str) -> Cluster:
+        try:
+            found = asyncio.run(look(servers, with_seconds=False, security=kafka_clients.security(servers)))
+        except NoAnswer:
+            return Cluster()
+        return replace(found, partitions={key: one for key, one in found.partitions.items() if one.topic in SHOWN})
+
+    def tell_changes(self) -> Cluster:
+        """Look, and tell what is different from the last look."""
+        now, silent = self.look(), self._silent
+        self._silent = not now.brokers
+        if self._silent != silent:
+            self._tell(texts.SILENT if self._silent else texts.ANSWERED)
+        if not self._silent:
+            # While there is no controller, the last one is remembered and compared with the next one.
+            quorum = now.quorum or (self._last.quorum if self._last is not None else None)
+            known = replace(now, quorum=quorum)
+            if self._last is not None:
+                self._tell_all(changes(self._last, known))
+            self._last = known
+        return now
+
+    def _tell_all(self, found: Sequence[Change]) -> None:
+        leaders: dict[tuple[int | None, int | None], list[str]] = defaultdict(list)
+        left: Counter[int] = Counter()
+        joined: Counter[int] = Counter()
+        for one in found:
+            if isinstance(one, BrokerStopped | BrokerStarted):
+                self._tell(texts.BROKER_STOPPED if isinstance(one, BrokerStopped) else texts.BROKER_STARTED, broker=one.node_id)
+            elif isinstance(one, ControllerChanged):
+                self._tell(texts.CONTROLLER_CHANGED, before=one.before, after=one.after, epoch=one.epoch_after)
+            elif isinstance(one, LeaderChanged) and one.topic == self._topic:
+                leaders[one.before, one.after].append(f"{one.topic}-{one.partition}")
+            elif isinstance(one, IsrChanged):
+                left.update(one.left)
+                joined.update(one.joined)
+        for (before, after), partitions in leaders.items():
+            self._tell(texts.LEADER_CHANGED, partitions=", ".join(partitions), before=before or "–", after=after or "–")
+        for text, brokers in ((texts.LEFT_ISR, left), (texts.JOINED_ISR, joined)):
+            for broker, count in sorted(brokers.items()):
+                self._tell(text, broker=broker, count=count)
+
+    def becomes(self, so: Callable[[Cluster], bool], seconds: float) -> Cluster | None:
+        """Tell every change until a look is like that, and return it; None after this long."""
+        deadline = time.monotonic() + seconds
+        while not so(now := self.tell_changes()):
+            if time.monotonic() > deadline:
+                return None
+            time.sleep(POLL_SECONDS)
+        return now
+
+    def watch(self, until: Callable[[Cluster], bool], timeout_seconds: float, what: str) -> Cluster:
+        """The same; DemoError when it does not happen in time."""
+        found = self.becomes(until, timeout_seconds)
+        if found is None:
+            raise DemoError(f"after {timeout_seconds:.0f} s it is not so that {what}; see {PROGRAM} status and the logs")
+        return found
+
+    def ends(self, *topics: str) -> dict[Place, int]:
+        """Where the next record of each partition will be."""
+        return self._known(lambda look: _ends(look, topics), f"the ends of {', '.join(topics)}")
+
+    def committed(self, group: str, place: Place) -> int:
+        return self._known(lambda look: _committed(look, group).get(place), f"the offset of {group} in {place[0]}-{place[1]}")
+
+    def known_lag(self, *groups: str) -> int:
+        return self._known(lambda look: lag_of(look, *groups), f"the lag of {', '.join(groups)}")
+
+    def readers_of(self, place: Place, offset: int) -> set[str]:
+        """The groups of the board that have read this record, as far as can be seen now."""
+        look = self.look()
+        return {group for group in GROUPS if _committed(look, group).get(place, -1) > offset}
+
+    def _known(self, find: Callable[[Cluster], T | None], what: str) -> T:
+        """Look until it is found; DemoError when a broker does not answer in time."""
+        deadline = time.monotonic() + KNOWN_SECONDS
+        while (found := find(self.look())) is None:
+            if time.monotonic() > deadline:
+                raise DemoError(f"{what} cannot be read; see {PROGRAM} status")
+            time.sleep(POLL_SECONDS)
+        return found
+
+    def watch_lag(self, timeout_seconds: float) -> None:
+        """Tell how many of the present records the groups have not read, until they have. On a busy board the lag is never 0."""
+        ends = self.ends(*TOPICS)
+        deadline = time.monotonic() + timeout_seconds
+        shown: int | None = None
+        while (lag := _lag_until(ends, self.look())) != 0:
+            if lag is not None and lag != shown:
+                self._tell(texts.LAG, lag=lag)
+                shown = lag
+            if time.monotonic() > deadline:
+                raise DemoError(f"after {timeout_seconds:.0f} s the groups have not caught up; look at {PROGRAM} groups")
+            time.sleep(POLL_SECONDS)
+
+
+def has_left(look: Cluster, broker_id: int) -> bool:
+    """The ISR of every partition that has other replicas."""
+    return bool(look.partitions) and all(broker_id not in one.isr for one in look.partitions.values() if len(one.replicas) > 1)
+
+
+def lag_of(look: Cluster, *groups: str) -> int | None:
+    """How many records these groups have not read; None when it is not known."""
+    if not look.lag_is_known or not set(groups) <= look.groups.keys():
+        return None
+    positions = [one for name in groups for one in look.groups[name].positions]
+    return sum((one.log_end or 0) if one.lag is None else one.lag for one in positions)
+
+
+def _lag_until(ends: Mapping[Place, int], look: Cluster) -> int | None:
+    """How many records before these ends the groups of the board have not read; None when it is not known."""
+    if not look.groups_complete or not set(GROUPS) <= look.groups.keys():
+        return None
+    positions = [one for name in GROUPS for one in look.groups[name].positions]
+    return sum(max(0, ends.get((one.topic, one.partition), 0) - (one.committed or 0)) for one in positions)
+
+
+def _committed(look: Cluster, group: str) -> dict[Place, int]:
+    positions = look.groups[group].positions if group in look.groups else ()
+    return {(one.topic, one.partition): one.committed for one in positions if one.committed is not None}
+
+
+def _ends(look: Cluster, topics: Sequence[str]) -> dict[Place, int] | None:
+    found = {key: one.log_end for key, one in look.partitions.items() if one.topic in topics}
+    known = {key: end for key, end in found.items() if end is not None}
+    return known if known and len(known) == len(found) else None

@@ -1,0 +1,58 @@
+"""The worker of the drill about transactions. As a program it writes its orders and never commits, so that it can be killed.
+
+It prints the offset of its first order, and ends by itself when its input does: it does not outlive the drill.
+"""
+
+import sys
+
+from confluent_kafka import KafkaError, KafkaException, Message, Producer
+
+from board_cli.deployment import kafka_clients
+
+TRANSACTIONAL_ID = "drill-worker"
+ORDERS = ("A", "B", "C")
+TIMEOUT_SECONDS = 30.0
+# After this time the coordinator aborts what a drill has left that was killed itself.
+TRANSACTION_TIMEOUT_MS = 120_000
+
+
+def take_over(bootstrap_servers: str) -> Producer:
+    """A producer that has fenced all earlier ones with this id; their open transaction is aborted. KafkaException."""
+    settings = {"transactional.id": TRANSACTIONAL_ID, "transaction.timeout.ms": TRANSACTION_TIMEOUT_MS}
+    producer = Producer(kafka_clients.for_producer(bootstrap_servers, settings))
+    producer.init_transactions(TIMEOUT_SECONDS)
+    return producer
+
+
+def write_orders(producer: Producer, topic: str) -> int:
+    """In a new transaction, which stays open; the offset of the first one. KafkaException."""
+    answers: list[tuple[KafkaError | None, Message]] = []
+    producer.begin_transaction()
+    for order in ORDERS:
+        producer.produce(topic, order.encode(), partition=0, on_delivery=lambda *answer: answers.append(answer))
+    if producer.flush(TIMEOUT_SECONDS):
+        raise KafkaException(KafkaError(KafkaError._TIMED_OUT))
+    for error, _ in answers:
+        if error is not None:
+            raise KafkaException(error)
+    return answers[0][1].offset() or 0
+
+
+def _say(line: object) -> None:
+    sys.stdout.write(f"{line}\n")
+    sys.stdout.flush()
+
+
+def main(bootstrap_servers: str, topic: str, client_file: str = "") -> None:
+    kafka_clients.use_file(bootstrap_servers, client_file)
+    try:
+        producer = take_over(bootstrap_servers)
+        _say(write_orders(producer, topic))
+    except KafkaException as error:
+        _say(error.args[0].str())
+    else:
+        sys.stdin.read()
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,37 @@
+"""What differs between a checkout and an installed board: the command's name, the data directory, the broker's program."""
+
+import os
+import shutil
+import site
+import sysconfig
+from pathlib import Path
+
+from board_cli.errors import DemoError
+from board_cli.services import IN_CHECKOUT, ROOT
+
+# The command as the user calls it, for messages and help. `board_command` sets the variable.
+PROGRAM = os.environ.get("BOARD_COMMAND") or ("./board" if IN_CHECKOUT else "board")
+
+
+def default_data() -> Path:
+    """BOARD_DATA; else `data` in a checkout, and `board` in the user's data directory (XDG Base Directory Specification)."""
+    if chosen := os.environ.get("BOARD_DATA"):
+        return Path(chosen)
+    if IN_CHECKOUT:
+        return ROOT / "data"
+    home = Path(os.environ.get("XDG_DATA_HOME", ""))
+    # The specification says to ignore a relative path.
+    return (home if home.is_absolute() else Path(os.path.expanduser("~/.local/share"))) / "board"
+
+
+def tinykraft() -> str:
+    """The path of the broker's program that belongs to this interpreter, never another one in PATH. DemoError."""
+    places = [sysconfig.get_path("scripts")]
+    if site.ENABLE_USER_SITE:  # pip install --user; its modules come first too
+        places.insert(0, sysconfig.get_path("scripts", sysconfig.get_preferred_scheme("user")))
+    found = shutil.which("tinykraft", path=os.pathsep.join(places))
+    if found is None:
+        raise DemoError(
+            f"the program tinykraft is not in {places[-1]}; install the board again, with pip install --force-reinstall"
+        )
+    return found

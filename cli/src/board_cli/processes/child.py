@@ -1,0 +1,112 @@
+"""One process of the board: starting it, checking that it is ready, sending signals, and noticing its end.
+
+Invariants: it has a session of its own, so Ctrl-C reaches only the supervisor; it dies with the supervisor, even when that is
+killed with -9 (on Linux; elsewhere it keeps running). `supervisor` decides when to restart it.
+"""
+
+import contextlib
+import http.client
+import os
+import signal
+import socket
+import subprocess
+import time
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from board_cli.deployment.layout import HOST, ProcessSpec
+from board_cli.deployment.state import ProcessState
+from board_cli.processes.launching import Fork, Process, launch
+from board_cli.processes.parenthood import PR_SET_PDEATHSIG, die_with_parent  # noqa: F401 - released under these names
+
+READY_PROBE_TIMEOUT_SECONDS = 2.0
+LOG_TAIL_LINES = 8
+LOG_TAIL_BYTES = 16 * 1024
+# The exit status of a service with an invalid environment variable; the next start would end the same way.
+REFUSED_STATUS = 2
+
+
+class Child:
+    """One process of the board through all its restarts."""
+
+    def __init__(self, spec: ProcessSpec, log_path: Path, fork: Fork | None = None) -> None:
+        self.spec = spec
+        self._fork = fork
+        self.log_path = log_path
+        self.state = ProcessState(spec.name)
+        self.process: Process | None = None
+        self.started_at = 0.0
+        # Where the lines of the last start begin in the log, which earlier starts share.
+        self._log_begins = 0
+        # When to restart it, by time.monotonic(); None while it runs or was never started.
+        self.restart_at: float | None = None
+        # Successive starts after which it died before it was ready.
+        self.failed_starts = 0
+        self.backoff_seconds = 0.0
+
+    def start(self) -> None:
+        """Start the process. OSError when the program or the log file cannot be opened."""
+        self.spec.cwd.mkdir(parents=True, exist_ok=True)
+        with self.log_path.open("ab") as log:
+            self._log_begins = log.tell()
+            self.process = launch(self.spec, log, self._fork)
+        self.started_at = time.monotonic()
+        self.restart_at = None
+        self.state.status, self.state.pid = "starting", self.process.pid
+
+    def is_ready(self) -> bool:
+        """Whether its readiness URL, or else its port, responds."""
+        try:
+            if self.spec.ready_url is None:
+                with socket.create_connection((HOST, self.spec.port), timeout=READY_PROBE_TIMEOUT_SECONDS):
+                    return True
+            # Not `board_cli.deployment.loopback`: its library would be a quarter of the supervisor's memory.
+            url = urlsplit(self.spec.ready_url)
+            with contextlib.closing(http.client.HTTPConnection(url.netloc, timeout=READY_PROBE_TIMEOUT_SECONDS)) as connection:
+                connection.request("GET", url.path)
+                with connection.getresponse() as answer:
+                    answer.read()
+                    return answer.status < http.client.BAD_REQUEST
+        except (OSError, http.client.HTTPException):
+            return False
+
+    def end_of(self) -> str | None:
+        """The way it ended; None while it runs, or when it was never started."""
+        code = self.process.poll() if self.process is not None else None
+        if code is None:
+            return None
+        return f"killed by {signal.Signals(-code).name}" if code < 0 else f"exit status {code}"
+
+    @property
+    def refused(self) -> bool:
+        """Whether it ended because of an invalid setting."""
+        return self.process is not None and self.process.poll() == REFUSED_STATUS
+
+    def signal(self, number: int) -> None:
+        if self.process is not None and self.process.poll() is None:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(self.process.pid, number)
+
+    def ends_within(self, seconds: float) -> bool:
+        """Wait for the end of the process; False when it took longer and was killed."""
+        if self.process is None:
+            return True
+        try:
+            self.process.wait(seconds)
+        except subprocess.TimeoutExpired:
+            self.signal(signal.SIGKILL)
+            self.process.wait()
+            return False
+        return True
+
+    def log_tail(self) -> str:
+        """The last log lines since its last start, indented."""
+        try:
+            with self.log_path.open("rb") as log:
+                size = log.seek(0, os.SEEK_END)
+                # A purge may have emptied it since.
+                log.seek(max(self._log_begins if self._log_begins <= size else 0, size - LOG_TAIL_BYTES))
+                lines = log.read().decode(errors="replace").splitlines()
+        except OSError:
+            return ""
+        return "\n".join(f"    {line}" for line in lines[-LOG_TAIL_LINES:])

@@ -1,0 +1,64 @@
+"""The two ways to start a process: as a program of its own, or as a copy of a fork server, which takes less memory and time.
+
+Invariant: either way it is a child of this process, has a session of its own, and on Linux dies with this process.
+"""
+
+import os
+import signal
+import subprocess
+import time
+from collections.abc import Callable
+from typing import IO
+
+from board_cli.deployment.layout import ProcessSpec
+from board_cli.processes.parenthood import die_with_parent
+
+POLL_SECONDS = 0.02
+
+
+class Forked:
+    """A copy of a fork server, with the part of `subprocess.Popen` that the supervisor uses."""
+
+    def __init__(self, pid: int) -> None:
+        self.pid = pid
+        self.returncode: int | None = None
+
+    def poll(self) -> int | None:
+        if self.returncode is None:
+            ended, status = os.waitpid(self.pid, os.WNOHANG)
+            if ended:
+                self.returncode = os.waitstatus_to_exitcode(status)
+        return self.returncode
+
+    def wait(self, timeout: float | None = None) -> int:
+        began = time.monotonic()
+        while (code := self.poll()) is None:
+            if timeout is not None and time.monotonic() - began > timeout:
+                raise subprocess.TimeoutExpired(f"process {self.pid}", timeout)
+            time.sleep(POLL_SECONDS)
+        return code
+
+    def kill(self) -> None:
+        if self.poll() is None:
+            os.kill(self.pid, signal.SIGKILL)
+
+
+Process = subprocess.Popen[bytes] | Forked
+# `board_cli.processes.forks.Forks.fork`.
+Fork = Callable[[ProcessSpec, IO[bytes], int | None], Forked | None]
+
+
+def launch(spec: ProcessSpec, output: IO[bytes], fork: Fork | None = None, stdin: int | None = None) -> Process:
+    """Start it, as a copy if `fork` makes one. OSError when the program cannot be run."""
+    copy = fork(spec, output, stdin) if fork is not None else None
+    return copy or subprocess.Popen(
+        spec.command,
+        cwd=spec.cwd,
+        env=spec.env,
+        stdin=subprocess.DEVNULL if stdin is None else stdin,
+        stdout=output,
+        stderr=subprocess.STDOUT,
+        start_new_session=True,
+        pass_fds=spec.descriptors,
+        preexec_fn=die_with_parent(),  # noqa: PLW1509 - the supervisor has one thread
+    )

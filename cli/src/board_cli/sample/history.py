@@ -1,0 +1,162 @@
+"""The board's last ten days as generated data, the same each time except for the dates.
+
+Pure: people's ids, the boards' ids and the present time go in; records for `manage.py import_articles`, `import_comments` and
+`import_views` come out. Popular posts, long threads and quiet hours follow from a few chances below.
+"""
+
+import random
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Any
+
+from board_cli.sample.texts import Template, chosen, comments, posts
+
+SEED = 20240101
+POSTS = 400
+DAYS = 10
+# This many random choices find nearly all titles of a template.
+TRIES = 60
+# The post with the most answers, and their number.
+CROWDED, CROWD = "lunch", 500
+CROWDED_TITLE = "점심 뭐 드셨어요? 적고 가세요"
+COMMENTS_MEAN, LIKES_MEAN = 3.0, 4.0
+# How many users read a post without commenting, by its popularity; most of them on its first day.
+SILENT = (8, 40)
+FIRST_DAY_SHARE = (0.6, 0.9)
+# The board on which only staff writes.
+NOTICES = "notice"
+DEPTH_MAX = 5
+REPLY_SHARE = 0.45
+# The activity in each hour of a day: low at night, highest at noon and in the evening.
+HOURS = (2, 1, 1, 1, 1, 2, 4, 8, 14, 18, 18, 20, 26, 20, 16, 16, 16, 16, 18, 20, 24, 24, 16, 8)
+# Snowflake ids, as in the services: milliseconds since 2024 above 22 bits.
+EPOCH_MS, LOW_BITS = 1_704_067_200_000, 22
+Record = dict[str, Any]
+
+
+@dataclass(frozen=True)
+class Life:
+    """All generated records."""
+
+    articles: list[Record]
+    comments: list[Record]
+    views: list[Record]
+
+    @property
+    def likes(self) -> int:
+        return sum(len(article["likes"]) for article in self.articles)
+
+
+def live(people: list[str], staff: str, boards: dict[str, str], now: datetime, *, count: int = POSTS, crowd: int = CROWD) -> Life:
+    """Generate the data. `people`, `staff`: user ids; `boards`: slug -> id; `now`: in the users' time zone."""
+    rng = random.Random(SEED)
+    written = Life([], [], [])
+    times = sorted(_time(rng, now) for _ in range(count))
+    for time, (template, title) in zip(times, _titles(rng, count), strict=True):
+        article: Record = {
+            "id": _id(time, rng),
+            "board_id": boards[template.kind],
+            "title": title,
+            "content": chosen(template.text, rng),
+            "writer_id": rng.choice(people),
+            "created_at": time.isoformat(),
+        }
+        # A few posts have many likes, most have few.
+        fame = rng.paretovariate(1.6) / 2.6
+        likers = rng.sample(people, min(len(people) - 1, int(fame * LIKES_MEAN)))
+        article["likes"] = [{"user_id": one, "created_at": _later(time, now, rng).isoformat()} for one in likers]
+        if template.kind == NOTICES:
+            article["writer_id"] = staff
+        written.articles.append(article)
+        is_crowded = title == CROWDED_TITLE
+        answers = crowd if is_crowded else min(60, int(fame * rng.expovariate(1 / COMMENTS_MEAN)))
+        kind = CROWDED if is_crowded else template.kind
+        answered = sorted(_later(time, now, rng) for _ in range(answers))
+        thread = _thread(article, kind, answered, people, rng)
+        written.comments.extend(thread)
+        said = {like["user_id"] for like in article["likes"]} | {comment["writer_id"] for comment in thread}
+        written.views.extend(_views(article["id"], time, now, len(said) + int(fame * rng.uniform(*SILENT)), rng))
+    return written
+
+
+def _views(article_id: str, written_at: datetime, now: datetime, total: int, rng: random.Random) -> list[Record]:
+    """The number of readers at the end of the first day, and until now."""
+    midnight = written_at.replace(hour=23, minute=59, second=59, microsecond=0)
+    first = int(total * rng.uniform(*FIRST_DAY_SHARE))
+    counts = [(first, midnight), (total, now)] if midnight < now else [(total, now)]
+    return [
+        {"article_id": article_id, "view_count": count, "counted_at": time.isoformat()} for count, time in counts if count > 0
+    ]
+
+
+def _titles(rng: random.Random, count: int) -> list[tuple[Template, str]]:
+    """Choose titles without repetition, with those of one template far apart."""
+    found: list[tuple[float, Template, str]] = []
+    for template in posts():
+        titles = sorted({chosen(template.title, rng) for _ in range(TRIES)})
+        rng.shuffle(titles)
+        begin = rng.random()
+        found += [((begin + number) / len(titles), template, title) for number, title in enumerate(titles)]
+    assert len(found) >= count, f"posts.txt has too few titles: {len(found)}"
+    optional = [one for one in found if one[2] != CROWDED_TITLE]
+    crowded = [one for one in found if one[2] == CROWDED_TITLE]
+    kept = rng.sample(optional, count - len(crowded)) + crowded
+    return [(template, title) for _, template, title in sorted(kept, key=lambda one: one[0])]
+
+
+def _thread(article: Record, kind: str, times: list[datetime], people: list[str], rng: random.Random) -> list[Record]:
+    """Comments at these times; some answer an earlier one."""
+    language = "ko" if any("가" <= letter <= "힣" for letter in article["title"]) else "en"
+    found: list[Record] = []
+    depths: dict[str, int] = {}
+    said: set[str] = set()
+    for time in times:
+        parent = rng.choice(found[-8:]) if found and rng.random() < REPLY_SHARE else None
+        if parent is not None and depths[parent["id"]] >= DEPTH_MAX:
+            parent = None
+        text = _comment("reply" if parent is not None else kind, language, said, rng)
+        comment: Record = {
+            "id": _id(time, rng),
+            "article_id": article["id"],
+            "parent_id": parent["id"] if parent is not None else None,
+            "content": text,
+            "writer_id": rng.choice(people),
+            "created_at": time.isoformat(),
+        }
+        depths[comment["id"]] = 1 + (depths[parent["id"]] if parent is not None else 0)
+        found.append(comment)
+    return found
+
+
+def _comment(kind: str, language: str, said: set[str], rng: random.Random) -> str:
+    """A comment that is not in this thread yet, if possible."""
+    kinds = {kind} if kind in ("reply", CROWDED) else {kind, "any"}
+    # Most answer in the language of the post.
+    language = language if rng.random() < 0.85 else {"ko": "en", "en": "ko"}[language]
+    fitting = [one for one in comments() if one.kind in kinds and one.language == language]
+    for _ in range(12):
+        text = chosen(rng.choice(fitting).text, rng)
+        if text not in said:
+            break
+    said.add(text)
+    return text
+
+
+def _time(rng: random.Random, now: datetime) -> datetime:
+    """The time of a post in the last days, more likely during the day."""
+    while True:
+        time = now - timedelta(seconds=rng.uniform(60, DAYS * 24 * 3600))
+        if rng.random() * max(HOURS) < HOURS[time.hour]:
+            return time.replace(microsecond=time.microsecond // 1000 * 1000)
+
+
+def _later(begin: datetime, now: datetime, rng: random.Random) -> datetime:
+    """The time of an answer, most likely in the first hours."""
+    seconds = (now - begin).total_seconds()
+    time = begin + timedelta(seconds=min(seconds * rng.uniform(0.1, 0.95), 30 + rng.expovariate(1 / 14_400)))
+    return time.replace(microsecond=time.microsecond // 1000 * 1000)
+
+
+def _id(time: datetime, rng: random.Random) -> str:
+    milliseconds = int(time.timestamp() * 1000) - EPOCH_MS
+    return str(milliseconds << LOW_BITS | rng.getrandbits(LOW_BITS))

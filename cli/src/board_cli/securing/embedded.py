@@ -1,0 +1,52 @@
+"""What the supervisor does for security: secrets before the first process, rights before the first service, and renewal."""
+
+import time
+from collections.abc import Callable
+
+from board_cli.deployment import kafka_clients
+from board_cli.deployment.layout import HOST, Layout
+from board_cli.securing import choice
+
+RENEW_SECONDS = 24 * 3600
+RETRY_SECONDS = 600
+
+
+class Security:
+    """A plain board without BOARD_KAFKA_CONFIG imports nothing for it."""
+
+    def __init__(self, layout: Layout, say: Callable[[str], None]) -> None:
+        self._layout, self._say = layout, say
+        # By the wall clock, which goes on while a machine sleeps, as certificates do.
+        self._renew_at = 0.0
+        self._tuning: dict[str, str] = {}
+
+    def prepare(self) -> None:
+        """Before any process starts. OSError, DemoError."""
+        choice.remember(self._layout.public_key_file.parent, self._layout.secure)
+        if self._layout.secure:
+            if self._layout.kafka_config and not self._layout.external_broker:
+                self._tuning = kafka_clients.read(self._layout.kafka_config).tuning()
+            self._write()
+        kafka_clients.use(self._layout)
+
+    def admit(self, check: Callable[[], None]) -> None:
+        """Once the brokers listen. DemoError."""
+        layout = self._layout
+        if layout.has_secured_brokers or (layout.external_broker and layout.kafka_config):
+            from board_cli.securing import acls  # noqa: PLC0415 - see the class
+
+            (acls.grant if layout.has_secured_brokers else acls.require)(layout.bootstrap_servers, check)
+
+    def tick(self) -> None:
+        if self._layout.has_secured_brokers and time.time() >= self._renew_at:
+            try:
+                self._write()
+            except OSError as error:
+                self._renew_at = time.time() + RETRY_SECONDS
+                self._say(f"warning: the certificates could not be renewed: {error}; trying again in ten minutes")
+
+    def _write(self) -> None:
+        from board_cli.securing import files  # noqa: PLC0415 - see the class
+
+        files.write(self._layout.secrets, (HOST, "localhost") if self._layout.has_secured_brokers else (), self._tuning)
+        self._renew_at = time.time() + RENEW_SECONDS

@@ -1,0 +1,84 @@
+"""Writes the secrets of a board, each file at once and for its owner alone.
+
+Only the passwords and the key of the CA are kept; they are made when they are missing. All other files are written again from
+them, with new certificates, at each start and every day. Brokers take a new certificate while they run.
+"""
+
+import hashlib
+import json
+import re
+import secrets
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from tinykraft_wire.client.properties import render_properties
+from tinykraft_wire.tls.authority import CertificateAuthority, write_private
+
+from board_cli.deployment.secret_paths import ADMIN, CLIENT_FILE, MECHANISM, NODE, PROTOCOL, VALKEY_PASSWORD_FILE, Secrets
+from board_cli.services import SERVICES
+
+AUTHORITY_DAYS, CERTIFICATE_DAYS = 3650, 365
+PASSWORD_BYTES = 24
+VALKEY = "board-valkey"
+PLAIN_MODULE = "org.apache.kafka.common.security.plain.PlainLoginModule"
+SCRAM_MODULE = "org.apache.kafka.common.security.scram.ScramLoginModule"
+CLIENTS = (ADMIN, *SERVICES)
+
+
+def write(places: Secrets, hosts: Sequence[str], tuning: Mapping[str, str]) -> None:
+    """`hosts`: those of the board's own brokers; without any, only Valkey is secured. `tuning`: for every client. OSError."""
+    for directory in (places.root, places.authority):
+        _make(directory)
+    passwords = _passwords(places.authority / "passwords.json")
+    # Valkey takes a digest in place of the password.
+    put(places.valkey_file, f"user default on #{hashlib.sha256(passwords[VALKEY].encode()).hexdigest()} ~* &* +@all\n")
+    for user in CLIENTS:
+        put(places.of(user) / VALKEY_PASSWORD_FILE, passwords[VALKEY] + "\n")
+    if not hosts:
+        return
+    authority = CertificateAuthority(places.authority, "board CA", days=AUTHORITY_DAYS, keeps_key=True)
+    trusted = authority.path.read_text()
+    put(places.trust_store, trusted)
+    put(places.key_store, authority.issue("broker", hosts, days=CERTIFICATE_DAYS).path.read_text())
+    put(places.jaas_file, _jaas(passwords))
+    for user in CLIENTS:
+        put(places.of(user) / CLIENT_FILE, render_properties(tuning) + _client(user, passwords[user], trusted))
+
+
+def put(path: Path, text: str) -> None:
+    _make(path.parent)
+    write_private(path, text.encode())
+
+
+def _make(directory: Path) -> None:
+    directory.mkdir(parents=True, exist_ok=True)
+    directory.chmod(0o700)  # a copy may have lost it
+
+
+def _passwords(path: Path) -> dict[str, str]:
+    """A password that is missing or damaged is replaced: no store depends on it."""
+    try:
+        kept = {user: one for user, one in json.loads(path.read_text()).items() if re.fullmatch(r"[\w-]{16,}", one, re.ASCII)}
+    except (FileNotFoundError, ValueError, AttributeError, TypeError):
+        kept = {}
+    passwords = {user: kept.get(user) or secrets.token_hex(PASSWORD_BYTES) for user in (VALKEY, NODE, *CLIENTS)}
+    put(path, json.dumps(passwords, indent=1) + "\n")
+    return passwords
+
+
+def _jaas(passwords: Mapping[str, str]) -> str:
+    users = "".join(f'\n    user_{user}="{passwords[user]}"' for user in (NODE, *CLIENTS))
+    own = f'username="{NODE}" password="{passwords[NODE]}"'
+    return f"KafkaServer {{\n  {PLAIN_MODULE} required {own}{users};\n  {SCRAM_MODULE} required;\n}};\n"
+
+
+def _client(user: str, password: str, trusted: str) -> str:
+    """In Java's spelling, for Kafka's own tools too. It names no other file, so it can be copied anywhere."""
+    lines = [
+        f"security.protocol={PROTOCOL}",
+        f"sasl.mechanism={MECHANISM}",
+        f'sasl.jaas.config={PLAIN_MODULE} required username="{user}" password="{password}";',
+        "ssl.truststore.type=PEM",
+        "ssl.truststore.certificates=" + "\\n\\\n  ".join(trusted.splitlines()),
+    ]
+    return "\n".join(lines) + "\n"

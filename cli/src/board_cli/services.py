@@ -1,0 +1,133 @@
+"""The list of services: every directory of services/ whose pyproject.toml has a table `[tool.board]`.
+
+The launcher, the tests, the checks and docker-compose.yml all use it, so that a new service only needs a new directory.
+Without a checkout, the services are those that are installed. Imports only the standard library: `./board --help` needs it.
+"""
+
+import itertools
+import sys
+import tomllib
+from collections.abc import Iterable
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+PACKAGE = Path(__file__).resolve().parent
+# The checkout; it means nothing unless IN_CHECKOUT.
+ROOT = PACKAGE.parent.parent.parent
+IN_CHECKOUT = PACKAGE == ROOT / "cli/src/board_cli"
+DIRECTORY = ROOT / "services"
+# The manifests that wheels carry, below a directory of `sys.path`; setup.py puts them there, each beside its manage.py.
+INSTALLED = "board_services/*/service.toml"
+# Offsets from the port base. A service also takes the ports 10 and 20 above its own, and Valkey has 6.
+# No service of the board will ever take one of the users' ports: new ones get theirs from 60 to 69.
+USER_PORTS = (8, 9, *range(30, 40))
+PORTS = tuple(sorted((0, 1, 2, 3, 4, 5, 7, *range(60, 70), *USER_PORTS)))
+ADVICE = "8, 9 and 30 to 39 are reserved for your own services"
+
+
+class BadManifest(Exception):
+    """An invalid `[tool.board]`; the message names the file, the field and the allowed values."""
+
+
+@dataclass(frozen=True)
+class Service:
+    """One service, as its manifest describes it."""
+
+    # Also the name of its directory, process, container and database.
+    name: str
+    # The Python package, whose `settings` are Django's.
+    package: str
+    description: str
+    # The distance of its port from the port base; with the default base, 1 is port 8001.
+    port: int
+    # Whether it has a database.
+    database: bool = False
+    # Whether it has periodic jobs.
+    jobs: bool = False
+    # Whether it creates the keys for signing tokens; only this service can read the private one.
+    keys: bool = False
+    # The topics to which it publishes.
+    topics: tuple[str, ...] = ()
+    # Its consumer group, which reads the board's events. Such a service has `manage.py rebuild`.
+    group: str | None = None
+    # Where its manage.py is.
+    directory: Path = field(default=Path(), compare=False)
+    # The topics that its group reads, if not all: a secured board lets it read no other.
+    reads: tuple[str, ...] | None = None
+    # Topics of other services to which it publishes too.
+    writes: tuple[str, ...] = ()
+    # Whether its worker runs Celery tasks.
+    tasks: bool = False
+    # Where it moves when another service asks for `port`, which was free for users' services in an earlier release.
+    fallback_port: int | None = None
+
+    @property
+    def consumed(self) -> tuple[str, ...]:
+        """The topics of its group."""
+        return TOPICS if self.reads is None else self.reads
+
+    @property
+    def jobs_topic(self) -> str:
+        """The name of its Celery queue; on a cluster without share groups also that of the queue's topic and group."""
+        return f"{self.name}-jobs"
+
+    @property
+    def has_queue(self) -> bool:
+        return self.jobs or self.tasks
+
+    @property
+    def variable(self) -> str:
+        """The prefix of its environment variables."""
+        return self.name.upper().replace("-", "_")
+
+
+def load(directory: Path) -> dict[str, Service]:
+    """All services of a checkout's directory by name, in the order of their ports. BadManifest."""
+    return _by_port(sorted(directory.glob("*/pyproject.toml")))
+
+
+def installed() -> dict[str, Service]:
+    """As `load`, the services that are installed. Of two with one name the first on `sys.path` counts, as for a module."""
+    manifests = {path.parent.name: path for entry in reversed(sys.path) for path in Path(entry).absolute().glob(INSTALLED)}
+    return _by_port(manifests.values())
+
+
+def _by_port(manifests: Iterable[Path]) -> dict[str, Service]:
+    asked = list(map(read, manifests))
+    found = sorted((_moved_if_taken(service, asked) for service in asked), key=lambda service: service.port)
+    for one, next_one in itertools.pairwise(found):
+        if one.port == next_one.port:
+            free = ", ".join(str(port) for port in USER_PORTS if port not in {service.port for service in found})
+            raise BadManifest(f"services {one.name} and {next_one.name} both have port = {one.port}; free are {free}")
+    return {service.name: service for service in found}
+
+
+def _moved_if_taken(service: Service, services: list[Service]) -> Service:
+    is_taken = any(other.port == service.port and other.fallback_port is None for other in services)
+    return replace(service, port=service.fallback_port) if service.fallback_port is not None and is_taken else service
+
+
+def read(path: Path) -> Service:
+    """The service of one pyproject.toml, or of its copy in a wheel, which also names the package."""
+    manifest = tomllib.loads(path.read_text("utf-8"))
+    table: dict[str, Any] = manifest.get("tool", {}).get("board", {})
+    types = {"port": int, "database": bool, "jobs": bool, "tasks": bool, "keys": bool, "group": str}
+    types |= dict.fromkeys(("topics", "reads", "writes"), list) | {"fallback_port": int}
+    for key, value in table.items():
+        if type(value) is not types.get(key):
+            raise BadManifest(f"{path}: [tool.board] {key} = {value!r} is not allowed; fields are {', '.join(types)}")
+    if table.get("port") not in PORTS or table.get("fallback_port", 0) not in PORTS:
+        raise BadManifest(f"{path}: [tool.board] needs a port, one of {', '.join(map(str, PORTS))}; {ADVICE}")
+    in_source = [settings.parent.name for settings in path.parent.glob("src/*/settings.py")]
+    packages = [manifest["package"]] if "package" in manifest else in_source
+    if len(packages) != 1:
+        raise BadManifest(f"{path.parent}: there must be one package with settings, src/PACKAGE/settings.py")
+    table |= {key: tuple(value) for key, value in table.items() if isinstance(value, list)}
+    description = manifest["project"]["description"]
+    return Service(path.parent.name, packages[0], description, directory=path.parent, **table)
+
+
+SERVICES = load(DIRECTORY) if IN_CHECKOUT else installed()
+TOPICS = tuple(topic for service in SERVICES.values() for topic in service.topics)
+GROUPS = tuple(service.group for service in SERVICES.values() if service.group)

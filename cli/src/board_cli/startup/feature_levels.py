@@ -1,0 +1,55 @@
+"""Raises the feature levels of the board's own brokers after an upgrade, with `tinykraft features` (docs/upgrading.md).
+
+A cluster that the board only uses is never changed. Posts and comments need no level, so a failure is only a warning.
+"""
+
+import re
+import shlex
+import subprocess
+import time
+from collections.abc import Callable
+
+from board_cli.deployment import kafka_clients
+from board_cli.deployment.layout import Layout
+from board_cli.installation import PROGRAM, tinykraft
+from board_cli.startup.prepare import REQUEST_TIMEOUT_SECONDS, Check
+
+# Features are named one by one: on Apache Kafka a whole release would include some that close the way back.
+FEATURE, LEVEL = "transaction.version", 2
+GROUP_LEVELS = {"group.version": 1, "share.version": 1}
+FINALIZED = re.compile(r"^Feature: (\S+) .* FinalizedVersionLevel: (\d+)", re.MULTILINE)
+# A controller says what it supports a moment after its broker is ready.
+RETRY_SECONDS, PAUSE_SECONDS = 10.0, 0.2
+
+
+def raise_levels(layout: Layout, check: Check, say: Callable[[str], None]) -> None:
+    """Call this once all brokers are ready. Says nothing when there is nothing to raise."""
+    if layout.external_broker:
+        return
+    found = {name: int(level) for name, level in FINALIZED.findall(_features(layout, "describe").stdout)}
+    for name, level in {FEATURE: LEVEL, **GROUP_LEVELS}.items():
+        if found.get(name, level) < level:
+            say(_raise(layout, name, found[name], level, check))
+
+
+def _raise(layout: Layout, name: str, before: int, level: int, check: Check) -> str:
+    """What became of it."""
+    upgrade = ("upgrade", "--feature", f"{name}={level}")
+    deadline = time.monotonic() + RETRY_SECONDS
+    while (done := _features(layout, *upgrade)).returncode != 0:
+        if time.monotonic() > deadline:
+            return (
+                f"warning: {name} stays at {before}: {(done.stdout or done.stderr).strip()}\n    try again with "
+                f"{PROGRAM} broker features {shlex.join([*kafka_clients.options(layout), *upgrade])}"
+            )
+        check()
+        time.sleep(PAUSE_SECONDS)
+    return f"raised {name} of the brokers from {before} to {level}; releases without that feature cannot run them at this level"
+
+
+def _features(layout: Layout, *arguments: str) -> "subprocess.CompletedProcess[str]":
+    command = (tinykraft(), "features", *kafka_clients.options(layout), *arguments)
+    try:
+        return subprocess.run(command, capture_output=True, text=True, timeout=REQUEST_TIMEOUT_SECONDS, check=False)
+    except subprocess.TimeoutExpired:
+        return subprocess.CompletedProcess(command, 1, "", f"the brokers did not answer within {REQUEST_TIMEOUT_SECONDS} s")

@@ -1,0 +1,109 @@
+"""Checks before the first process starts, each with a message that says what to do: directory, disk space, ports."""
+
+import shutil
+import socket
+import tempfile
+
+from board_cli.deployment import apache_kafka, first_location
+from board_cli.deployment.layout import BROKERS, HOST, PORT_BASE, Layout
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM
+from board_cli.services import SERVICES
+from board_cli.startup.prepare import CLUSTER_FILE
+
+FREE_BYTES_MIN = 64 * 1024 * 1024
+# A new file system has this directory before the board uses it.
+DISK_HAS = "lost+found"
+
+
+def check_data_directory(layout: Layout) -> None:
+    """The data directory is new, empty or a board's; it is writable, and its disk has enough space to start."""
+    try:
+        layout.data.mkdir(parents=True, exist_ok=True)
+        check_restore_finished(layout)
+        _check_owner(layout)
+        free = shutil.disk_usage(layout.data).free
+        layout.log_directory.mkdir(exist_ok=True)
+        with tempfile.NamedTemporaryFile(dir=layout.log_directory, prefix=".probe-"):
+            pass
+    except OSError as error:
+        raise DemoError(
+            f"the data directory {layout.data} cannot be used: {error.strerror}; fix that, or choose another with --data DIR"
+        ) from error
+    if free < FREE_BYTES_MIN:
+        raise DemoError(
+            f"the disk of {layout.data} has {free // 2**20} MiB free, at least {FREE_BYTES_MIN // 2**20} MiB are needed; "
+            "free some, or choose another place with --data DIR"
+        )
+
+
+def check_restore_finished(layout: Layout) -> None:
+    """The directory is not what a restore has begun."""
+    if layout.restore_marker.exists():
+        raise DemoError(f"the restore into {layout.data} has not finished; if it was interrupted, run it again")
+
+
+def _check_owner(layout: Layout) -> None:
+    """An existing directory is a board's: it has the cluster id of a board that was ready, or only the first files of one."""
+    if (layout.data / CLUSTER_FILE).is_file():
+        return
+    own = {layout.state_file.parent, layout.drill_directory, layout.log_directory, layout.ledger_directory}
+    own |= {layout.public_key_file.parent, layout.secrets.root}
+    # ./board simulate, ./board pictures and the second board of the lessons may have run before the first ./board up.
+    known = "valkey", "simulation", "pictures", "lessons", "uploads", DISK_HAS, *(service.name for service in SERVICES.values())
+    own |= {layout.data / name for name in known}
+    for brokers in (1, BROKERS):
+        made = Layout(layout.data, brokers=brokers)
+        own |= {layout.data / made.broker_name(one) for one in made.broker_ids}
+    for path in sorted(layout.data.iterdir()):
+        if path not in (layout.cluster_id_file, layout.republish_marker) and not (path in own and path.is_dir()):
+            raise DemoError(
+                f"the directory {layout.data} is not empty and not a board's: it holds {path.name}; nothing was changed there. "
+                "Choose an empty or a new one with --data DIR"
+            )
+
+
+def check_brokers(layout: Layout) -> None:
+    """The directory has the data of the requested number of brokers: a restart cannot change the quorum."""
+    if layout.external_broker:
+        _check_no_copy(layout)
+        return
+    for made_with in (1, BROKERS):
+        first = layout.data / Layout(layout.data, brokers=made_with).broker_name(1)
+        if made_with != layout.brokers and first.is_dir():
+            raise DemoError(
+                f"the data in {layout.data} is of a board with {made_with} broker{'s' * (made_with > 1)}; run it as such with "
+                f"{PROGRAM} up --brokers {made_with}, or begin another board with --data DIR (nothing is taken over or removed)"
+            )
+
+
+def _check_no_copy(layout: Layout) -> None:
+    """A board's data belongs to one cluster. There a copy would join the groups of its original, and write to its topics."""
+    original = first_location.copied_from(layout.data, layout.port_base)
+    if original is not None:
+        raise DemoError(
+            f"{layout.data} is a copy of {original}, and both would use the same topics and groups at {layout.external_broker}. "
+            f"If the original no longer runs, or this broker is a copy as well, remove {layout.data / first_location.FILE}"
+        )
+
+
+def check_apache_kafka(layout: Layout) -> None:
+    """Migrated brokers find their installation of Apache Kafka."""
+    kafka = apache_kafka.chosen(layout.data)
+    if kafka is not None:
+        kafka.check(layout.data)
+
+
+def check_ports(layout: Layout) -> None:
+    """All ports of the board are free."""
+    for port, owner in sorted(layout.ports().items()):
+        with socket.socket() as probe:
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            try:
+                probe.bind((HOST, port))
+            except OSError as error:
+                other = PORT_BASE + 10000 if layout.port_base == PORT_BASE else PORT_BASE
+                raise DemoError(
+                    f"{owner} needs port {port}, which is not available: {error.strerror}; "
+                    f"stop the process that uses it, or choose other ports: {PROGRAM} up --port-base {other}"
+                ) from error

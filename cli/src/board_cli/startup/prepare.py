@@ -1,0 +1,239 @@
+"""Preparations before the services start: keys, tables and topics. They can be repeated, and end at once when the board stops."""
+
+import base64
+import tempfile
+import time
+import uuid
+from collections.abc import Callable, Sequence
+from concurrent.futures import Future, wait
+from typing import TypeVar
+
+from confluent_kafka import ElectionType, KafkaError, KafkaException, TopicCollection
+from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic, ResourceType, TopicDescription
+
+from board_cli.deployment import kafka_clients
+from board_cli.deployment.layout import Layout
+from board_cli.errors import DemoError
+from board_cli.processes.child import LOG_TAIL_LINES
+from board_cli.processes.launching import Fork, launch
+from board_cli.services import GROUPS, SERVICES, TOPICS, Service
+
+PARTITIONS = 3
+REPLICAS = 3
+# Settings of event topics: projections are rebuilt from the whole log, so only a purge may delete events.
+KEPT = {"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
+# Settings of the classic queues for periodic jobs. A job that has waited for more than a day is obsolete.
+JOBS_RETENTION_MS = 24 * 3600 * 1000
+MANAGE_TIMEOUT_SECONDS = 120
+REQUEST_TIMEOUT_SECONDS = 10
+CREATE_TIMEOUT_SECONDS = 15
+POLL_SECONDS = 0.05
+
+CLUSTER_FILE = "cluster-id"
+
+# Raises an exception when the board must stop.
+Check = Callable[[], None]
+T = TypeVar("T")
+_FORBIDDEN = (KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.CLUSTER_AUTHORIZATION_FAILED)
+
+
+def dead_letter_topics() -> list[str]:
+    """One per topic and consumer group."""
+    return [f"{topic}.{group}.dlt" for topic in TOPICS for group in GROUPS]
+
+
+def name_cluster(layout: Layout) -> None:
+    """Choose the id of a cluster of several brokers, once: before the first of them formats its directory."""
+    if len(layout.broker_ids) > 1 and not layout.cluster_id_file.exists():
+        cluster_id = base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
+        layout.cluster_id_file.write_text(cluster_id + "\n")
+
+
+def create_topics(
+    bootstrap_servers: str, check: Check, warn: Callable[[str], None] = print, classic_queues: Sequence[str] | None = None
+) -> None:
+    """Create missing topics, and check the others. DemoError when that fails, or when a topic does not fit the board.
+
+    Kafka checks the right to create a topic before it looks whether the topic exists, so the topics are described first.
+    `classic_queues`: the topics for periodic jobs without share groups, if not all. With them a worker makes its own topics.
+    """
+    admin = AdminClient(kafka_clients.for_producer(bootstrap_servers))
+    deadline = time.monotonic() + CREATE_TIMEOUT_SECONDS
+    while True:
+        try:
+            brokers = len(_wait(admin.describe_cluster(request_timeout=REQUEST_TIMEOUT_SECONDS), check).nodes)
+            wanted = _wanted_topics(brokers, classic_queues)
+            found = _describe(admin, [topic.topic for topic in wanted], check)
+            if missing := [topic for topic in wanted if topic.topic not in found]:
+                _create(admin, missing, check)
+                found = _describe(admin, [topic.topic for topic in wanted], check)
+            _check_kept(admin, bootstrap_servers, check, warn)
+        except KafkaException as error:
+            if time.monotonic() > deadline:
+                why = error.args[0].str()
+                raise DemoError(f"the topics could not be created on the broker at {bootstrap_servers}: {why}") from error
+            time.sleep(POLL_SECONDS)
+        else:
+            break
+    events = [found[name] for name in TOPICS if name in found]
+    for topic in events:
+        _check_partitions(topic, bootstrap_servers)
+    if brokers > 1 and (alone := [topic.name for topic in events if any(len(one.replicas) == 1 for one in topic.partitions)]):
+        warn(
+            f"warning: topics with one replica on a cluster of {brokers} brokers: {', '.join(alone)}. One lost disk loses the "
+            "board's history; add replicas with kafka-reassign-partitions.sh"
+        )
+
+
+def _wanted_topics(brokers: int, queues: Sequence[str] | None = None) -> list[NewTopic]:
+    """Apache Kafka's default is one replica on any cluster. With few brokers the default holds, since more may be starting."""
+    replicas = REPLICAS if brokers >= REPLICAS else -1
+    events = [NewTopic(name, PARTITIONS, replicas, config=dict(KEPT)) for name in (*TOPICS, *dead_letter_topics())]
+    if queues is None:
+        queues = [service.jobs_topic for service in SERVICES.values() if service.jobs]
+    return events + [NewTopic(name, 1, replicas, config={"retention.ms": str(JOBS_RETENTION_MS)}) for name in queues]
+
+
+def _describe(admin: AdminClient, names: list[str], check: Check) -> dict[str, TopicDescription]:
+    """Those that exist. DemoError, KafkaException."""
+    found = {}
+    for name, future in admin.describe_topics(TopicCollection(names), request_timeout=REQUEST_TIMEOUT_SECONDS).items():
+        try:
+            found[name] = _wait(future, check)
+        except KafkaException as error:
+            if error.args[0].code() in _FORBIDDEN:
+                raise DemoError(f"the board may not use the topic {name}; grant it DESCRIBE, READ and WRITE") from error
+            if error.args[0].code() != KafkaError.UNKNOWN_TOPIC_OR_PART:
+                raise
+    return found
+
+
+def _create(admin: AdminClient, topics: list[NewTopic], check: Check) -> None:
+    """DemoError, KafkaException."""
+    futures, forbidden = admin.create_topics(topics, request_timeout=REQUEST_TIMEOUT_SECONDS), []
+    for topic in topics:
+        try:
+            _wait(futures[topic.topic], check)
+        except KafkaException as error:
+            if error.args[0].code() in _FORBIDDEN:
+                settings = " ".join(f"--config {name}={value}" for name, value in (topic.config or {}).items())
+                forbidden.append(f"--topic {topic.topic} --partitions {topic.num_partitions} {settings}")
+            elif error.args[0].code() != KafkaError.TOPIC_ALREADY_EXISTS:
+                raise
+    if forbidden:
+        remedy = "the board may not create its missing topics; grant it CREATE, or run kafka-topics.sh --create with each of"
+        raise DemoError("\n    ".join([remedy, *forbidden]))
+
+
+def _check_partitions(topic: TopicDescription, bootstrap_servers: str) -> None:
+    """Projections wait for the end of each of the partitions that they know. DemoError."""
+    count = len(topic.partitions)
+    if count != PARTITIONS:
+        command = f"kafka-topics.sh --bootstrap-server {bootstrap_servers} --alter --topic {topic.name} --partitions {PARTITIONS}"
+        remedy = (
+            f"Fix it with\n    {command}" if count < PARTITIONS else "Partitions cannot be removed: use a new topic or cluster"
+        )
+        raise DemoError(
+            f"{topic.name} on the broker at {bootstrap_servers} needs {PARTITIONS} partitions, and has {count}. {remedy}"
+        )
+
+
+def _check_kept(admin: AdminClient, bootstrap_servers: str, check: Check, warn: Callable[[str], None]) -> None:
+    """Check the retention of existing topics, which only their creator may change. DemoError, KafkaException."""
+    resources = [ConfigResource(ResourceType.TOPIC, topic) for topic in TOPICS]
+    for resource, future in admin.describe_configs(resources, request_timeout=REQUEST_TIMEOUT_SECONDS).items():
+        try:
+            found = _wait(future, check)
+        except KafkaException as error:
+            if error.args[0].code() not in _FORBIDDEN:
+                raise
+            warn(f"warning: the board may not read the settings of {resource.name}; make sure that it has retention.ms=-1")
+            continue
+        for name, value in KEPT.items():
+            if found[name].value != value:
+                raise DemoError(
+                    f"{resource.name} on the broker at {bootstrap_servers} has {name}={found[name].value} and loses old events, "
+                    f"but the board's pages are built from all of them. Fix it with\n    kafka-configs.sh --bootstrap-server "
+                    f"{bootstrap_servers} --alter --entity-type topics --entity-name {resource.name} --add-config {name}={value}"
+                )
+
+
+def check_cluster(layout: Layout) -> None:
+    """The data directory belongs to the cluster that it was first used with: it contains offsets and projections.
+
+    DemoError names both clusters when another one answers. With a republish pending, any cluster will do.
+    Call this once the broker answers.
+    """
+    admin = AdminClient(kafka_clients.for_producer(layout.bootstrap_servers))
+    try:
+        cluster_id = str(admin.describe_cluster(request_timeout=REQUEST_TIMEOUT_SECONDS).result().cluster_id)
+    except KafkaException as error:
+        raise DemoError(f"the broker at {layout.bootstrap_servers} does not answer: {error.args[0].str()}") from error
+    path = layout.data / CLUSTER_FILE
+    if not path.exists() or layout.republish_marker.exists():
+        path.write_text(cluster_id + "\n")
+    known = path.read_text().strip()
+    if known != cluster_id:
+        raise DemoError(
+            f"the data in {layout.data} belongs to the cluster {known}, the broker at {layout.bootstrap_servers} is of the "
+            f"cluster {cluster_id}; use another data directory with --data DIR. If that cluster is lost for good, "
+            f"create the empty file {layout.republish_marker}: the next start fills this one from the databases"
+        )
+    if not layout.external_broker and not layout.cluster_id_file.exists():
+        # A single broker that loses its directory then comes back as the same cluster, as three do.
+        layout.cluster_id_file.write_text(cluster_id + "\n")
+
+
+def spread_leaders(layout: Layout, check: Check) -> None:
+    """After a start the broker that was first leads nearly everything. Let the preferred replicas lead, all in sync by now."""
+    if len(layout.broker_ids) > 1:
+        admin = AdminClient(kafka_clients.for_producer(layout.bootstrap_servers))
+        # Otherwise the controller does it within five minutes. The client's `request_timeout` fails here with a SystemError.
+        election, deadline = admin.elect_leaders(ElectionType.PREFERRED), time.monotonic() + REQUEST_TIMEOUT_SECONDS
+        while not election.done() and time.monotonic() < deadline:
+            check()
+            time.sleep(POLL_SECONDS)
+
+
+def _wait(future: "Future[T]", check: Check) -> T:
+    while not wait([future], POLL_SECONDS).done:
+        check()
+    return future.result()
+
+
+def make_keys(layout: Layout, check: Check, fork: Fork | None = None) -> None:
+    """Create missing keys for signing and verifying tokens."""
+    if all(path.exists() for path in (layout.public_key_file, *layout.private_key_files.values())):
+        return
+    for service in SERVICES.values():
+        if service.keys:
+            layout.public_key_file.parent.mkdir(mode=0o700, exist_ok=True)
+            _manage(layout, service, check, fork, "keys")
+
+
+def migrate(layout: Layout, service: Service, check: Check, fork: Fork | None = None) -> None:
+    """Migrate the service's database to the newest schema."""
+    (layout.data / service.name).mkdir(parents=True, exist_ok=True)
+    _manage(layout, service, check, fork, "migrate", "--no-input", "--verbosity", "0")
+
+
+def _manage(layout: Layout, service: Service, check: Check, fork: Fork | None, *arguments: str) -> None:
+    """Run a service's manage.py; DemoError with its message when it fails."""
+    what = f"manage.py {arguments[0]} of {service.name}"
+    with tempfile.TemporaryFile() as output:
+        process = launch(layout.manage_process(service, what, *arguments), output, fork)
+        deadline = time.monotonic() + MANAGE_TIMEOUT_SECONDS
+        try:
+            while process.poll() is None:
+                check()
+                if time.monotonic() > deadline:
+                    raise DemoError(f"{what} took longer than {MANAGE_TIMEOUT_SECONDS} s")
+                time.sleep(POLL_SECONDS)
+        finally:
+            if process.poll() is None:
+                process.kill()
+                process.wait()
+        if process.returncode != 0:
+            output.seek(0)
+            words = output.read().decode(errors="replace").strip().splitlines()
+            raise DemoError("\n    ".join([f"{what} failed:", *words[-LOG_TAIL_LINES:]]))

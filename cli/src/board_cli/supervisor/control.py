@@ -1,0 +1,145 @@
+"""The control port: what the board's pages may ask the supervisor for. Today that is a drill and the report of the latest one.
+
+Only processes that can read the token file are served, and only under a loopback name, since a page of another site can send
+requests to this port (DNS rebinding). A drill is a child of this process, and its lock shows that it runs (`drills.turn`).
+"""
+
+import hmac
+import json
+import os
+import secrets
+import socket
+from dataclasses import asdict
+from http import HTTPStatus
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlsplit
+
+from board_lessons.drills import DRILLS
+
+from board_cli.deployment.layout import BROKERS, HOST, Layout
+from board_cli.drills import boards, drill_lock
+from board_cli.errors import DemoError
+from board_cli.processes.child import Child
+from board_cli.supervisor.http_server import Answer, Request, Server
+
+LOOPBACK = frozenset({"127.0.0.1", "localhost", "::1"})
+TOKEN_BYTES = 32
+REPLICAS = (1, BROKERS)
+BY_CHARACTERS_MAX = 150
+
+
+class BadField(Exception):
+    """A field of a request has a value that is not allowed; the message says which one and what is."""
+
+
+class Control:
+    """Answers on the layout's control port. DemoError when it is taken."""
+
+    def __init__(self, layout: Layout) -> None:
+        self._layout = layout
+        self._drill: Child | None = None
+        try:
+            self._server = Server(HOST, layout.control_port, self.answer)
+        except OSError as error:
+            raise DemoError(f"the control port {layout.control_port} is not available: {error.strerror}") from error
+        self._token = _new_token(layout.control_token_file)
+
+    def interrupt_by(self, bell: socket.socket) -> None:
+        """`serve` returns early when bytes arrive on this socket."""
+        self._server.interrupt_by(bell)
+
+    def serve(self, seconds: float) -> None:
+        """Answer requests for this long."""
+        self._server.serve(seconds)
+        if self._drill is not None and self._drill.end_of() is not None:  # which reaps it
+            self._drill = None
+
+    def close(self) -> None:
+        """End the drill that runs, wherever it was started, and answer no longer."""
+        self._server.close()
+        drill_lock.end(self._layout)
+        if self._drill is not None:
+            self._drill.ends_within(drill_lock.END_SECONDS)
+        self._layout.control_token_file.unlink(missing_ok=True)
+
+    def answer(self, request: Request) -> Answer:
+        if not _is_loopback(request.headers.get("Host", "")):
+            return Answer(HTTPStatus.FORBIDDEN, {"title": f"Host is not allowed: {', '.join(sorted(LOOPBACK))} are"})
+        scheme, _, token = request.headers.get("Authorization", "").partition(" ")
+        if scheme != "Bearer" or not hmac.compare_digest(token.encode(), self._token.encode()):
+            return Answer(HTTPStatus.UNAUTHORIZED, {"title": "Authorization: the Bearer token of the control port is needed"})
+        if request.path != "/run":
+            return Answer(HTTPStatus.NOT_FOUND, {"title": "only /run exists"})
+        if request.method == "GET":
+            return Answer(HTTPStatus.OK, {"run": self._latest(), "offered": boards.offered(self._layout)})
+        if request.method == "POST":
+            return self._post(request.body)
+        return Answer(HTTPStatus.METHOD_NOT_ALLOWED, {"title": "/run takes GET and POST"})
+
+    def _latest(self) -> dict[str, Any] | None:
+        run = drill_lock.latest(self._layout)
+        return asdict(run) if run is not None else None
+
+    def _post(self, body: bytes) -> Answer:
+        try:
+            self._start(*_read_order(self._layout, body))
+        except BadField as error:
+            return Answer(HTTPStatus.BAD_REQUEST, {"title": str(error)})
+        except drill_lock.Busy as busy:
+            return Answer(HTTPStatus.CONFLICT, {"title": str(busy), "run": busy.run and asdict(busy.run)})
+        except DemoError as error:
+            return Answer(HTTPStatus.SERVICE_UNAVAILABLE, {"title": str(error)})
+        return Answer(HTTPStatus.CREATED, self._latest() or {})
+
+    def _start(self, name: str, replicas: int, by: str) -> None:
+        """Start a drill as a child that inherits the lock. Busy, DemoError."""
+        taken = drill_lock.take(self._layout, name, by=by, replicas=replicas)
+        drill = Child(self._layout.drill(name, replicas, taken.lock.descriptor), self._layout.log_directory / "drill.log")
+        try:
+            drill.start()
+        except OSError as error:
+            taken.report.fail(str(error))
+            taken.lock.release()
+            raise DemoError(f"the drill cannot be started: {error}") from error
+        assert drill.process is not None
+        taken.lock.hand_over(drill.process.pid)
+        self._drill = drill
+
+
+def _read_order(layout: Layout, body: bytes) -> tuple[str, int, str]:
+    """Name, replicas and account of a POST to /run. BadField."""
+    try:
+        order: dict[str, Any] = {"replicas": BROKERS, **json.loads(body)}
+    except (ValueError, TypeError):
+        raise BadField("the body is no JSON object") from None
+    name, replicas, by = order.get("name"), order["replicas"], order.get("by")
+    if not isinstance(name, str) or name not in DRILLS:
+        raise BadField(f"name: {name!r} is no drill; there are {', '.join(DRILLS)}")
+    if type(replicas) is not int or replicas not in REPLICAS:
+        raise BadField(f"replicas: {replicas!r} is not allowed; {' and '.join(map(str, REPLICAS))} are")
+    if not isinstance(by, str) or not 0 < len(by) <= BY_CHARACTERS_MAX:
+        raise BadField(f"by: the name of an account is needed, with at most {BY_CHARACTERS_MAX} characters")
+    if unknown := order.keys() - {"name", "replicas", "by"}:
+        raise BadField(f"{min(unknown)}: there is no such field; there are name, replicas and by")
+    try:
+        boards.check(layout, name, replicas)
+    except DemoError as error:
+        raise BadField(f"name: {error}") from None
+    return name, replicas, by
+
+
+def _is_loopback(host: str) -> bool:
+    try:
+        return urlsplit(f"//{host}").hostname in LOOPBACK
+    except ValueError:
+        return False
+
+
+def _new_token(path: Path) -> str:
+    """A password for this start, in a file that only its owner can read."""
+    path.unlink(missing_ok=True)
+    token = secrets.token_urlsafe(TOKEN_BYTES)
+    with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w", encoding="ascii") as file:
+        file.write(token)
+    return token

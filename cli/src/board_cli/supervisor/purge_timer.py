@@ -1,0 +1,44 @@
+"""The periodic purge of an embedded board: the supervisor starts `purge --job` when it is due, and between drills."""
+
+import contextlib
+import os
+import signal
+import sys
+import time
+
+from board_cli.deployment import lock
+from board_cli.deployment.layout import STOP_TIMEOUT_SECONDS, Layout, ProcessSpec
+from board_cli.deployment.purge_record import RETRY_SECONDS, Record
+from board_cli.processes.child import Child
+
+LOOK_SECONDS = 1.0
+
+
+class Timer:
+    """Starts the job, and ends it with the board."""
+
+    def __init__(self, layout: Layout, seconds: int) -> None:
+        """OSError."""
+        self._layout, self._record = layout, Record(layout.data)
+        self._record.note_start(seconds)
+        command = (sys.executable, "-P", "-m", "board_cli", "purge", "--job", "--data", str(layout.data))
+        self._child = Child(
+            ProcessSpec("purge", command, layout.data, dict(os.environ), 0, 0), layout.log_directory / "purge.log"
+        )
+        # Also a job that cannot even note its failure is not started again at once.
+        self._pause_seconds = min(RETRY_SECONDS, seconds)
+        self._look_at = 0.0
+
+    def tick(self) -> None:
+        is_running = self._child.process is not None and self._child.end_of() is None
+        if is_running or time.monotonic() < self._look_at:
+            return
+        self._look_at = time.monotonic() + LOOK_SECONDS
+        with contextlib.suppress(OSError):  # `status` says that it is overdue
+            if self._record.is_due() and lock.holder(self._layout.drill_lock_file) is None:
+                self._look_at = time.monotonic() + self._pause_seconds
+                self._child.start()
+
+    def close(self) -> None:
+        self._child.signal(signal.SIGTERM)
+        self._child.ends_within(STOP_TIMEOUT_SECONDS)

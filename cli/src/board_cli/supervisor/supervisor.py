@@ -1,0 +1,325 @@
+"""One process that starts the board's processes in order, restarts those that die, and stops all of them in order.
+
+Single-threaded: signals set a flag, the loop reaps, restarts with back-off, and writes the state file on every change. In
+between it serves the control port.
+`run` never leaves a child behind. Not done: limits on memory or CPU; log rotation.
+"""
+
+import contextlib
+import errno
+import gc
+import os
+import signal
+import socket
+import time
+from collections.abc import Callable, Iterator
+
+from board_cli.clients import queues
+from board_cli.deployment import address, first_location, lock
+from board_cli.deployment.layout import STOP_TIMEOUT_SECONDS, Layout
+from board_cli.deployment.purge_record import interval_seconds
+from board_cli.deployment.state import State
+from board_cli.drills import drill_lock, journal
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM
+from board_cli.processes.child import Child
+from board_cli.processes.forks import Forks
+from board_cli.securing.embedded import Security
+from board_cli.services import SERVICES
+from board_cli.startup import feature_levels, prepare
+from board_cli.startup.preconditions import check_apache_kafka, check_brokers, check_data_directory, check_ports
+from board_cli.supervisor.control import Control
+from board_cli.supervisor.purge_timer import Timer
+from board_cli.upkeep import republishing
+
+POLL_SECONDS = 0.05
+# Between two turns while all children are ready and no drill runs. A signal, such as that of a child's end, begins one at once.
+IDLE_SECONDS = 3.0
+READY_TIMEOUT_SECONDS = 120.0
+# A child that dies this many times in a row before it is ready cannot start: `up` gives up with the end of its log;
+# a board that was ready reports it once and continues to retry.
+FAILED_STARTS_MAX = 3
+BACKOFF_FIRST_SECONDS = 0.5
+BACKOFF_MAX_SECONDS = 10.0
+# A child that lived this long is restarted with the first back-off.
+HEALTHY_SECONDS = 30.0
+
+Say = Callable[[str], None]
+
+
+class Stopped(Exception):
+    """SIGTERM, SIGHUP or Ctrl-C arrived."""
+
+
+class Supervisor:
+    """The life of one embedded board."""
+
+    def __init__(self, layout: Layout, say: Say) -> None:
+        self.layout = layout
+        self.say = say
+        self.children: list[Child] = []
+        self.state = State(
+            pid=os.getpid(),
+            port_base=layout.port_base,
+            external_broker=layout.external_broker,
+            brokers=layout.brokers,
+            public_url=layout.public_url,
+            kafka_config=layout.kafka_config,
+            secure=layout.secure,
+        )
+        self._security = Security(layout, say)
+        self._forks = Forks(layout, self.raise_if_stopped, say)
+        self._stop_requested = False
+        self._state_is_written = True
+
+    def run(self, on_ready: Callable[[], None]) -> None:
+        """Start everything, monitor it until SIGTERM or Ctrl-C, stop everything. DemoError when it cannot start."""
+        for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
+            signal.signal(number, self._request_stop)
+        check_data_directory(self.layout)
+        check_brokers(self.layout)
+        check_apache_kafka(self.layout)
+        purge_seconds = interval_seconds()
+        held = take_lock(self.layout)
+        try:
+            drill_lock.end(self.layout)  # one that has outlived an earlier supervisor
+            drill_lock.restore_dead(self.layout)
+            self._start()
+            gc.collect()  # Kafka clients that an exception has kept alive, with their threads
+            with (
+                contextlib.closing(Control(self.layout)) as control,
+                contextlib.closing(Timer(self.layout, purge_seconds)) as purges,
+                _signal_bell() as bell,
+            ):
+                control.interrupt_by(bell)
+                self.state.phase = "ready"
+                self._save()
+                on_ready()
+                while True:
+                    self._tick()
+                    purges.tick()
+                    self._security.tick()
+                    control.serve(IDLE_SECONDS if self._is_idle() else POLL_SECONDS * 2)
+        except Stopped:
+            self.say("stopping")
+        except OSError as error:
+            raise DemoError(_explain(error)) from error
+        finally:
+            self._stop_all()
+            for path in (self.layout.state_file, self.layout.state_file.with_suffix(".tmp")):
+                with contextlib.suppress(OSError):
+                    path.unlink()
+            held.release()
+
+    def _request_stop(self, number: int, frame: object) -> None:
+        self._stop_requested = True
+
+    def _start(self) -> None:
+        check_ports(self.layout)
+        self._security.prepare()
+        prepare.name_cluster(self.layout)
+        first_location.note(self.layout.data, self.layout.port_base)
+        address.remember(self.layout.data, self.layout.port_base, self.layout.public_url)
+        for spec in self.layout.processes():
+            self.children.append(Child(spec, self.layout.log_directory / f"{spec.name.replace(' ', '-')}.log", self._forks.fork))
+        if any(child.spec.forked for child in self.children):
+            self._forks.begin()
+        self._forks.prepare([child.spec for child in self.children if child.spec.stage == 0])
+        self.state.processes = [child.state for child in self.children]
+        self._save()
+        for stage in sorted({child.spec.stage for child in self.children}):
+            for child in self.children:
+                if child.spec.stage == stage:
+                    self.say(f"starting {child.spec.name}")
+                    child.start()
+            if stage == 0:
+                prepare.make_keys(self.layout, self.raise_if_stopped, self._forks.fork)
+                # Not before: settings read the keys.
+                self._forks.prepare([child.spec for child in self.children if child.spec.stage > 0])
+                for service in SERVICES.values():
+                    if service.database:
+                        self.say(f"migrating {service.name}")
+                        prepare.migrate(self.layout, service, self.raise_if_stopped, self._forks.fork)
+            self._wait_ready()
+            if stage == 0:
+                self._security.admit(self.raise_if_stopped)
+                self._create_topics()
+                prepare.check_cluster(self.layout)
+                feature_levels.raise_levels(self.layout, self.raise_if_stopped, self.say)
+        self._forks.settle()
+        prepare.spread_leaders(self.layout, self.raise_if_stopped)
+        if self.layout.republish_marker.exists():
+            # With `_tick`, a worker that dies meanwhile is started again.
+            republishing.repair(self.layout, self.say, check=self._tick)
+            self.layout.republish_marker.unlink(missing_ok=True)
+
+    def _create_topics(self) -> None:
+        """The board's own brokers have share groups once their levels are raised."""
+        servers = self.layout.bootstrap_servers
+        self.say(f"creating topics on {servers}")
+        classic = queues.classic_topics(servers) if self.layout.external_broker else []
+        prepare.create_topics(servers, self.raise_if_stopped, self.say, classic)
+        self._security.admit(self.raise_if_stopped)  # rights on topics that are new could not be asked for
+        if classic:
+            self.say("tasks run without share groups: the cluster has none, or grants the board no queue; see docs/operating.md")
+
+    def _wait_ready(self) -> None:
+        """Wait until all started children are ready; DemoError with the end of a log when one fails."""
+        deadline = time.monotonic() + READY_TIMEOUT_SECONDS
+        while waiting := [child for child in self.children if child.state.status not in ("waiting", "ready")]:
+            self.raise_if_stopped()
+            self._reap(starting=True)
+            self._note_ready()
+            if time.monotonic() > deadline:
+                child = waiting[0]
+                raise DemoError(f"{child.spec.name} was not ready within {READY_TIMEOUT_SECONDS:.0f} s; {_tail(child)}")
+            time.sleep(POLL_SECONDS)
+
+    def _tick(self) -> None:
+        self.raise_if_stopped()
+        self._reap(starting=False)
+        if not self._state_is_written or self.state.fork_server_pid != self._forks.pid:
+            self._save()
+        for child in self._note_ready():
+            self.say(f"{child.spec.name} is ready again")
+        if drill_lock.is_suspended(self.layout):
+            self.say("a drill is suspended; ending it, so that what it has changed is restored")
+            drill_lock.end(self.layout)
+        if drill_lock.restore_dead(self.layout):
+            self.say("a drill was killed; what it had changed is restored")
+
+    def _is_idle(self) -> bool:
+        is_ready = all(child.state.status == "ready" for child in self.children)
+        return is_ready and self._state_is_written and lock.holder(self.layout.drill_lock_file) is None
+
+    def _note_ready(self) -> list[Child]:
+        """The children that have become ready since the last call."""
+        became_ready = [child for child in self.children if child.state.status == "starting" and child.is_ready()]
+        for child in became_ready:
+            child.state.status, child.failed_starts = "ready", 0
+        if became_ready:
+            self._save()
+        return became_ready
+
+    def _reap(self, *, starting: bool) -> None:
+        """Notice dead children, and restart those whose back-off has passed and that no drill holds."""
+        now = time.monotonic()
+        for child in self.children:
+            if child.restart_at is None:
+                how = child.end_of()
+                if how is None:
+                    continue
+                if self._is_held(child):
+                    self._hold(child, how, now)
+                else:
+                    self._died(child, how, now, starting=starting)
+            elif now >= child.restart_at and not self._is_held(child):
+                # Its command may have changed: a broker can migrate to Apache Kafka.
+                child.spec = next(spec for spec in self.layout.processes() if spec.name == child.spec.name)
+                try:
+                    child.start()
+                except OSError as error:  # no room for its log, for instance
+                    self._died(child, _explain(error), now, starting=starting)
+                self._save()
+
+    def _is_held(self, child: Child) -> bool:
+        """Ask after its death was noticed: a drill writes the journal before it ends a process."""
+        return child.spec.name in journal.held(self.layout.drill_journal)
+
+    def _hold(self, child: Child, how: str, now: float) -> None:
+        """A drill has ended it, and it starts again as soon as the drill allows."""
+        child.restart_at, child.backoff_seconds = now, 0.0
+        child.state.status, child.state.pid = "held", None
+        self._save()  # before it is said: who reads that looks at the state next
+        self.say(f"{child.spec.name} ended ({how}); a drill keeps it stopped")
+
+    def _died(self, child: Child, how: str, now: float, *, starting: bool) -> None:
+        if child.state.status != "ready":
+            child.failed_starts += 1
+        if starting and (child.failed_starts >= FAILED_STARTS_MAX or child.refused):
+            raise DemoError(f"{child.spec.name} does not start ({how}); {_tail(child)}")
+        was_healthy = child.backoff_seconds == 0 or now - child.started_at > HEALTHY_SECONDS
+        child.backoff_seconds = BACKOFF_FIRST_SECONDS if was_healthy else min(child.backoff_seconds * 2, BACKOFF_MAX_SECONDS)
+        child.restart_at = now + child.backoff_seconds
+        child.state.status, child.state.pid = "restarting", None
+        child.state.restarts += 1
+        self.say(f"{child.spec.name} died ({how}); starting it again in {child.backoff_seconds:g} s; log: {child.log_path}")
+        if child.failed_starts == FAILED_STARTS_MAX:
+            self.say(f"{child.spec.name} keeps dying at start; retrying; {_tail(child)}")
+        self._save()
+
+    def _stop_all(self) -> None:
+        """Send SIGTERM, newest first; kill and name children that do not end in time. Never raises."""
+        self._forks.close()
+        self.state.phase = "stopping"
+        self._save()
+        for stages in ((2, 1), (0,)):  # web and workers end together, then what they stand on
+            members = [child for child in self.children if child.spec.stage in stages]
+            for child in members:
+                child.signal(signal.SIGTERM)
+                child.signal(signal.SIGCONT)  # a stopped process must continue to end
+            deadline = time.monotonic() + STOP_TIMEOUT_SECONDS
+            for child in members:
+                self._wait_ended(child, deadline)
+
+    def _wait_ended(self, child: Child, deadline: float) -> None:
+        if child.process is None:
+            return
+        if not child.ends_within(max(POLL_SECONDS, deadline - time.monotonic())):
+            self.say(f"{child.spec.name} did not end within {STOP_TIMEOUT_SECONDS:g} s and was killed")
+        child.state.status, child.state.pid = "stopped", None
+
+    def raise_if_stopped(self) -> None:
+        if self._stop_requested:
+            raise Stopped
+
+    def _save(self) -> None:
+        self.state.fork_server_pid = self._forks.pid
+        try:
+            self.state.save(self.layout.state_file)
+            self._state_is_written = True
+        except OSError as error:
+            if self._state_is_written:  # said once, not at every change
+                self.say(f"cannot write {self.layout.state_file}, {PROGRAM} status is out of date: {error.strerror}")
+            self._state_is_written = False
+
+
+@contextlib.contextmanager
+def _signal_bell() -> Iterator[socket.socket]:
+    """A socket on which a byte arrives for each signal that has a handler, and for the end of each child."""
+    bell, ringing = socket.socketpair()
+    with bell, ringing:
+        ringing.setblocking(False)
+        signal.signal(signal.SIGCHLD, lambda number, frame: None)
+        signal.set_wakeup_fd(ringing.fileno(), warn_on_full_buffer=False)
+        try:
+            yield bell
+        finally:
+            signal.set_wakeup_fd(-1)
+
+
+def take_lock(layout: Layout) -> lock.Lock:
+    """Lock the data directory for this process; DemoError names the holder."""
+    try:
+        return lock.take(layout.lock_file)
+    except lock.Held as held:
+        raise already_running(layout, held.pid) from None
+    except OSError as error:
+        raise DemoError(f"{layout.lock_file} cannot be written: {_explain(error)}") from error
+
+
+def already_running(layout: Layout, pid: int) -> DemoError:
+    return DemoError(
+        f"a board already runs on {layout.data} (process {pid}); end it with {PROGRAM} down, "
+        "or use another data directory with --data DIR"
+    )
+
+
+def _tail(child: Child) -> str:
+    return f"the end of {child.log_path}:\n{child.log_tail()}"
+
+
+def _explain(error: OSError) -> str:
+    if error.errno == errno.ENOSPC:
+        return f"the disk is full ({error.filename or 'while writing'}); free some space and start again"
+    return str(error)

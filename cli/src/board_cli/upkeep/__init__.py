@@ -1,0 +1,1 @@
+"""Maintenance of stored data: backup and restore, the purge of deleted content, and republishing."""

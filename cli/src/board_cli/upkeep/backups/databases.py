@@ -1,0 +1,131 @@
+"""The services' databases, through their `manage.py dump_rows` and `load_rows`, which describe what is said here.
+
+The processes end with this one, however it ends.
+"""
+
+import json
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from typing import IO
+
+from board_cli.deployment import containers
+from board_cli.deployment.layout import Layout
+from board_cli.errors import DemoError
+from board_cli.processes.parenthood import die_with_parent
+from board_cli.services import Service
+from board_cli.upkeep.backups.archive import CHUNK_BYTES
+
+SNAPSHOT_TIMEOUT_SECONDS = 120.0
+# Between two attempts, so that the writers who were held get their turn.
+PAUSE_SECONDS = 1.0
+# What to do about a failure under Docker Compose, by words of its message.
+COMPOSE_REMEDIES = {
+    "resolve host": "start PostgreSQL with: docker compose up --wait postgres",
+    "is not empty": "restore into another project, or delete all data of this one with: docker compose down --volumes",
+}
+
+
+class Database:
+    """One running command. DemoError, with the command's message, when it has failed."""
+
+    def __init__(self, service: Service, process: "subprocess.Popen[bytes]", errors: IO[bytes]) -> None:
+        assert process.stdin is not None and process.stdout is not None
+        self.name = service.name
+        self.is_of_consumer = bool(service.group)
+        self._process, self._errors = process, errors
+        self._input, self._output = process.stdin, process.stdout
+
+    def send(self, data: bytes) -> None:
+        try:
+            self._input.write(data)
+            self._input.flush()
+        except BrokenPipeError:
+            raise self._failure() from None
+
+    def line(self) -> bytes:
+        line = self._output.readline()
+        if not line.endswith(b"\n"):
+            raise self._failure()
+        return line
+
+    def dump(self, report: Callable[[int, int], None]) -> Iterator[bytes]:
+        """The rows of the snapshot. `report` is told how many of how many lines are done."""
+        self.send(b"dump\n")
+        header = self.line()
+        done, total = 0, json.loads(header)["rows"]
+        yield header
+        while chunk := self._output.read(CHUNK_BYTES):
+            done += chunk.count(b"\n")
+            report(done, total)
+            yield chunk
+        self.finish()
+
+    def finish(self) -> None:
+        """Wait for the end."""
+        with suppress(BrokenPipeError):
+            self._input.close()
+        if self._process.wait() != 0:
+            raise self._failure()
+
+    def kill(self) -> None:
+        self._process.kill()
+        self._process.wait()
+
+    def _failure(self) -> DemoError:
+        status = self._process.wait()
+        self._errors.seek(0)
+        said = self._errors.read().decode(errors="replace").strip().splitlines()
+        why = said[-1].removeprefix("CommandError: ") if said else f"its process ended with status {status}"
+        remedies = [remedy for words, remedy in COMPOSE_REMEDIES.items() if words in why and containers.is_inside()]
+        return DemoError("; ".join([f"the database of {self.name}: {why}", *remedies]))
+
+
+@contextmanager
+def started(layout: Layout, service: Service, *arguments: str) -> Iterator[Database]:
+    """Call it before any thread runs, such as that of a progress bar."""
+    with tempfile.TemporaryFile() as errors:
+        process = subprocess.Popen(
+            layout.manage(*arguments),
+            cwd=layout.service_directory(service),
+            env=layout.service_env(service),
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=errors,
+            # Ctrl-Z must not stop it while it holds the writers.
+            start_new_session=True,
+            preexec_fn=die_with_parent(),  # noqa: PLW1509
+        )
+        try:
+            yield Database(service, process, errors)
+        finally:
+            process.kill()
+            with suppress(BrokenPipeError), process:  # closes its pipes, and waits for it
+                pass
+
+
+def take_snapshots(databases: list[Database]) -> list[Database]:
+    """Of one moment in those that it returns: not of consumers that have never started. DemoError when one stays locked."""
+    first = _answers(databases)
+    databases = [one for one in databases if not (one.is_of_consumer and first[one.name] == b"empty\n")]
+    deadline = time.monotonic() + SNAPSHOT_TIMEOUT_SECONDS
+    while True:
+        held = _answers(databases, b"hold\n")
+        if set(_answers(databases, b"release\n").values()) == {b"released\n"}:
+            return databases
+        if time.monotonic() > deadline:
+            busy = ", ".join(name for name, answer in held.items() if answer != b"held\n") or "the services"
+            raise DemoError(
+                f"for {SNAPSHOT_TIMEOUT_SECONDS:.0f} s, long transactions have kept the database of {busy} locked; "
+                "try again when the import, migration or other program has ended"
+            )
+        time.sleep(PAUSE_SECONDS)
+
+
+def _answers(databases: list[Database], order: bytes = b"") -> dict[str, bytes]:
+    """All get the order before the first answer is read."""
+    for database in databases:
+        database.send(order)
+    return {database.name: database.line() for database in databases}

@@ -1,0 +1,119 @@
+"""The directory that a backup is restored into.
+
+Invariant: from before the first change until everything is on the disk it has `Layout.restore_marker`. No board starts on such
+a directory, and the next restore replaces what is in it. It is filled in place, since it may be the root of a file system.
+"""
+
+import shutil
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from board_cli.deployment import containers, lock
+from board_cli.deployment.layout import Layout
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM
+from board_cli.services import SERVICES
+from board_cli.startup.preconditions import DISK_HAS, FREE_BYTES_MIN
+from board_cli.upkeep.backups.archive import KEYS, UPLOADS
+from board_cli.upkeep.backups.places import sync
+
+
+def check(layout: Layout) -> None:
+    """Nobody uses the directory, and it has nothing that could be lost. Changes nothing. DemoError, OSError."""
+    if layout.data.exists() and not layout.data.is_dir():
+        raise DemoError(f"{layout.data} is not a directory; choose a new or an empty one with --data DIR")
+    if (pid := lock.holder(layout.lock_file)) is not None:
+        raise _in_use(layout, pid)
+    _check_empty(layout)
+
+
+def _check_empty(layout: Layout) -> None:
+    # Under Docker Compose each database says itself whether it is empty.
+    if containers.is_inside() or not layout.data.exists():
+        return
+    allowed = {layout.data / DISK_HAS, layout.lock_file.parent}
+    if layout.restore_marker.exists():
+        allowed |= {layout.restore_marker, *_restored(layout)}
+    if others := set(layout.data.iterdir()) - allowed:
+        raise DemoError(
+            f"{layout.data} is not empty: it holds {min(others).name}. Nothing was changed; "
+            "move the directory away, or choose a new one with --data DIR"
+        )
+
+
+def check_space(layout: Layout, needed: int) -> None:
+    """DemoError, OSError."""
+    free = shutil.disk_usage(next(path for path in (layout.data, *layout.data.parents) if path.exists())).free
+    if layout.restore_marker.exists():
+        free += sum(file.stat().st_size for path in _restored(layout) for file in path.rglob("*") if file.is_file())
+    if free < needed + FREE_BYTES_MIN:
+        raise DemoError(
+            f"the disk of {layout.data} has {free // 2**20} MiB free, and {(needed + FREE_BYTES_MIN) // 2**20 + 1} MiB are "
+            "needed. Nothing was changed; free some space, or choose another place with --data DIR"
+        )
+
+
+@contextmanager
+def filling(layout: Layout) -> Iterator[None]:
+    """The block fills the directory. When it fails, its files are removed. DemoError, OSError."""
+    is_new = not layout.data.exists()
+    layout.data.mkdir(mode=0o700, parents=True, exist_ok=True)
+    try:
+        held = lock.take(layout.lock_file)
+    except lock.Held as other:
+        raise _in_use(layout, other.pid) from None
+    try:
+        _check_empty(layout)  # again, now that nobody else can begin
+        with _marked(layout):
+            yield
+    finally:
+        held.release()
+        with suppress(OSError):  # not empty
+            layout.lock_file.parent.rmdir()
+            if is_new:
+                layout.data.rmdir()
+
+
+@contextmanager
+def _marked(layout: Layout) -> Iterator[None]:
+    if layout.restore_marker.exists():
+        _clear(layout)
+    layout.restore_marker.touch()
+    try:
+        sync(layout.data)
+        yield
+        layout.republish_marker.touch()
+        sync(layout.data)
+    except BaseException:
+        # PostgreSQL keeps what it has got, so there the marker stays.
+        if not containers.is_inside():
+            with suppress(OSError):
+                _clear(layout)
+                layout.restore_marker.unlink()
+        raise
+    layout.restore_marker.unlink()
+    sync(layout.data)
+
+
+def _restored(layout: Layout) -> list[Path]:
+    """What a restore makes."""
+    names = (KEYS, UPLOADS, *(service.name for service in SERVICES.values() if service.database))
+    return [layout.republish_marker, *(layout.data / name for name in names)]
+
+
+def _clear(layout: Layout) -> None:
+    for path in _restored(layout):
+        if path.is_dir() and not path.is_symlink():
+            shutil.rmtree(path)
+        else:
+            path.unlink(missing_ok=True)
+
+
+def _in_use(layout: Layout, pid: int) -> DemoError:
+    if layout.restore_marker.exists():
+        return DemoError(f"another restore into {layout.data} is running (process {pid}); wait for its end")
+    return DemoError(
+        f"a board runs on {layout.data} (process {pid}). Nothing was changed; choose a new directory with --data DIR, "
+        f"or end it with {PROGRAM} down and move the directory away"
+    )

@@ -1,0 +1,92 @@
+"""Where a backup is written: a new file that gets its name when it is whole and on the disk, or standard output."""
+
+import fcntl
+import os
+import shutil
+import stat
+import sys
+import tempfile
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from board_cli.deployment import containers
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM
+from board_cli.startup.preconditions import FREE_BYTES_MIN
+from board_cli.upkeep.backups.places import sync
+
+DRAFT_PREFIX = ".unfinished-backup-"
+Write = Callable[[bytes], object]
+
+
+@contextmanager
+def standard_output() -> Iterator[Write]:
+    """DemoError, OSError."""
+    if sys.stdout.isatty():
+        program = PROGRAM.replace(" --rm ", " --rm -T ")
+        raise DemoError(f"an archive is not written to a terminal; send it to a file: {program} backup - > FILE")
+    with open(sys.stdout.fileno(), "wb", closefd=False) as file:
+        if stat.S_ISREG(os.fstat(file.fileno()).st_mode):
+            with suppress(OSError):  # it is somebody else's, or its file system has no modes
+                os.fchmod(file.fileno(), 0o600)
+        yield file.write
+
+
+@contextmanager
+def new_file(path: Path, data: Path) -> Iterator[Write]:
+    """Only its owner can read it. DemoError, OSError."""
+    _check(path)
+    _remove_dead_drafts(path.parent)
+    shares_disk = path.parent.stat().st_dev == data.stat().st_dev
+    descriptor, draft = tempfile.mkstemp(dir=path.parent, prefix=DRAFT_PREFIX)
+    try:
+        with open(descriptor, "wb") as file:
+            with suppress(OSError):  # a file system without locks
+                fcntl.flock(file, fcntl.LOCK_EX)
+
+            def write(chunk: bytes) -> None:
+                if shares_disk and shutil.disk_usage(path.parent).free < FREE_BYTES_MIN + len(chunk):
+                    raise DemoError(
+                        f"the disk of {path} is too full: the board needs its last {FREE_BYTES_MIN // 2**20} MiB; "
+                        "no backup was made. Free some space, or choose another disk"
+                    )
+                file.write(chunk)
+
+            yield write
+            file.flush()
+            os.fsync(descriptor)
+            _give_name(draft, path)
+    finally:
+        Path(draft).unlink(missing_ok=True)
+    with suppress(OSError):  # some network file systems cannot
+        sync(path.parent)
+
+
+def _check(path: Path) -> None:
+    if path.is_dir():
+        raise DemoError(f"{path} is a directory; name a new file, such as {path / 'board.zip'}")
+    if os.path.lexists(path):
+        raise DemoError(f"{path} exists already, and a backup replaces nothing; choose another name, or remove it")
+    if containers.is_inside() and not any(os.path.ismount(parent) for parent in path.parents[:-1]):
+        raise DemoError(f"{path} would be gone with this container; use: docker compose run --rm -T board backup - > FILE")
+    if not path.parent.is_dir():
+        raise DemoError(f"there is no directory {path.parent}; create it, or choose another place")
+
+
+def _remove_dead_drafts(directory: Path) -> None:
+    """Those of killed backups. A running one has locked its draft before the first byte."""
+    for draft in directory.glob(f"{DRAFT_PREFIX}*"):
+        with suppress(OSError), draft.open("r+b") as file:
+            if draft.stat().st_size:
+                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                draft.unlink()
+
+
+def _give_name(draft: str, path: Path) -> None:
+    """Unlike a rename, a link never replaces a file that has appeared meanwhile. FAT has no links."""
+    try:
+        os.link(draft, path)
+    except OSError:
+        _check(path)
+        os.rename(draft, path)

@@ -1,0 +1,38 @@
+"""Where a board has its keys and uploads: in a data directory, or in the volumes of Docker Compose."""
+
+import os
+from pathlib import Path
+
+from board_cli.deployment import containers
+from board_cli.deployment.layout import Layout
+from board_cli.upkeep.backups.archive import KEYS, UPLOADS
+
+
+def layout_of(data: Path) -> Layout:
+    """Enough of a layout to reach the databases, whether the board runs or not."""
+    return containers.ComposeLayout(data) if containers.is_inside() else Layout(data)
+
+
+def key_directories(layout: Layout) -> tuple[Path, Path]:
+    """That of the public key, and that of all others."""
+    if containers.is_inside():
+        return Path(os.environ["TOKEN_PUBLIC_KEY_FILE"]).parent, Path(os.environ["TOKEN_PRIVATE_KEY_FILE"]).parent
+    return layout.public_key_file.parent, layout.public_key_file.parent
+
+
+def path_of(layout: Layout, member: str) -> Path:
+    """Where a file of an archive belongs."""
+    directory, _, name = member.partition("/")
+    if directory == KEYS:
+        public, private = key_directories(layout)
+        return (public if name == layout.public_key_file.name else private) / name
+    return layout.data / UPLOADS / name
+
+
+def sync(path: Path) -> None:
+    """Put a file, or the names in a directory, on the disk."""
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)

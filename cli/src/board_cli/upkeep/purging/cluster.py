@@ -1,0 +1,62 @@
+"""What a purge asks of the cluster: that every replica takes part, where the logs are, and how far the groups have read."""
+
+import asyncio
+import time
+from collections.abc import Collection, Mapping
+
+from tinykraft_cluster.look import NoAnswer, look
+from tinykraft_cluster.values import Cluster, Partition, TopicPartition
+
+from board_cli.clients.groups import ANSWER_SECONDS, group_positions
+from board_cli.deployment import kafka_clients
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM
+from board_cli.services import GROUPS
+from board_cli.upkeep.purging.waiting import POLL_SECONDS, Left
+
+# For a broker that is just coming back.
+IN_SYNC_SECONDS = 15.0
+Offsets = Mapping[TopicPartition, int]
+
+
+def ranges(bootstrap_servers: str, topics: Collection[str]) -> dict[TopicPartition, range]:
+    """The offsets in each partition of these topics. DemoError unless all their replicas are in sync."""
+    deadline, security = time.monotonic() + IN_SYNC_SECONDS, kafka_clients.security(bootstrap_servers)
+    while True:
+        try:
+            cluster = asyncio.run(look(bootstrap_servers, ANSWER_SECONDS, with_seconds=False, security=security))
+            partitions = {key: one for key, one in cluster.partitions.items() if one.topic in topics}
+            problem = _problem(cluster, partitions.values(), topics)
+        except NoAnswer as error:
+            problem = f"no broker answers: {error}"
+        if not problem:
+            return {key: range(one.log_start or 0, one.log_end or 0) for key, one in partitions.items()}
+        if time.monotonic() > deadline:
+            raise DemoError(problem)
+        time.sleep(POLL_SECONDS)
+
+
+def ends(bootstrap_servers: str, topics: Collection[str]) -> dict[TopicPartition, int]:
+    """As `ranges`."""
+    return {key: offsets.stop for key, offsets in ranges(bootstrap_servers, topics).items()}
+
+
+def _problem(cluster: Cluster, partitions: Collection[Partition], topics: Collection[str]) -> str:
+    for one in partitions:
+        if absent := [broker for broker in one.replicas if broker not in one.isr or broker not in cluster.alive]:
+            return f"broker {absent[0]} is down or behind, and would keep its copy of {one.topic}-{one.index}; start it"
+        if one.log_start is None or one.log_end is None:
+            return f"the leader of {one.topic}-{one.index} does not answer"
+    missing = set(topics) - {one.topic for one in partitions}
+    return f"the topic {min(missing)} does not exist; restart the board, which creates it" if missing else ""
+
+
+def unread(bootstrap_servers: str, offsets: Offsets) -> Left:
+    """The records before these offsets that the board's groups have not committed. DemoError."""
+    positions = [one for one in group_positions(bootstrap_servers) if one.group in GROUPS]
+    behind = dict.fromkeys(set(GROUPS) - {one.group for one in positions}, sum(offsets.values()))
+    for one in positions:
+        if (count := offsets.get((one.topic, one.partition), 0) - (one.committed or 0)) > 0:
+            behind[one.group] = behind.get(one.group, 0) + count
+    why = f"the log was not cut, because the group {min(behind, default='')} does not read it; see {PROGRAM} status"
+    return sum(behind.values()), why

@@ -1,0 +1,48 @@
+"""The files that a purge looks at or empties itself: the brokers' segments, the processes' logs, the last drill's report."""
+
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from pathlib import Path
+
+from board_cli.deployment import containers
+from board_cli.deployment.layout import Layout
+from board_cli.drills import drill_lock
+from board_cli.upkeep.purging.cluster import Offsets
+from board_cli.upkeep.purging.waiting import Left
+
+# These processes never log what a record or a key contains.
+KEPT_LOGS = ("broker", "valkey", "purge")
+
+
+def broker_directories(layout: Layout) -> list[Path]:
+    """Empty when the brokers run elsewhere."""
+    if containers.is_inside():
+        return sorted(Path(containers.BROKERS_DIRECTORY).glob("*"))
+    return [layout.data / layout.broker_name(one) for one in layout.broker_ids]
+
+
+def old_segments(directories: Sequence[Path], ends: Offsets) -> Left:
+    """Files with records before these offsets: also those that are renamed for deletion, or belong to a former replica."""
+    found: list[Path] = []
+    for directory in directories:
+        for (topic, number), end in ends.items():
+            found += directory.glob(f"{topic}-{number}.*/*.log*")
+            segments = (directory / f"{topic}-{number}").glob("[0-9]*.log*")
+            found += [path for path in segments if int(path.name.partition(".")[0]) < end]
+    return len(found), f"a broker has not deleted {min(found, default='')}; see its log"
+
+
+def empty_logs(layout: Layout) -> None:
+    """Ordinary lines have ids only, but an error can quote anything. The processes append, and go on at the new end. OSError."""
+    for path in layout.log_directory.glob("*.log"):
+        if not path.name.startswith(KEPT_LOGS):
+            path.write_bytes(b"")
+            with path.open("a") as log:
+                log.write(f"emptied by the purge at {datetime.now(UTC).isoformat(timespec='seconds')}\n")
+
+
+def remove_drill_report(layout: Layout) -> None:
+    """It has the name of who started the drill. OSError."""
+    run = drill_lock.latest(layout)
+    if run is None or run.state != "running":
+        layout.drill_report.unlink(missing_ok=True)

@@ -1,0 +1,118 @@
+"""The steps of a purge, in their order.
+
+Invariants: a topic is cut only behind a complete republish that the board's groups have read. Every step can be repeated, so a
+purge that is killed anywhere is completed by the next one. What is deleted while a purge runs is left to the next one.
+"""
+
+import time
+from collections.abc import Collection
+from datetime import UTC, datetime
+from functools import partial
+
+from board_cli.deployment import containers
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.purge_record import Record
+from board_cli.services import SERVICES, TOPICS, Service
+from board_cli.startup.prepare import dead_letter_topics
+from board_cli.terminal import Terminal
+from board_cli.upkeep.purging import cluster, files, reading, valkey
+from board_cli.upkeep.purging.cluster import Offsets
+from board_cli.upkeep.purging.topics import Topics
+from board_cli.upkeep.purging.waiting import Left, wait_for
+from board_cli.upkeep.republishing import follow, publishers, republish_service
+
+STALL_SECONDS = 60.0
+
+
+class Purge:
+    """One purge. `run` raises DemoError, KafkaException, RedisError and OSError."""
+
+    def __init__(self, layout: Layout, terminal: Terminal) -> None:
+        self._layout, self._terminal = layout, terminal
+        self._servers = layout.bootstrap_servers
+        self._topics = Topics(self._servers, Record(layout.data).directory / "settings.json")
+        # Whether something was deleted meanwhile, before the cut: no event is left to tell the next purge.
+        self.has_left_some = False
+        # What this purge cannot reach, in words.
+        self.remains: list[str] = []
+
+    def run(self) -> None:
+        cluster.ranges(self._servers, [*TOPICS, *dead_letter_topics()])
+        self._topics.restore_settings()
+        # A service whose database is lost would call everything deleted.
+        for service in publishers():
+            republish_service(self._layout, service, "--check")
+        starts = self._complete_deletions()
+        rolled_at, ends = _now(), self._topics.roll(TOPICS)
+        cuts = self._republish()
+        self._wait_for_groups(TOPICS)
+        self.has_left_some = reading.has_deletions(self._servers, {key: range(starts[key], cut) for key, cut in cuts.items()})
+        letter_ends, letter_cuts = self._roll_letters(cuts)
+        self._cut({**cuts, **letter_cuts}, {**ends, **letter_ends})
+        for service in SERVICES.values():
+            self._in_service(service, "after", rolled_at)
+        env = self._layout.service_env(publishers()[0])
+        valkey.rewrite(env["VALKEY_URL"], self._layout.data / "valkey", self._terminal, env.get("VALKEY_PASSWORD_FILE", ""))
+        files.empty_logs(self._layout)
+        files.remove_drill_report(self._layout)
+        if containers.is_inside():
+            self.remains.append("what errors have quoted in the containers' logs; docker compose up --force-recreate --wait")
+
+    def _complete_deletions(self) -> Offsets:
+        """An account takes its posts along, and a post its comments. Returns the log ends up to which all of that is done."""
+        ends: dict[tuple[str, int], int] = {}
+        # From web to comment: each has to see what the one before it has deleted.
+        for service in reversed(publishers()):
+            self._in_service(service, "before", _now())
+            ends |= self._wait_for_groups(service.topics)
+        return ends
+
+    def _wait_for_groups(self, topics: Collection[str]) -> Offsets:
+        """Until they have read up to the present ends, which are returned."""
+        ends = cluster.ends(self._servers, topics)
+        wait_for(self._terminal, "waiting for the groups", partial(cluster.unread, self._servers, ends), STALL_SECONDS)
+        return ends
+
+    def _republish(self) -> dict[tuple[str, int], int]:
+        """Where each partition may begin: at the earliest mark of the services that write to it."""
+        cuts: dict[tuple[str, int], int] = {}
+        for service in publishers():
+            for topic, begins in republish_service(self._layout, service, "--routine")["begins"].items():
+                for number, offset in begins.items():
+                    cuts[topic, int(number)] = min(offset, cuts.get((topic, int(number)), offset))
+        return cuts
+
+    def _roll_letters(self, cuts: Offsets) -> tuple[Offsets, Offsets]:
+        """Their ends before the roll, and where to cut them. Letters about records that stay are copied behind the cut."""
+        ends = self._topics.roll(dead_letter_topics())
+        ranges = {key: offsets for key, offsets in cluster.ranges(self._servers, dead_letter_topics()).items() if key in ends}
+        letters = reading.records(self._servers, ranges)
+        self._topics.append_again(letter for letter in letters if reading.is_about_kept_record(letter, cuts))
+        return ends, {key: offsets.stop for key, offsets in ranges.items()}
+
+    def _cut(self, cuts: Offsets, ends: Offsets) -> None:
+        """Returns when no replica has a record before `ends` any more."""
+        topics, directories = {topic for topic, _ in cuts}, files.broker_directories(self._layout)
+        seconds = self._topics.deletion_seconds()
+
+        def left() -> Left:
+            cluster.ranges(self._servers, topics)
+            # No request tells whether a broker has removed its files, only by when it does.
+            return files.old_segments(directories, ends) if directories else (deleted_at - time.monotonic(), "")
+
+        with self._topics.cut(cuts):
+            deleted_at = time.monotonic() + seconds
+            wait_for(self._terminal, "waiting for the brokers to delete", left, seconds + STALL_SECONDS)
+
+    def _in_service(self, service: Service, step: str, began: str) -> None:
+        done = follow(self._layout, service, ("purge", step, "--began", began), check=lambda: None)
+        self.remains += [f"{service.name}: {line}" for line in done["remains"]]
+
+
+def is_needed_by_a_service(layout: Layout) -> bool:
+    """Whether a service has something to erase that the log does not show, such as the copy of a reported text. DemoError."""
+    return any(follow(layout, service, ("purge", "needed", "--began", _now()))["is_needed"] for service in publishers())
+
+
+def _now() -> str:
+    return datetime.now(UTC).isoformat()

@@ -1,0 +1,55 @@
+"""Valkey's append-only files have every value that a key ever had. A rewrite replaces them by the present ones."""
+
+import time
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from redis import Redis, ResponseError
+
+from board_cli.errors import DemoError
+from board_cli.terminal import Terminal
+from board_cli.upkeep.purging.waiting import wait_for
+
+TIMEOUT_SECONDS = 10.0
+REWRITE_SECONDS = 600.0
+TITLE = "rewriting Valkey's files"
+
+
+def rewrite(url: str, directory: Path, terminal: Terminal, password_file: str = "") -> None:
+    """`directory`: Valkey's, if it is on this machine. DemoError, RedisError, OSError."""
+    password = Path(password_file).read_text("utf-8-sig").strip() if password_file else ""
+    with Redis.from_url(
+        url, password=password or None, socket_timeout=TIMEOUT_SECONDS, socket_connect_timeout=TIMEOUT_SECONDS
+    ) as client:
+        why = f"Valkey has not rewritten its files within {REWRITE_SECONDS:.0f} s; see its log"
+        wait_for(terminal, TITLE, lambda: (not _start(client), why), REWRITE_SECONDS)
+        began = time.time()
+        wait_for(terminal, TITLE, lambda: (_is_rewriting(client), why), REWRITE_SECONDS)
+        if _persistence(client)["aof_last_bgrewrite_status"] != "ok":
+            raise DemoError("Valkey has failed to rewrite its files; see its log")
+    # What a killed rewrite has left, and what somebody's SAVE has written; Valkey loads neither.
+    for path in [*directory.glob("temp-*"), *directory.glob("*.rdb")]:
+        with suppress(FileNotFoundError):
+            if path.stat().st_mtime < began:
+                path.unlink()
+
+
+def _start(client: Redis) -> bool:
+    """False while a rewrite runs: that one may have begun before the last deletion."""
+    try:
+        client.bgrewriteaof()
+    except ResponseError as error:
+        if "already in progress" not in str(error):
+            raise
+        return False
+    return True
+
+
+def _is_rewriting(client: Redis) -> bool:
+    found = _persistence(client)
+    return bool(found["aof_rewrite_in_progress"] or found["aof_rewrite_scheduled"])
+
+
+def _persistence(client: Redis) -> Any:
+    return client.info("persistence")

@@ -1,0 +1,116 @@
+"""Repairing the log from the databases: `manage.py republish` of each service that has one, then `rebuild` of each projection."""
+
+import json
+import os
+import select
+import subprocess
+import tempfile
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from rich.progress import Progress
+
+from board_cli.deployment.layout import Layout
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM
+from board_cli.processes.parenthood import die_with_parent
+from board_cli.sample import ledger
+from board_cli.services import SERVICES, Service
+from board_cli.terminal import Terminal
+
+POLL_SECONDS = 0.1
+READ_BYTES = 1 << 16
+# The faults in which acknowledged writes are gone.
+LOSSES = ("older database", "lost database")
+# Is called again and again while a command runs. It raises an exception to end the command.
+Check = Callable[[], None]
+
+
+def publishers() -> list[Service]:
+    """web comes last: readers may pass over the views of an article that they have not heard of."""
+    return [service for service in reversed(SERVICES.values()) if service.database and service.topics]
+
+
+def repair(layout: Layout, say: Callable[[str], None], *, accept_loss: bool = False, check: Check = lambda: None) -> None:
+    """Republish, and rebuild: a projection may have events that neither the log nor a database has any more. DemoError."""
+    for service in publishers():
+        say(f"republishing {service.name}")
+        done = republish_service(layout, service, *(["--accept-loss"] if accept_loss else []), check=check)
+        say(f"{service.name}: {done['events']} events; corrected {done['raised']} rows, deleted {done['deleted']}")
+        if done["fault"] in LOSSES and ledger.set_aside(layout.ledger_directory):
+            say("the ledger of `load` has writes that the database has lost; `verify` no longer reads it")
+    for service in SERVICES.values():
+        if service.group:
+            say(f"rebuilding {service.name}")
+            done = follow(layout, service, ("rebuild", "--republished", "--json"), check)
+            say(f"{service.name}: rebuilt from {done['records']} records")
+
+
+def republish_service(
+    layout: Layout, service: Service, *options: str, check: Check = lambda: None, progress: Progress | None = None
+) -> dict[str, Any]:
+    """The result of `manage.py republish --json`. Without `progress` it has a bar of its own. DemoError."""
+    return follow(layout, service, ("republish", "--json", *options), check, progress)
+
+
+def fault(layout: Layout, service: Service) -> str | None:
+    """Why the service's database and the log do not agree, or could not be compared."""
+    try:
+        follow(layout, service, ("republish", "--check", "--json"))
+    except DemoError as error:
+        return str(error)
+    return None
+
+
+def with_program(text: str) -> str:
+    """A service's text, with the command as this user types it."""
+    return text.replace("`board ", f"`{PROGRAM} ")
+
+
+def follow(
+    layout: Layout, service: Service, arguments: tuple[str, ...], check: Check = lambda: None, progress: Progress | None = None
+) -> dict[str, Any]:
+    """Follow a command that prints its progress and then its result as lines of JSON. It has its own time-outs. DemoError."""
+    if progress is None:
+        with Terminal().progress() as own:
+            return follow(layout, service, arguments, check, own)
+    task, last = progress.add_task(f"{arguments[0]} {service.name}", total=None), {}
+    with tempfile.TemporaryFile() as errors:
+        with subprocess.Popen(
+            layout.manage(*arguments),
+            cwd=layout.service_directory(service),
+            env=layout.service_env(service),
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=errors,
+            start_new_session=True,
+            preexec_fn=die_with_parent(),  # noqa: PLW1509 - it takes no lock
+        ) as process:
+            try:
+                for line in _lines(process, check):
+                    last = json.loads(line)
+                    progress.update(task, completed=last.get("done"), total=last.get("total"))
+            except BaseException:
+                process.kill()
+                raise
+            finally:
+                progress.remove_task(task)
+        if process.returncode != 0:
+            errors.seek(0)
+            lines = errors.read().decode(errors="replace").strip().splitlines() or [f"it ended with {process.returncode}"]
+            why = next((line for line in lines if line.startswith("CommandError: ")), lines[-1])
+            raise DemoError(f"{service.name}: {with_program(why.removeprefix('CommandError: '))}")
+    return last
+
+
+def _lines(process: "subprocess.Popen[bytes]", check: Check) -> Iterator[bytes]:
+    assert process.stdout is not None
+    rest = b""
+    while True:
+        check()
+        if select.select([process.stdout], [], [], POLL_SECONDS)[0]:
+            data = os.read(process.stdout.fileno(), READ_BYTES)
+            if not data:
+                return
+            *lines, rest = (rest + data).split(b"\n")
+            yield from lines

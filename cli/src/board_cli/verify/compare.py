@@ -1,0 +1,180 @@
+"""The comparisons: each difference is a sentence with the article and both values."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from itertools import takewhile
+
+from rich.progress import Progress
+
+from board_cli.clients.api import Board, Json
+from board_cli.sample.ledger import Entry
+from board_cli.verify.log_view import ZONE, LogView
+from board_cli.verify.removals import Removals
+from board_cli.verify.sources import Origins
+
+POPULAR_SIZE = 10
+POPULAR_DAYS = 7
+# read-view keeps the whole texts of this many articles, the newest. Asking for an older one would make it keep that too.
+TEXTS_KEPT = 10_000
+# Of the articles that are in no list, this many are asked for one by one, to say whether the projection has them at all.
+UNLISTED_ASKED_MAX = 100
+IDS_NAMED_MAX = 5
+OTHER_SORTS = ("active", "liked")
+# An excerpt covers at least this many characters of its text.
+EXCERPT_MIN = 150
+
+
+@dataclass
+class Differences:
+    """The differences, and how much was compared."""
+
+    texts: list[str] = field(default_factory=list)
+    checks: int = 0
+
+    def expect(self, what: str, expected: object, actual: object) -> None:
+        self.checks += 1
+        if expected != actual:
+            self.texts.append(f"{what}: expected {expected!r}, found {actual!r}")
+
+
+def compare_ledger(board: Board, ledger: Iterable[Entry], origins: Origins, differences: Differences, progress: Progress) -> None:
+    """The origins have every acknowledged write that staff have not removed. One without a response may have taken effect."""
+    last: dict[tuple[str, ...], Entry] = {}
+    doubtful: set[tuple[str, ...]] = set()
+    for entry in ledger:
+        subject = _subject(entry)
+        # A write without a response may still be in flight when the next is sent, so its subject stays uncertain.
+        if entry.certain:
+            last[subject] = entry
+        else:
+            doubtful.add(subject)
+    gone = {subject[1] for subject in doubtful if subject[0] == "article"} | origins.deleted
+    removals = Removals.read(board) if last else Removals()
+    for subject, entry in progress.track(list(last.items()), description="checking the ledger"):
+        if removals.cover(entry) or (subject in doubtful and entry.operation not in ("create", "update")):
+            continue
+        _check_promise(board, entry, origins, differences, doubtful=subject in doubtful, article_gone=entry.article_id in gone)
+
+
+def _subject(entry: Entry) -> tuple[str, ...]:
+    if entry.user_id:
+        return ("like", entry.article_id, entry.user_id)
+    if entry.comment_id:
+        return ("comment", entry.article_id, entry.comment_id)
+    return ("article", entry.article_id)
+
+
+def _check_promise(
+    board: Board, entry: Entry, origins: Origins, differences: Differences, *, doubtful: bool, article_gone: bool
+) -> None:
+    article_id, name = entry.article_id, f"article {entry.article_id}"
+    if entry.operation == "delete":
+        differences.expect(f"{name} was deleted, origin still has it", False, article_id in origins.articles)
+    elif entry.operation in ("create", "update"):
+        if article_id in origins.hidden or (doubtful and article_id in origins.deleted):
+            return
+        version = int(origins.articles.get(article_id, {}).get("version", 0))
+        differences.expect(f"{name} has at least version {entry.version} at its origin", True, version >= entry.version)
+    elif entry.operation in ("like", "unlike") and not article_gone:
+        answer = board.find("article", f"articles/{article_id}/likes/me", by=entry.user_id)
+        liked = bool(answer and answer.json()["liked"])
+        differences.expect(f"{name}, like of user {entry.user_id}", entry.operation == "like", liked)
+    elif entry.operation in ("comment", "uncomment") and article_id not in origins.deleted:
+        answer = board.find("comment", f"comments/{entry.comment_id}")
+        present = bool(answer and not answer.json().get("deleted", False))
+        differences.expect(f"{name}, comment {entry.comment_id}", entry.operation == "comment", present)
+
+
+def compare_views(board: Board, origins: Origins, log: LogView, differences: Differences, progress: Progress) -> None:
+    """read-view's projection and the newest counts of the log equal the origins."""
+    task = progress.add_task("comparing the views", total=len(origins.articles))
+    # The lists come first: they pass over what the projection lacks, while a request by id would repair it.
+    unseen = dict.fromkeys(origins.articles)
+    for board_id, article_ids in origins.boards.items():
+        shown = []
+        for answer, views in board.responses("read-view", "articles", board_id=board_id, view="short"):
+            differences.expect(f"read-view, list of board {board_id}, X-Source", "projection", answer.headers.get("X-Source"))
+            for view in views:
+                shown.append(view["id"])
+                if view["id"] in unseen:
+                    del unseen[view["id"]]
+                    _compare_view(origins, view, differences)
+            progress.advance(task, len(views))
+        _compare_list(f"read-view, list of board {board_id}", article_ids, shown, differences)
+        _compare_other_lists(board, origins, board_id, differences)
+    for article_id in list(unseen)[:UNLISTED_ASKED_MAX]:
+        found = board.find("read-view", f"articles/{article_id}")
+        source = found.headers.get("X-Source") if found is not None else None
+        differences.expect(f"read-view, article {article_id}, X-Source", "projection", source)
+    for view in board.by_ids("read-view", "articles", list(origins.articles)[:TEXTS_KEPT]):
+        differences.expect(f"read-view, article {view['id']}, content", origins.articles[view["id"]]["content"], view["content"])
+    still_shown = {view["id"]: view for view in board.by_ids("read-view", "articles", sorted(origins.deleted), view="short")}
+    for article_id in sorted(origins.deleted):
+        differences.expect(f"read-view shows article {article_id}, which its origin has not", None, still_shown.get(article_id))
+    _compare_log(origins, log, differences)
+
+
+def _compare_view(origins: Origins, view: Json, differences: Differences) -> None:
+    """An item of a short list, which has an excerpt in place of the content."""
+    article_id = view["id"]
+    expected = {**origins.articles[article_id], "comment_count": origins.comment_counts[article_id]}
+    # Where an excerpt ends is read-view's choice.
+    content = expected.pop("content")
+    length = max(len(view["excerpt"]), len(" ".join(content[:EXCERPT_MIN].split())))
+    expected["excerpt"] = " ".join(content.split())[:length]
+    # read-view does not show hidden articles, nor the reasons for hiding them.
+    expected.pop("hidden_reason", None)
+    for name, value in expected.items():
+        differences.expect(f"read-view, article {article_id}, {name}", value, view.get(name))
+
+
+def _compare_other_lists(board: Board, origins: Origins, board_id: str, differences: Differences) -> None:
+    """A board has as many articles in every order, and the same pinned ones."""
+    article_ids = origins.boards[board_id]
+    pinned = [one for one in article_ids if origins.articles[one]["pinned"]]
+    for sort in OTHER_SORTS:
+        page = board.call("read-view", "GET", "articles", board_id=board_id, sort=sort, view="short", page_size="1").json()
+        name = f"read-view, list of board {board_id} by {sort}"
+        differences.expect(f"{name}, total", len(article_ids), page["total"])
+        differences.expect(f"{name}, pinned", pinned, [view["id"] for view in page["pinned"]])
+
+
+def _compare_list(what: str, expected: list[str], shown: list[str], differences: Differences) -> None:
+    """A list may have thousands of ids, so only those from the first difference on are named."""
+    same = sum(1 for _ in takewhile(lambda pair: pair[0] == pair[1], zip(expected, shown, strict=False)))
+    named = slice(same, same + IDS_NAMED_MAX)
+    differences.expect(f"{what}, from place {same + 1} on", expected[named], shown[named])
+
+
+def _compare_log(origins: Origins, log: LogView, differences: Differences) -> None:
+    for article_id, article in origins.articles.items():
+        logged, name = log.articles.get(article_id), f"log, article {article_id}"
+        differences.expect(f"{name}, version", article["version"], logged.version if logged else None)
+        differences.expect(f"{name}, like_count", origins.like_counts[article_id], logged.likes.count if logged else 0)
+        differences.expect(f"{name}, comment_count", origins.comment_counts[article_id], logged.comments.count if logged else 0)
+
+
+def compare_popular(board: Board, log: LogView, differences: Differences) -> None:
+    """The popular lists of the last days equal those computed from the log."""
+    today = datetime.now(ZONE).date()
+    for days_ago in range(POPULAR_DAYS):
+        day = today - timedelta(days=days_ago)
+        items = board.call("popular", "GET", "popular", None, date=day.isoformat()).json()["items"]
+        shown = [(item["article_id"], item["score"]) for item in items]
+        differences.expect(f"popular, list of {day}", log.popular(day, POPULAR_SIZE), shown)
+        for rank, item in enumerate(items, start=1):
+            article = log.articles.get(item["article_id"])
+            if article is None:  # the list itself differs
+                continue
+            likes, comments, views = article.first_day_counts()
+            expected = (
+                ("rank", rank),
+                ("board_id", article.board_id),
+                ("title", article.title),
+                ("like_count", likes),
+                ("comment_count", comments),
+                ("view_count", views),
+            )
+            for name, value in expected:
+                differences.expect(f"popular, list of {day}, article {article.article_id}, {name}", value, item.get(name))

@@ -1,0 +1,191 @@
+"""The whole event log, read again: the newest state of each article, and its counts on each day in the board's zone."""
+
+import json
+import os
+import time
+from dataclasses import dataclass, field
+from datetime import date, datetime
+from typing import Any
+from zoneinfo import ZoneInfo
+
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
+
+from board_cli.deployment import kafka_clients
+from board_cli.errors import DemoError
+from board_cli.installation import PROGRAM
+from board_cli.services import TOPICS
+from board_cli.verify.causes import Causes
+from board_cli.verify.completeness import MARKS, Completeness
+
+TIMEOUT_SECONDS = 30.0
+BATCH = 1000
+# consume() waits this long for a full batch; shorter than TIMEOUT_SECONDS, the limit without any record.
+BATCH_SECONDS = 0.1
+ZONE = ZoneInfo(os.environ.get("BOARD_ZONE", "Asia/Seoul"))
+
+
+# After these events an article is in no list; a newer article.updated restores a hidden one.
+GONE_TYPES = ("article.deleted", "article.hidden")
+ARTICLE_TYPES = ("article.created", "article.updated", *GONE_TYPES)
+LIKE_TYPES = ("article.liked", "article.unliked", "article.likes-counted")
+COMMENT_TYPES = ("comment.created", "comment.updated", "comment.deleted", "comment.counted")
+VIEW_TYPES = ("article.viewed",)
+
+
+@dataclass
+class Count:
+    """An absolute count and the version it belongs to."""
+
+    version: int = 0
+    count: int = 0
+
+    def take_newer(self, version: int, count: int) -> None:
+        if version > self.version:
+            self.version, self.count = version, count
+
+
+@dataclass
+class LogArticle:
+    """One article, according to the events."""
+
+    article_id: str
+    board_id: str = ""
+    title: str = ""
+    version: int = 0
+    deleted: bool = False
+    created_day: date | None = None
+    likes: Count = field(default_factory=Count)
+    comments: Count = field(default_factory=Count)
+    likes_by_day: dict[date, Count] = field(default_factory=dict)
+    comments_by_day: dict[date, Count] = field(default_factory=dict)
+    views_by_day: dict[date, Count] = field(default_factory=dict)
+
+    def first_day_counts(self) -> tuple[int, int, int]:
+        """Likes, comments and views as they were at the end of the day of its creation."""
+        if self.created_day is None:
+            return 0, 0, 0
+        likes, comments, views = (
+            self._at_end_of(days, self.created_day) for days in (self.likes_by_day, self.comments_by_day, self.views_by_day)
+        )
+        return likes, comments, views
+
+    def score(self) -> int:
+        """Likes x 3 + comments x 2 + views."""
+        likes, comments, views = self.first_day_counts()
+        return likes * 3 + comments * 2 + views
+
+    @staticmethod
+    def _at_end_of(counts: dict[date, Count], last: date) -> int:
+        newest = max((count for day, count in counts.items() if day <= last), key=lambda count: count.version, default=Count())
+        return newest.count
+
+
+@dataclass
+class LogView:
+    """The state by the events of both topics."""
+
+    articles: dict[str, LogArticle] = field(default_factory=dict)
+    events: int = 0
+    # Records that are not events.
+    unreadable: int = 0
+    partitions: dict[tuple[str, int], Completeness] = field(default_factory=dict)
+    causes: Causes = field(default_factory=Causes)
+
+    def lacks(self) -> list[str]:
+        """A sentence for each partition that does not have the whole state."""
+        found = ((topic, number, one.lack()) for (topic, number), one in self.partitions.items())
+        return [f"log, {topic}-{number} {lack}; run `{PROGRAM} republish`" for topic, number, lack in found if lack]
+
+    def add(self, value: bytes | None, partition: tuple[str, int] | None = None) -> None:
+        """Apply one record. Other event types are ignored; an invalid event is a dead letter and counted."""
+        self.events += 1
+        try:
+            event = json.loads(value or b"")
+            if event["type"] in MARKS and partition is not None:
+                self.partitions[partition].take(event)
+            else:
+                self._apply(event)
+                self.causes.take(event)
+        except (ValueError, KeyError, TypeError, AttributeError):
+            self.unreadable += 1
+
+    def _apply(self, event: dict[str, Any]) -> None:
+        kind = event["type"]
+        if kind not in ARTICLE_TYPES + LIKE_TYPES + COMMENT_TYPES + VIEW_TYPES:
+            return
+        # Parse everything before changing anything.
+        data, day, version, subject = event["data"], _day(event["time"]), int(event["aggregateversion"]), str(event["subject"])
+        if kind in LIKE_TYPES:
+            count = int(data["like_count"])
+            article = self._article(subject)
+            article.likes.take_newer(version, count)
+            article.likes_by_day.setdefault(day, Count()).take_newer(version, count)
+        elif kind in COMMENT_TYPES:
+            count = int(data["comment_count"])
+            article = self._article(subject)
+            article.comments.take_newer(version, count)
+            article.comments_by_day.setdefault(day, Count()).take_newer(version, count)
+        elif kind in VIEW_TYPES:
+            count = int(data["view_count"])
+            self._article(subject).views_by_day.setdefault(day, Count()).take_newer(version, count)
+        else:
+            board_id, title, created_day = data["board_id"], data.get("title", ""), _day(data["created_at"])
+            article = self._article(subject)
+            if version > article.version:
+                article.version, article.board_id, article.title, article.created_day = version, board_id, title, created_day
+                article.deleted = kind in GONE_TYPES
+
+    def _article(self, article_id: str) -> LogArticle:
+        return self.articles.setdefault(article_id, LogArticle(article_id))
+
+    def popular(self, day: date, size: int) -> list[tuple[str, int]]:
+        """(article id, score) of the day's list, best first; ties: the newer id first."""
+        scored = [(a.score(), int(a.article_id)) for a in self.articles.values() if a.created_day == day and not a.deleted]
+        return [(str(article_id), score) for score, article_id in sorted(scored, reverse=True) if score > 0][:size]
+
+
+def _day(time: str) -> date:
+    return datetime.fromisoformat(time).astimezone(ZONE).date()
+
+
+def read_log(bootstrap_servers: str) -> LogView:
+    """All topics from their beginning to their present end; DemoError when they cannot be read."""
+    view = LogView()
+    # The last record does not tell the end where markers of transactions follow it.
+    consumer = Consumer(
+        kafka_clients.for_consumer(bootstrap_servers, {"auto.offset.reset": "earliest", "enable.partition.eof": True})
+    )
+    try:
+        metadata = consumer.list_topics(timeout=TIMEOUT_SECONDS)
+        ends: dict[tuple[str, int], int] = {}
+        for topic in TOPICS:
+            for partition in metadata.topics[topic].partitions:
+                start, end = consumer.get_watermark_offsets(TopicPartition(topic, partition), timeout=TIMEOUT_SECONDS)
+                view.partitions[topic, partition] = Completeness(topic, start)
+                if end > start:
+                    ends[topic, partition] = end
+        consumer.assign([TopicPartition(*partition, view.partitions[partition].start) for partition in ends])
+        progress_at = time.monotonic()
+        while ends:
+            for message in consumer.consume(BATCH, timeout=BATCH_SECONDS):
+                _apply(view, message, ends)
+                progress_at = time.monotonic()
+            if time.monotonic() - progress_at > TIMEOUT_SECONDS:
+                raise DemoError(f"the log could not be read to its end; still missing: {sorted(ends)}")
+    except KafkaException as error:
+        raise DemoError(f"the broker at {bootstrap_servers} does not answer: {error.args[0].str()}") from error
+    finally:
+        consumer.close()
+    return view
+
+
+def _apply(view: LogView, message: Message, ends: dict[tuple[str, int], int]) -> None:
+    error, value = message.error(), message.value()
+    topic, partition, offset = message.topic(), message.partition(), message.offset()
+    if error is not None and error.code() != KafkaError._PARTITION_EOF:
+        raise KafkaException(error)
+    assert topic is not None and partition is not None and offset is not None
+    if error is None:
+        view.add(value, (topic, partition))
+    if (offset + 1 if error is None else offset) >= ends.get((topic, partition), 0):
+        ends.pop((topic, partition), None)

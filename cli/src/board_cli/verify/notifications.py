@@ -1,0 +1,112 @@
+"""Each member's notifications against the log: one for every cause, none twice, none without a cause, none of a removed text.
+
+Two things are allowed and not demanded. Whether `@name` in code or with a particle names somebody is the service's choice. And a
+purge takes decisions and deleted comments out of the log, while their notifications stay.
+"""
+
+import re
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable, Iterator
+from datetime import UTC, datetime, timedelta
+
+from board_cli.clients.api import Json
+from board_cli.verify.causes import Causes, Key, Text, fold
+from board_cli.verify.compare import Differences
+
+# The service keeps them a day longer.
+KEPT = timedelta(days=89)
+MENTIONS_MAX = 10
+ABOUT_ALL_TEXTS = ("remove_articles", "remove_comments")
+_PLAIN_MENTION = re.compile(r"(?<!\S)@(\S+)")
+_MAY_BE_CODE = re.compile(r"`|~~~|    |\t")
+# A text, or "decision" and what it says.
+Cause = tuple[str, ...]
+
+
+def people_in(causes: Causes) -> list[str]:
+    """Everybody who could have a notification."""
+    writers = {text.writer_id for text in causes.texts.values() if text.writer_id}
+    return sorted((causes.members.keys() | writers) - causes.left.keys())
+
+
+def compare_notifications(
+    causes: Causes, people: Iterable[str], notifications_of: Callable[[str], Iterable[Json]], differences: Differences
+) -> None:
+    demanded: defaultdict[str, Counter[Cause]] = defaultdict(Counter)
+    for person, cause in (*_of_texts(causes), *_of_decisions(causes)):
+        demanded[person][cause] += 1
+    for person in people:
+        found = Counter[Cause]()
+        for item in notifications_of(person):
+            found[_cause(item)] += 1
+            _compare_item(causes, person, item, differences)
+        for cause in sorted(found.keys() | demanded[person].keys()):
+            differences.expect(
+                f"notification, user {person}, how many of {' '.join(cause)}", demanded[person][cause] or 1, found[cause]
+            )
+
+
+def _cause(item: Json) -> Cause:
+    subject = ("comment", item["comment_id"]) if item["comment_id"] else ("article", item["article_id"] or "")
+    return ("decision", item["action"], subject[1], item["created_at"]) if item["kind"] == "decision" else subject
+
+
+def _is_shown(causes: Causes, text: Text | None) -> bool:
+    article = causes.texts.get(("article", text.article_id)) if text is not None else None
+    if text is None or article is None or text.writer_id in causes.left:
+        return False
+    return text.beginning is not None and article.beginning is not None
+
+
+def _writer(causes: Causes, key: Key) -> str | None:
+    return causes.texts[key].writer_id if key in causes.texts else None
+
+
+def _of_texts(causes: Causes) -> Iterator[tuple[str, Cause]]:
+    oldest, by_name = datetime.now(UTC) - KEPT, {name: (one, since) for one, (name, since) in causes.members.items()}
+    for key, text in causes.texts.items():
+        if text.created_at is None or text.created_at < oldest or not _is_shown(causes, text):
+            continue
+        told = {_writer(causes, ("article", text.article_id)), _writer(causes, ("comment", text.parent_id or ""))}
+        if text.content.count("@") <= MENTIONS_MAX and not _MAY_BE_CODE.search(text.content):
+            named = filter(None, map(by_name.get, _PLAIN_MENTION.findall(fold(text.content))))
+            told |= {one for one, since in named if since <= text.created_at}
+        yield from ((one, key) for one in told if one and one != text.writer_id)
+
+
+def _of_decisions(causes: Causes) -> Iterator[tuple[str, Cause]]:
+    oldest = datetime.now(UTC) - KEPT
+    for one in causes.decisions.values():
+        is_about_all = one["action"] in ABOUT_ALL_TEXTS
+        writer_id = one["subject_id"] if is_about_all else _writer(causes, (one["kind"], one["subject_id"]))
+        if writer_id and writer_id != one["staff_id"] and datetime.fromisoformat(one["created_at"]) >= oldest:
+            yield writer_id, ("decision", one["action"], "" if is_about_all else one["subject_id"], one["created_at"])
+
+
+def _compare_item(causes: Causes, person: str, item: Json, differences: Differences) -> None:
+    name = f"notification {item['id']} of user {person}"
+    article = causes.texts.get(("article", item["article_id"]))
+    text = causes.texts.get(("comment", item["comment_id"])) if item["comment_id"] else article
+    title = article.beginning if article is not None and article.writer_id not in causes.left else None
+    # The service leaves out the title of a post whose writer the member has blocked. Blocks are private, and not in the log.
+    differences.expect(f"{name}, title", "" if item.get("article_blocked") else title or "", item["title"])
+    beginning = text.beginning if text is not None and item["comment_id"] and _is_shown(causes, text) else None
+    excerpt = item["excerpt"] and item["excerpt"][: len(beginning) if beginning else None]
+    differences.expect(f"{name}, excerpt", beginning or "", excerpt)
+    if item["kind"] == "decision":
+        differences.expect(f"{name}, the writer of its text", (text and text.writer_id) or person, person)
+        return
+    differences.expect(f"{name}, its text can be read", True, _is_shown(causes, text))
+    if text is not None and _is_shown(causes, text):
+        differences.expect(f"{name}, actor", text.writer_id, item["actor_id"])
+        differences.expect(f"{name}, is a {item['kind']} for that user", True, _has_reason(causes, person, text, item["kind"]))
+
+
+def _has_reason(causes: Causes, person: str, text: Text, kind: str) -> bool:
+    if person == text.writer_id:
+        return False
+    if kind == "mention":
+        return person in causes.members and f"@{causes.members[person][0]}" in fold(text.content)
+    if kind == "reply":
+        return text.parent_id is not None and _writer(causes, ("comment", text.parent_id)) in (person, None)
+    return _writer(causes, ("article", text.article_id)) == person

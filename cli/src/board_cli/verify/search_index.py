@@ -1,0 +1,72 @@
+"""The search index against the origins: it has all that a guest can read and nothing else, and words find it."""
+
+import hashlib
+import re
+from collections.abc import Iterator
+from datetime import datetime, timedelta
+from http import HTTPStatus
+from typing import NamedTuple
+
+from rich.progress import Progress
+
+from board_cli.clients.api import Board, Json, Refused
+from board_cli.verify.compare import Differences
+from board_cli.verify.sources import Origins
+
+# So many texts are searched for, spread over all.
+SEARCHED_MAX = 100
+_WORD = re.compile(r"(?<!\S)[0-9A-Za-z가-힣]{1,50}(?=[.,!?]?(?!\S))")
+
+
+class Entry(NamedTuple):
+    """A text as `GET /v1/entries` describes it."""
+
+    board_id: str
+    writer_id: str
+    created_at: str
+    digest: str
+
+
+def compare_search(board: Board, origins: Origins, differences: Differences, progress: Progress) -> None:
+    """Refused, NoAnswer."""
+    expected: dict[str, Entry] = {}
+    words: dict[str, str] = {}
+    for name, board_id, item in _readable(board, origins, progress):
+        text = f"{item.get('title', '')}\n{item['content']}"
+        expected[name] = Entry(board_id, item["writer_id"], item["created_at"], hashlib.sha256(text.encode()).hexdigest())
+        # The last plain word; a line with a link may have words that nobody sees.
+        if plain := _WORD.findall("\n".join(line for line in text.split("\n") if "](" not in line)):
+            words[name] = plain[-1]
+    found = {_name(one): Entry(*(one[field] for field in Entry._fields)) for one in board.pages("search", "entries")}
+    for name in sorted(expected.keys() | found.keys()):
+        differences.expect(f"search, {name}", expected.get(name), found.get(name))
+    alike = [name for name in words if found.get(name) == expected[name]]
+    for name in progress.track(alike[:: len(alike) // SEARCHED_MAX + 1], description="searching"):
+        differences.expect(f"search, {name}, found by {words[name]!r}", True, name in _search(board, words[name], expected[name]))
+
+
+def _name(entry: Json) -> str:
+    return f"article {entry['article_id']}" + (f", comment {entry['comment_id']}" if entry["comment_id"] else "")
+
+
+def _readable(board: Board, origins: Origins, progress: Progress) -> Iterator[tuple[str, str, Json]]:
+    """Articles and comments, each with its name and its board."""
+    for article_id, article in progress.track(origins.articles.items(), description="reading the comments"):
+        yield _name({"article_id": article_id, "comment_id": None}), article["board_id"], article
+        try:
+            thread = list(board.pages("comment", "comments", article_id=article_id)) if origins.comment_counts[article_id] else []
+        except Refused as refusal:
+            # It was hidden or deleted just now.
+            if refusal.status not in (HTTPStatus.FORBIDDEN, HTTPStatus.GONE):
+                raise
+            continue
+        for comment in thread:
+            if not comment["deleted"] and not comment["hidden_reason"]:
+                yield _name({"article_id": article_id, "comment_id": comment["id"]}), article["board_id"], comment
+
+
+def _search(board: Board, word: str, entry: Entry) -> Iterator[str]:
+    """With all filters, which leave little else."""
+    until = (datetime.fromisoformat(entry.created_at) + timedelta(seconds=1)).isoformat()
+    filters = {"board_id": entry.board_id, "writer_id": entry.writer_id, "since": entry.created_at, "until": until}
+    return map(_name, board.pages("search", "search", q=word, **filters))

@@ -1,0 +1,44 @@
+"""The data of the services that own it: articles, like counts, comment counts, read through REST only."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+
+from rich.progress import Progress
+
+from board_cli.clients.api import Board, Json
+from board_cli.sample.ledger import Entry
+from board_cli.verify.log_view import LogView
+
+
+@dataclass
+class Origins:
+    """The state of the article and comment services."""
+
+    articles: dict[str, Json] = field(default_factory=dict)
+    like_counts: dict[str, int] = field(default_factory=dict)
+    comment_counts: dict[str, int] = field(default_factory=dict)
+    # Ids of articles that existed and can no longer be read.
+    deleted: set[str] = field(default_factory=set)
+    # Those of them that staff has hidden.
+    hidden: set[str] = field(default_factory=set)
+    # Newest first, as the origin lists them.
+    boards: dict[str, list[str]] = field(default_factory=dict)
+
+    @classmethod
+    def read(cls, board: Board, log: LogView, ledger: Iterable[Entry], progress: Progress) -> "Origins":
+        """Read all articles, and find out what became of the others that the log or the ledger names."""
+        origins = cls()
+        named = {article_id for article_id, article in log.articles.items() if article.version > 0}
+        named |= {entry.article_id for entry in ledger}
+        origins.boards = {board_id: [] for board_id in board.boards().values()}
+        for article in progress.track(board.pages("article", "articles/states"), len(named), description="reading the origins"):
+            origins.articles[article["id"]] = article
+            origins.like_counts[article["id"]] = int(article["like_count"])
+            origins.boards.setdefault(article["board_id"], []).append(article["id"])
+        for thread in board.by_ids("comment", "comment-counts", list(origins.articles)):
+            origins.comment_counts[thread["article_id"]] = int(thread["comment_count"])
+        origins.deleted = named - origins.articles.keys()
+        origins.hidden = {
+            one["id"] for one in board.by_ids("article", "articles/access", sorted(origins.deleted)) if one["hidden"]
+        }
+        return origins

@@ -1,0 +1,21 @@
+"""The installed command `board`: starts `python -m board_cli` again, without what the shell has set for other Python programs.
+
+It does what `clean_environment` of the launcher does. It is outside the package, and imports only what Python has loaded already,
+because PYTHONPATH may lead to another project's `board_cli`.
+"""
+
+import os
+import sys
+
+# It says where `pip install --user` has put the board.
+KEPT = "PYTHONUSERBASE"
+
+
+def main() -> None:
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTHON") or name == KEPT}
+    # Names of files and what is printed are UTF-8. Python sees to it when LANG is C, and cannot when LC_ALL is.
+    if environment.get("LC_ALL") in {"C", "POSIX"}:
+        del environment["LC_ALL"]
+    environment |= {"PYTHONUTF8": "1", "BOARD_COMMAND": "board"}
+    # With -P, Python does not look for modules in the current directory.
+    os.execve(sys.executable, [sys.executable, "-P", "-m", "board_cli", *sys.argv[1:]], environment)

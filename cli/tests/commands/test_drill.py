@@ -1,0 +1,157 @@
+"""A question, what is measured, and why; the lock is free and the report complete afterwards, whatever happened."""
+
+import argparse
+import asyncio
+import os
+import signal
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+from board_cli.__main__ import build_parser
+from board_cli.commands import drill
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.state import State
+from board_cli.drills import drill_lock
+from board_cli.drills.drill import Drill, Outcome
+from board_cli.errors import DemoError
+from board_lessons.drills import DRILLS
+from board_lessons.steps import LESSONS
+
+Measure = Callable[[str, Drill], Outcome]
+FRAME = DRILLS["acks"]
+SENTENCE = next(lesson.sentence for lesson in LESSONS if lesson.drill == "acks")
+
+
+@pytest.fixture
+def layout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Layout]:
+    """Of a board that runs. The handlers of signals are put back."""
+    layout = Layout(tmp_path)
+    monkeypatch.setattr(drill, "require_running", lambda data: (layout, State(1, 8000)))
+    before = {number: signal.getsignal(number) for number in drill.ENDING}
+    yield layout
+    for number, handler in before.items():
+        signal.signal(number, handler)
+
+
+def run(monkeypatch: pytest.MonkeyPatch, measure: Measure, *options: str) -> int:
+    monkeypatch.setattr(drill.drills, "measure", measure)
+    arguments: argparse.Namespace = build_parser().parse_args(["drill", "acks", *options])
+    return drill.run(arguments)
+
+
+def test_the_measured_answer_decides_what_is_explained(
+    layout: Layout, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    asked: list[tuple[str, int]] = []
+
+    def measure(name: str, drill: Drill) -> Outcome:
+        asked.append((name, drill.replicas))
+        return Outcome(1, True, {"taken": 3})
+
+    assert run(monkeypatch, measure, "--language", "en") == 0
+    said = capsys.readouterr().out
+    assert said.startswith(FRAME.question.en)
+    for text in (f"measured: 2. {FRAME.answers[1].en}\n  3 accepted", f"this sentence holds: {SENTENCE.en}", FRAME.why.en):
+        assert text in said
+    assert run(monkeypatch, lambda name, drill: Outcome(None, False), "--language", "ko") == 0
+    said = capsys.readouterr().out
+    for text in (
+        FRAME.question.ko,
+        "측정한 답: 이 가운데에는 없습니다",
+        "이번에는 이 문장이 맞지 않았습니다",
+        FRAME.otherwise.ko,
+    ):
+        assert text in said
+    assert asked == [("acks", 3)]
+    latest = drill_lock.latest(layout)
+    assert latest is not None
+    assert (latest.state, latest.replicas) == ("finished", 3)
+    assert latest.outcome == {"answer": None, "holds": False, "facts": {}}
+
+
+def test_cleaning_up_is_said_apart_from_the_results(
+    layout: Layout, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert run(monkeypatch, lambda name, drill: Outcome(1, True, {"lost": 0, "deleted_posts": 7}), "--language", "en") == 0
+    said = capsys.readouterr().out
+    assert "\n  0 lost\n" in said and said.splitlines()[-1].startswith("practice posts deleted to clean up: 7")
+
+
+def test_a_run_with_one_replica_is_explained_by_itself(
+    layout: Layout, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """None of the answers is about it."""
+    assert run(monkeypatch, lambda name, drill: Outcome(0, False, {"lost": 0}), "--language", "en", "--replicas", "1") == 0
+    said = capsys.readouterr().out
+    assert FRAME.single is not None and said.endswith(f"{FRAME.single.en}\n")
+    assert "\nwith one replica: 0 lost\nthis time the sentence does not hold: " in said and "measured" not in said
+    latest = drill_lock.latest(layout)
+    assert latest is not None and latest.replicas == 1
+
+
+def test_a_problem_is_in_the_report_and_the_next_drill_may_run(layout: Layout, monkeypatch: pytest.MonkeyPatch) -> None:
+    for problem, said in (
+        (DemoError("broker 2 did not end"), "broker 2 did not end"),
+        (KeyboardInterrupt(), "the drill was interrupted"),
+    ):
+
+        def fail(name: str, drill: Drill, problem: BaseException = problem) -> Outcome:
+            raise problem
+
+        with pytest.raises(type(problem)):
+            run(monkeypatch, fail)
+        latest = drill_lock.latest(layout)
+        assert latest is not None
+        assert (latest.state, latest.problem) == ("failed", said)
+
+
+def test_the_end_of_the_board_ends_it_in_order(layout: Layout, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Also while the drill looks at the cluster, with asyncio."""
+    restored: list[str] = []
+
+    async def look() -> None:
+        async def ask() -> None:
+            os.kill(os.getpid(), signal.SIGTERM)
+
+        await asyncio.wait([asyncio.create_task(ask())])
+
+    def ended(name: str, drill: Drill) -> Outcome:
+        try:
+            asyncio.run(look())
+            raise AssertionError("it continued")
+        finally:
+            os.kill(os.getpid(), signal.SIGTERM)  # a second one does not disturb the restoring
+            restored.append(name)
+
+    with pytest.raises(SystemExit, match="the drill was ended by SIGTERM"):
+        run(monkeypatch, ended)
+    assert restored == ["acks"]
+
+
+def test_ctrl_z_ends_it(layout: Layout, monkeypatch: pytest.MonkeyPatch) -> None:
+    def suspended(name: str, drill: Drill) -> Outcome:
+        assert callable(signal.getsignal(signal.SIGTSTP)), "the signal would stop the tests"
+        signal.raise_signal(signal.SIGTSTP)
+        raise AssertionError("it continued")
+
+    with pytest.raises(SystemExit, match="the drill was ended by SIGTSTP"):
+        run(monkeypatch, suspended)
+
+
+def test_a_board_that_cannot_run_it_says_why(layout: Layout, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(drill, "require_running", lambda data: (Layout(layout.data, brokers=1), State(1, 8000)))
+    with pytest.raises(DemoError, match="acks needs three brokers, and this board has one"):
+        run(monkeypatch, lambda name, drill: Outcome(1, True))
+
+
+@pytest.mark.parametrize(("lang", "language"), [("ko_KR.UTF-8", "ko"), ("en_US.UTF-8", "en"), ("C", "en"), (None, "en")])
+def test_without_a_name_all_are_listed_in_the_language_of_the_shell(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], lang: str | None, language: str
+) -> None:
+    monkeypatch.delenv("LANG", raising=False)
+    if lang is not None:
+        monkeypatch.setenv("LANG", lang)
+    assert drill.run(build_parser().parse_args(["drill"])) == 0
+    said = capsys.readouterr().out
+    assert all(one.name in said and one.title.of(language) in said for one in DRILLS.values())

@@ -1,0 +1,23 @@
+"""A republish that has not ended leaves the marker that `status` reports."""
+
+import argparse
+from pathlib import Path
+
+import pytest
+from board_cli.commands import republish
+from board_cli.deployment.layout import Layout
+
+
+def test_the_marker_stays_until_one_has_ended(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    def interrupted(*arguments: object, **options: object) -> None:
+        raise KeyboardInterrupt
+
+    layout, arguments = Layout(tmp_path), argparse.Namespace(data=tmp_path, accept_loss=False)
+    monkeypatch.setattr(republish, "require_running", lambda data: (layout, None))
+    monkeypatch.setattr(republish, "repair", interrupted)
+    with pytest.raises(KeyboardInterrupt):
+        republish.run(arguments)
+    assert layout.unfinished_republish_marker.exists()
+    monkeypatch.setattr(republish, "repair", lambda *arguments, **options: None)
+    assert republish.run(arguments) == 0
+    assert not layout.unfinished_republish_marker.exists()

@@ -1,0 +1,125 @@
+"""The same board every time, written by the services' import commands, and done only when it is shown."""
+
+import argparse
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+from board_cli.clients.api import NoAnswer, Refused
+from board_cli.commands import seed
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.state import State
+from board_cli.errors import DemoError
+
+BOARDS = {slug: str(number) for number, slug in enumerate(("free", "questions", "kafka", "django", "show", "notice"), 1)}
+
+
+class Shown:
+    """Shows what was imported, after each article has been asked for twice."""
+
+    def __init__(self) -> None:
+        self.imported: dict[str, list[dict[str, Any]]] = {}
+        self.asked: dict[str, int] = {}
+        self.silent = False
+        self.unsent = 0
+
+    def boards(self) -> dict[str, str]:
+        if self.silent:
+            raise NoAnswer("GET: ReadTimeout")
+        return BOARDS
+
+    def call(self, service: str, method: str, path: str) -> Any:
+        """An outbox sends one event each time it is asked; one more is refused."""
+        self.unsent = max(0, self.unsent - 1)
+        return argparse.Namespace(json=lambda: {"unsent": self.unsent + 1, "refused": [{"count": 1}]})
+
+    def find(self, service: str, path: str) -> Any:
+        article_id = path.split("/")[1]
+        self.asked[article_id] = self.asked.get(article_id, 0) + 1
+        (article,) = [one for one in self.imported["articles"] if one["id"] == article_id]
+        comments = sum(comment["article_id"] == article_id for comment in self.imported["comments"])
+        answer = argparse.Namespace(headers={"X-Source": "projection" if self.asked[article_id] > 1 else "origin"})
+        answer.json = lambda: {"like_count": len(article["likes"]), "comment_count": comments}
+        return answer
+
+    def close(self) -> None:
+        pass
+
+
+@pytest.fixture
+def run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Callable[[Shown, list[str]], int]:
+    monkeypatch.setattr(seed, "require_running", lambda data: (Layout(data), State(1, 8000)))
+    monkeypatch.setattr(
+        seed, "log_in", lambda layout, *names, sample, staff=False: {str(number): "token" for number, _ in enumerate(names)}
+    )
+    monkeypatch.setattr(seed, "POLL_SECONDS", 0.0)
+
+    def seeded(board: Shown, behind: list[str]) -> int:
+        monkeypatch.setattr(seed.Board, "of", lambda layout: board)
+        monkeypatch.setattr(seed, "import_records", lambda layout, records: board.imported.update(records))
+        monkeypatch.setattr(seed, "wait_for_groups", lambda servers, groups, seconds: behind)
+        return seed.run(argparse.Namespace(data=tmp_path, small=True))
+
+    return seeded
+
+
+def test_it_is_done_when_the_projections_show_it(
+    run: Callable[[Shown, list[str]], int], capsys: pytest.CaptureFixture[str]
+) -> None:
+    board = Shown()
+    assert run(board, []) == 0
+    assert len(board.imported["articles"]) == seed.SMALL_POSTS
+    assert min(board.asked.values()) > 1
+    assert "seeded 60 people, 30 posts, " in capsys.readouterr().out
+
+
+def test_events_that_are_not_sent_are_waited_for(run: Callable[[Shown, list[str]], int]) -> None:
+    board = Shown()
+    board.unsent = 20
+    assert run(board, []) == 0
+    assert board.unsent == 0
+
+
+def test_a_view_that_is_busy_is_waited_for(run: Callable[[Shown, list[str]], int]) -> None:
+    class Busy(Shown):
+        def find(self, service: str, path: str) -> Any:
+            answer = super().find(service, path)
+            if answer.headers["X-Source"] == "origin":
+                raise Refused(503, path)
+            return answer
+
+    assert run(Busy(), []) == 0
+
+
+def test_groups_that_do_not_take_it_are_no_success(run: Callable[[Shown, list[str]], int]) -> None:
+    with pytest.raises(DemoError, match=r"30 posts, .* are written, but not shown within 120 s; see ./board status"):
+        run(Shown(), ["group popular is behind"])
+
+
+def test_a_service_that_is_away_is_said(run: Callable[[Shown, list[str]], int]) -> None:
+    board = Shown()
+    board.silent = True
+    with pytest.raises(DemoError, match="seeding stopped: GET: ReadTimeout"):
+        run(board, [])
+
+
+@pytest.mark.full
+def test_what_a_service_refuses_is_told_in_its_words(tmp_path: Path) -> None:
+    """The real commands, without tables to write into."""
+    with pytest.raises(DemoError, match=r"articles: .*(no such table|unable to open)"):
+        seed.import_records(
+            Layout(tmp_path),
+            {
+                "articles": [
+                    {
+                        "id": "1",
+                        "board_id": "1",
+                        "title": "t",
+                        "content": "",
+                        "writer_id": "1",
+                        "created_at": "2026-01-01T00:00:00Z",
+                    }
+                ]
+            },
+        )

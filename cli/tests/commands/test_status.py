@@ -1,0 +1,133 @@
+"""Exit status 0 only when everything is healthy, and what is not is named."""
+
+import argparse
+import json
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+import requests
+from board_cli.clients.broker_metrics import Finding
+from board_cli.clients.groups import BrokerSilent
+from board_cli.commands import status
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.state import ProcessState, State
+from board_cli.installation import PROGRAM
+from board_cli.services import SERVICES
+from tinykraft_cluster.values import Position
+
+ROW = Position("popular", "article-topic", 0, 3, 5, "member", "/127.0.0.1")
+
+
+@pytest.fixture
+def run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Callable[..., int]:
+    """With every process ready and answering, and the groups two records behind, but for what is given."""
+
+    def run_status(
+        *,
+        phase: str = "ready",
+        states: dict[str, str] | None = None,
+        ill: str = "",
+        health: str = "not ready: the relay waits",
+        silent: bool = False,
+        findings: tuple[Finding, ...] = (),
+    ) -> int:
+        layout = Layout(tmp_path)
+        processes = [ProcessState(s.name, (states or {}).get(s.name, "ready"), 1, 0) for s in layout.processes()]
+        monkeypatch.setattr(status, "require_running", lambda data: (layout, State(1, 8000, phase=phase, processes=processes)))
+        real = status._health
+        monkeypatch.setattr(status, "_health", lambda process, spec: answer(real, process, spec, ill, health))
+
+        def rows(bootstrap_servers: str) -> list[Position]:
+            if silent:
+                raise BrokerSilent(f"the broker at {bootstrap_servers} does not answer")
+            return [ROW]
+
+        monkeypatch.setattr(status, "group_positions", rows)
+        monkeypatch.setattr(status, "look", lambda urls: list(findings) if len(urls) == 3 else [])
+        monkeypatch.setattr(status, "_comparison", lambda url: f"compared at {url}")
+        return status.run(argparse.Namespace(data=tmp_path))
+
+    def answer(real: Callable[..., str], process: ProcessState, spec: object, ill: str, health: str) -> str:
+        if process.status != "ready":
+            return real(process, spec)
+        return health if process.name == ill else "ok"
+
+    return run_status
+
+
+def test_all_is_well(run: Callable[..., int], capsys: pytest.CaptureFixture[str]) -> None:
+    assert run() == 0
+    out = capsys.readouterr().out
+    compared = sum(service.jobs for service in SERVICES.values())
+    assert len(out.splitlines()) == 1 + len(Layout(Path("/data")).processes()) + 1 + compared + 1
+    assert "groups: total lag 2" in out
+    assert "read-view and its origins: compared at http://127.0.0.1:8004" in out
+    assert out.endswith("healthy\n")
+    assert "not healthy" not in out
+
+
+def test_an_interrupted_republish_is_named(run: Callable[..., int], tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    Layout(tmp_path).unfinished_republish_marker.touch()
+    assert run() == 1
+    assert f"run {PROGRAM} republish again" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("trouble", "said"),
+    [
+        ({"phase": "starting"}, "not healthy (phase starting)"),
+        ({"states": {"valkey": "restarting"}}, "restarting"),
+        ({"ill": "comment worker"}, "not ready: the relay waits"),
+        ({"findings": (Finding("broker-1 leads 2 partitions that lack an in-sync replica", is_fault=True),)}, "lack an in-sync"),
+        ({"silent": True}, "groups: the broker at 127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094 does not answer"),
+    ],
+)
+def test_any_trouble_is_named(
+    run: Callable[..., int], capsys: pytest.CaptureFixture[str], trouble: dict[str, object], said: str
+) -> None:
+    assert run(**trouble) == 1
+    out = capsys.readouterr().out
+    assert said in out
+    assert "not healthy" in out
+
+
+def test_what_is_only_slow_is_named(run: Callable[..., int], capsys: pytest.CaptureFixture[str]) -> None:
+    assert run(findings=(Finding("broker 3 is 6 s behind", is_fault=False),)) == 0
+    assert capsys.readouterr().out.endswith("broker 3 is 6 s behind\nhealthy\n")
+
+
+def test_a_process_without_an_answer_is_not_well() -> None:
+    spec = next(spec for spec in Layout(Path("/data"), 1024).processes() if spec.name == "article")
+    assert status._health(ProcessState("article", "ready", 1), spec) == "no answer (ConnectionError)"
+    assert status._health(ProcessState("article", "starting", 1), spec) == "starting"
+
+
+REPORT = {"began": "2026-03-01T12:00:00.000Z", "compared": 15, "repaired": 1, "complete": True, "problem": None}
+SEEN = "compared 15 articles at 2026-03-01T12:00:00.000Z, repaired 1"
+
+
+@pytest.mark.parametrize(
+    ("code", "body", "said"),
+    [
+        (200, REPORT, SEEN),
+        (200, REPORT | {"complete": False}, f"{SEEN}, the next run continues"),
+        (200, REPORT | {"complete": False, "problem": "no origin"}, f"{SEEN}, ended early: no origin"),
+        (404, {}, "not compared yet"),
+        (503, {}, "no answer (HTTPError)"),
+    ],
+)
+def test_what_the_last_comparison_has_seen(code: int, body: object, said: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    answer = requests.Response()
+    answer.status_code, answer._content = code, json.dumps(body).encode()
+    monkeypatch.setattr(status, "probe", lambda url, timeout: answer)
+    assert status._comparison("http://127.0.0.1:8004") == said
+
+
+def test_a_fault_of_the_log_is_named_with_its_remedy(run: Callable[..., int], capsys, monkeypatch: pytest.MonkeyPatch) -> None:
+    answer = requests.Response()
+    warnings = {"log watch": "the log was lost. Run `board republish`"}
+    answer.status_code, answer._content = 200, json.dumps({"status": "ok", "warnings": warnings}).encode()
+    monkeypatch.setattr(status, "probe", lambda url, timeout: answer)
+    assert run(ill="comment worker", health=status._readiness("/readyz")) == 1
+    assert f"\ncomment needs repair: the log was lost. Run `{PROGRAM} republish`\n" in capsys.readouterr().out

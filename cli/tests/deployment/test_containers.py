@@ -1,0 +1,46 @@
+"""In their container, the commands find the board by its variables and need no supervisor."""
+
+import socket
+from pathlib import Path
+
+import pytest
+from board_cli.__main__ import main
+from board_cli.deployment.containers import MARK
+from board_cli.deployment.state import require_running
+from board_cli.errors import DemoError
+from board_cli.services import SERVICES
+
+
+@pytest.fixture(autouse=True)
+def inside(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(MARK, "1")
+    monkeypatch.setenv("KAFKA_BOOTSTRAP_SERVERS", "broker-1:19092")
+    for service in SERVICES.values():
+        monkeypatch.setenv(f"{service.variable}_URL", f"http://{service.name}:8000")
+
+
+def running(monkeypatch: pytest.MonkeyPatch, *names: str) -> None:
+    def resolve(host: str, port: None) -> None:
+        if host not in names:
+            raise socket.gaierror
+
+    monkeypatch.setattr(socket, "getaddrinfo", resolve)
+
+
+def test_addresses_are_those_of_the_containers_also_while_some_are_stopped(monkeypatch: pytest.MonkeyPatch) -> None:
+    running(monkeypatch, "comment")
+    layout, _ = require_running(Path("/data"))
+    assert (layout.bootstrap_servers, layout.urls()["read-view"]) == ("broker-1:19092", "http://read-view:8000")
+    assert layout.service_env(SERVICES["article"])["DATABASE_URL"] == "postgresql://article@postgres:5432/article"
+
+
+def test_a_board_that_is_down_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+    running(monkeypatch)
+    with pytest.raises(DemoError, match="docker compose up"):
+        require_running(Path("/data"))
+
+
+@pytest.mark.parametrize("command", ["up", "down", "drill"])
+def test_commands_that_need_the_supervisor_say_so(command: str, capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
+    assert main([command, "--data", str(tmp_path)]) == 1
+    assert f"{command} does not work under Docker Compose" in capsys.readouterr().err

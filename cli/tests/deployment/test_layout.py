@@ -1,0 +1,141 @@
+"""Which process, where, with which settings."""
+
+from pathlib import Path
+from urllib.parse import unquote, urlsplit
+
+import pytest
+from board_cli.deployment.layout import PORT_BASE, PORT_BASE_MAX, Layout
+from board_cli.services import SERVICES
+
+
+def test_the_default_ports_are_those_of_the_readme() -> None:
+    layout = Layout(Path("/data"))
+    assert layout.port_base == PORT_BASE
+    assert layout.bootstrap_servers == "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094"
+    assert [layout.urls()[service] for service in ("article", "comment", "popular", "read-view")] == [
+        f"http://127.0.0.1:{port}" for port in (8001, 8002, 8003, 8004)
+    ]
+
+
+@pytest.mark.parametrize("port_base", [1024, PORT_BASE, PORT_BASE_MAX])
+def test_every_port_is_a_port_of_its_own(port_base: int) -> None:
+    ports = Layout(Path("/data"), port_base).ports()
+    # Three brokers, their controllers and metrics; Valkey, and the control port; of each service a web process and a worker, of
+    # some one for jobs.
+    assert len(ports) == 3 + 3 + 3 + 2 + sum(2 + service.jobs for service in SERVICES.values())
+    assert all(1024 <= port <= 65535 for port in ports)
+
+
+def test_every_process_listens_where_it_is_looked_for() -> None:
+    layout = Layout(Path("/data"))
+    assert {spec.port for spec in layout.processes()} | {8016, 9095, 9096, 9097, 9404, 9405, 9406} == layout.ports().keys()
+    urls = [spec.metrics_url for spec in layout.processes() if spec.name.startswith("broker-")]
+    assert urls == [f"http://127.0.0.1:{port}/metrics" for port in (9404, 9405, 9406)]
+
+
+def test_what_the_services_stand_on_starts_first() -> None:
+    stages = {spec.name: spec.stage for spec in Layout(Path("/data")).processes()}
+    assert len(stages) == 3 + 1 + sum(2 + service.jobs for service in SERVICES.values())
+    assert stages["broker-1"] == stages["broker-3"] == stages["valkey"] == min(stages.values())
+
+
+def test_everything_listens_on_this_machine_alone() -> None:
+    for spec in Layout(Path("/data")).processes():
+        assert "0.0.0.0" not in " ".join(spec.command)
+        assert "127.0.0.1" in " ".join(spec.command) or spec.command[2] in ("worker", "jobs")
+
+
+def test_with_a_broker_elsewhere_none_is_started() -> None:
+    layout = Layout(Path("/data"), external_broker="kafka.example:9092")
+    assert not {"broker", "broker-1"} & {spec.name for spec in layout.processes()}
+    assert 9092 not in layout.ports()
+    assert layout.service_env(SERVICES["article"])["KAFKA_BOOTSTRAP_SERVERS"] == "kafka.example:9092"
+
+
+def test_settings_of_other_programs_in_the_shell_reach_no_process(monkeypatch: pytest.MonkeyPatch) -> None:
+    foreign = {
+        "KAFKA_LISTENERS": "PLAINTEXT://0.0.0.0:1",
+        "CLUSTER_ID": "other",
+        "DJANGO_SETTINGS_MODULE": "mysite.settings",
+        "ALLOWED_HOSTS": "example.org",
+        "DJANGO_SECRET_KEY": "of another project",
+        "PYTHONPATH": "/mysite",
+        "http_proxy": "http://proxy:3128",
+    }
+    for name, value in foreign.items():
+        monkeypatch.setenv(name, value)
+    for spec in Layout(Path("/data")).processes():
+        assert not foreign.keys() & spec.env.keys(), spec.name
+
+
+def test_what_the_processes_need_of_the_shell_reaches_them(monkeypatch: pytest.MonkeyPatch) -> None:
+    wanted = {
+        "PATH": "/bin",
+        "LC_ALL": "C.UTF-8",
+        "LD_LIBRARY_PATH": "/opt/python/lib",
+        "BOARD_ZONE": "UTC",
+        "LOG_LEVEL": "DEBUG",
+    }
+    for name, value in wanted.items():
+        monkeypatch.setenv(name, value)
+    for spec in Layout(Path("/data")).processes():
+        assert wanted.items() <= spec.env.items(), spec.name
+
+
+def test_everybody_reads_the_console_of_a_board_without_a_proxy(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("BOARD_PROXY", raising=False)
+    monkeypatch.delenv("BOARD_CONSOLE", raising=False)
+    layout = Layout(Path("/data"))
+    assert layout.service_env(SERVICES["web"])["BOARD_CONSOLE"] == "everybody"
+    monkeypatch.setenv("BOARD_PROXY", "10.0.0.2")
+    assert "BOARD_CONSOLE" not in layout.service_env(SERVICES["web"])
+    monkeypatch.setenv("BOARD_CONSOLE", "staff")
+    monkeypatch.delenv("BOARD_PROXY")
+    assert layout.service_env(SERVICES["web"])["BOARD_CONSOLE"] == "staff"
+
+
+def test_a_directory_may_have_any_name() -> None:
+    """What separates directories in `log.dirs` and ends a path in a URL is part of this one."""
+    layout = Layout(Path("/내 자료, #1 100%?"))
+    broker = next(spec for spec in layout.processes() if spec.name == "broker-1")
+    assert "log.dir=/내 자료, #1 100%?/broker-1" in broker.command
+    path = urlsplit(layout.service_env(SERVICES["article"])["DATABASE_URL"]).path
+    assert unquote(path) == "//내 자료, #1 100%?/article/db.sqlite3"
+
+
+def test_one_broker_is_as_kafka_starts_alone() -> None:
+    layout = Layout(Path("/data"), brokers=1)
+    broker = next(spec for spec in layout.processes() if spec.name == "broker")
+    assert layout.bootstrap_servers == "127.0.0.1:9092"
+    assert "controller.quorum.voters=1@127.0.0.1:9093" in broker.command
+    assert not [word for word in broker.command if "replica" in word]
+
+
+def test_three_brokers_know_each_other_and_keep_two_copies_at_least(tmp_path: Path) -> None:
+    layout = Layout(tmp_path)
+    layout.cluster_id_file.write_text("Ym9hcmQtZGVtby1jbHVzdA\n")
+    brokers = [spec for spec in layout.processes() if spec.name.startswith("broker-")]
+    assert [spec.name for spec in brokers] == ["broker-1", "broker-2", "broker-3"]
+    for spec in brokers:
+        assert spec.env["CLUSTER_ID"] == "Ym9hcmQtZGVtby1jbHVzdA"
+        assert {
+            "controller.quorum.voters=1@127.0.0.1:9095,2@127.0.0.1:9096,3@127.0.0.1:9097",
+            "default.replication.factor=3",
+            "offsets.topic.replication.factor=3",
+            "min.insync.replicas=2",
+        } <= set(spec.command)
+    assert len({word for spec in brokers for word in spec.command if word.startswith("log.dir=")}) == 3
+
+
+def test_only_services_with_rows_have_a_database(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("DATABASE_URL", raising=False)
+    layout = Layout(Path("/data"))
+    assert layout.service_env(SERVICES["comment"])["DATABASE_URL"] == "sqlite:////data/comment/db.sqlite3"
+    assert "DATABASE_URL" not in layout.service_env(SERVICES["popular"])
+
+
+def test_only_the_service_with_the_keys_may_start_drills() -> None:
+    layout = Layout(Path("/data"))
+    given = {name for name, service in SERVICES.items() if "BOARD_CONTROL_URL" in layout.service_env(service)}
+    assert given == {name for name, service in SERVICES.items() if service.keys}
+    assert layout.service_env(SERVICES["web"])["BOARD_CONTROL_URL"] == f"http://127.0.0.1:{layout.control_port}"

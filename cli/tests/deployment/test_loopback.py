@@ -1,0 +1,32 @@
+"""HTTP to this machine, whatever proxy the shell names."""
+
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import pytest
+from board_cli.deployment.loopback import probe
+
+
+class Handler(BaseHTTPRequestHandler):
+    """Says yes."""
+
+    def do_GET(self) -> None:
+        self.send_response(204)
+        self.end_headers()
+
+    def log_message(self, format: str, *args: object) -> None:
+        pass
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("name", ["http_proxy", "HTTP_PROXY", "all_proxy"])
+def test_no_proxy_lies_between(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    for one in ("no_proxy", "NO_PROXY"):
+        monkeypatch.delenv(one, raising=False)
+    monkeypatch.setenv(name, "http://127.0.0.1:1")  # nothing listens there
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        thread = threading.Thread(target=server.serve_forever)
+        thread.start()
+        assert probe(f"http://127.0.0.1:{server.server_port}/", 5.0).status_code == 204
+        server.shutdown()
+        thread.join()

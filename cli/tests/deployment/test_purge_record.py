@@ -1,0 +1,104 @@
+"""When the purge is due, whatever restarts and failures come between, and what `status` says of it."""
+
+import time
+from pathlib import Path
+
+import pytest
+from board_cli.deployment import lock
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.purge_record import History, Record, interval_seconds
+from board_cli.drills import drill_lock
+from board_cli.errors import DemoError
+
+HOUR, DAY = 3600, 24 * 3600
+
+
+class Clock:
+    def __init__(self) -> None:
+        self.now = 1_800_000_000.0
+
+
+@pytest.fixture
+def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
+    found = Clock()
+    monkeypatch.setattr(time, "time", lambda: found.now)
+    return found
+
+
+@pytest.fixture
+def record(tmp_path: Path, clock: Clock) -> Record:
+    found = Record(tmp_path)
+    found.note_start(DAY)
+    return found
+
+
+def test_a_new_board_is_left_alone_for_a_day_however_often_it_is_restarted(record: Record, clock: Clock) -> None:
+    first = clock.now
+    for _ in range(23):
+        clock.now += HOUR
+        record.note_start(DAY)
+        assert not record.is_due()
+    assert record.due_at() == first + DAY
+    assert record.finding()[0].startswith("purge: none yet; the next is due at ")
+    clock.now += HOUR
+    assert record.is_due() and not record.finding()[1]
+
+
+def test_after_weeks_without_a_board_it_is_due_in_a_minute_and_overdue_an_hour_later(record: Record, clock: Clock) -> None:
+    record.note(History(erased_until=clock.now))
+    clock.now += 30 * DAY
+    record.note_start(DAY)
+    assert (record.due_at(), record.finding()[1]) == (clock.now + 60, False)
+    clock.now += HOUR + 61
+    text, is_fault = record.finding()
+    assert is_fault and text.startswith("purge: overdue since ")
+
+
+@pytest.mark.parametrize(("failures", "pause"), [(1, 600), (3, 2400), (500, 6 * HOUR)])
+def test_a_failure_is_a_fault_and_is_tried_again_ever_later(record: Record, clock: Clock, failures: int, pause: int) -> None:
+    record.note(History(tried_at=clock.now, failures=failures, problem="broker 2 is down"))
+    text, is_fault = record.finding()
+    assert is_fault and ": broker 2 is down; the job tries again at " in text
+    assert record.due_at() == clock.now + pause
+
+
+def test_while_one_runs_no_other_is_due_and_no_drill_begins(record: Record, clock: Clock, tmp_path: Path) -> None:
+    clock.now += 2 * DAY
+    record.note(History(tried_at=clock.now - HOUR, failures=1))
+    held = lock.take(record.lock_file)
+    assert not record.is_due()
+    assert record.finding()[0].startswith("purge: running since ")
+    with pytest.raises(DemoError, match="a purge is running"):
+        drill_lock.take(Layout(tmp_path), "leader-dies")
+    held.release()
+    assert record.is_due()
+
+
+def test_a_clock_that_was_set_back_postpones_nothing(record: Record, clock: Clock) -> None:
+    record.note(History(erased_until=clock.now + 365 * DAY))
+    assert record.due_at() == clock.now + 60
+
+
+def test_turned_off_it_is_never_due(record: Record, clock: Clock) -> None:
+    record.note_start(0)
+    clock.now += 100 * DAY
+    assert not record.is_due()
+    assert record.finding() == ("purge: none yet; the job is off (BOARD_PURGE_SECONDS=0)", False)
+
+
+@pytest.mark.parametrize("text", ["", "[1]", '{"other": 1}'])
+def test_a_damaged_history_is_none(record: Record, text: str) -> None:
+    (record.directory / "history.json").write_text(text)
+    assert record.history() == History()
+
+
+@pytest.mark.parametrize(
+    ("value", "seconds"), [("", DAY), (" 3600 ", HOUR), ("0", 0), ("-1", None), ("1d", None), ("9" * 9, None)]
+)
+def test_the_interval_is_a_number_of_seconds(monkeypatch: pytest.MonkeyPatch, value: str, seconds: int | None) -> None:
+    monkeypatch.setenv("BOARD_PURGE_SECONDS", value)
+    if seconds is None:
+        with pytest.raises(DemoError, match=f"BOARD_PURGE_SECONDS='{value}' is not allowed: a whole number of seconds"):
+            interval_seconds()
+    else:
+        assert interval_seconds() == seconds

@@ -1,0 +1,167 @@
+"""A drill that only notes what it is asked to do, and sees looks that are given."""
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+from board_cli.clients.api import NoAnswer
+from board_cli.deployment.layout import Layout
+from board_cli.drills.drill import TOPIC, Drill, Facts
+from board_cli.drills.tail import Record
+from board_cli.drills.view import ClusterView
+from board_lessons.text import Text
+from tinykraft_cluster.look import OFFSETS_TOPIC
+from tinykraft_cluster.values import Broker, Cluster, Group, Partition, Position, Quorum
+
+ALL = (1, 2, 3)
+
+
+def look(
+    leader: int | None,
+    isr: tuple[int, ...] = ALL,
+    alive: tuple[int, ...] = ALL,
+    *,
+    controller: tuple[int, int] | None = (3, 7),
+    coordinator: int = 2,
+    committed: int = 40,
+    topics: Sequence[str] = (TOPIC, OFFSETS_TOPIC),
+) -> Cluster:
+    """`controller`: its id and its epoch. All groups have read everything."""
+    position = Position("read-view", TOPIC, 0, committed, committed)
+    return Cluster(
+        brokers={one: Broker(one, "127.0.0.1", 9091 + one, fenced=one not in alive, answers=True) for one in ALL},
+        quorum=None if controller is None else Quorum(*controller, ()),
+        partitions={(topic, 0): Partition(topic, 0, leader, 0, ALL, isr, log_end=committed) for topic in topics},
+        groups={"read-view": Group("read-view", "Stable", coordinator, (), (position,))},
+        groups_complete=True,
+    )
+
+
+class FakeView(ClusterView):
+    """Looks that are given, one after the other. The last one is what remains, so nobody waits longer for another one."""
+
+    def __init__(self, looks: Sequence[Cluster], tell: Callable[..., None]) -> None:
+        super().__init__("127.0.0.1:1", tell, TOPIC)
+        self.looks = list(looks)
+
+    def look(self) -> Cluster:
+        return self.looks.pop(0) if len(self.looks) > 1 else self.looks[0]
+
+    def becomes(self, so: Callable[[Cluster], bool], seconds: float) -> Cluster | None:
+        while not so(found := self.tell_changes()):
+            if len(self.looks) == 1 and found is self.looks[0]:
+                return None
+        return found
+
+
+class FakePosting:
+    """The figures of posts that were never written."""
+
+    def __init__(
+        self, *, refused: int = 0, lost: int = 0, silence_seconds: float = 0.2, newest_shown: float = 0.0, waiting: int = 0
+    ) -> None:
+        self.taken = 90
+        self.refused, self.silence_seconds, self.waiting = refused, silence_seconds, waiting
+        self.newest_shown, self._lost = newest_shown, lost
+        # Whether posts are shown while something is broken.
+        self.flows = True
+
+    def __enter__(self) -> "FakePosting":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        return
+
+    def stop(self) -> None:
+        return
+
+    def wait_for_next(self, timeout_seconds: float) -> bool:
+        return self.flows
+
+    def lost(self, timeout_seconds: float) -> int:
+        return self._lost
+
+
+class FakeDrill(Drill):
+    """Brokers are never touched; `done` has what would have been done to them."""
+
+    def __init__(self, *looks: Cluster, posting: FakePosting | None = None, data: Path = Path("/data")) -> None:
+        self.layout = Layout(data)
+        self.replicas = 3
+        self.told: list[str] = []
+        self.done: list[str] = []
+        self.pids = {f"broker-{one}": one for one in ALL}
+        self.fake_posting = posting or FakePosting()
+        self.view = FakeView(looks, self.tell)
+
+    def tell(self, text: Text, **values: object) -> None:
+        self.told.append(text.of("en", **values))
+
+    def posting(self, writers: int = 1, interval_seconds: float = 0.1) -> Any:
+        return self.fake_posting
+
+    def settle(self, writing: Any) -> Facts:
+        return {"lost": writing.lost(0)}
+
+    def delete_posts(self) -> int:
+        self.done.append("delete the posts")
+        return 0
+
+    def pid_of(self, name: str) -> int:
+        return self.pids[name]
+
+    def restart(self, broker_id: int, timeout_seconds: float = 0) -> None:
+        self.done.append(f"restart {broker_id}")
+
+    @contextmanager
+    def suspended(self, *broker_ids: int) -> Iterator[None]:
+        self.done.append(f"suspend {', '.join(map(str, broker_ids))}")
+        yield
+        self.done.append("resume")
+
+    @contextmanager
+    def killed(self, broker_id: int) -> Iterator[None]:
+        self.done.append(f"kill {broker_id}")
+        yield
+        self.done.append("start")
+
+
+def record(key: str, offset: int = 0, *, partition: int = 0, topic: str = TOPIC, value: bytes = b"") -> Record:
+    return Record(topic, partition, offset, key, value, 0.0)
+
+
+class FakePeople:
+    """One writer, whose board takes every other post and shows them once `shown` is set."""
+
+    ids = ("7",)
+    board_id = "9"
+
+    def __init__(self) -> None:
+        self.taken: list[int] = []
+        self.asked = 0
+        self.shown = False
+        self.silent = False
+
+    def open(self) -> "FakePeople":
+        return self
+
+    def close(self) -> None:
+        return
+
+    def create_article(self, board_id: str, title: str, content: str, writer_id: str) -> dict[str, Any]:
+        assert (board_id, writer_id) == (self.board_id, *self.ids)
+        self.asked += 1
+        if self.asked % 2 == 0:
+            raise NoAnswer("POST")
+        self.taken.append(len(self.taken) + 100)
+        return {"id": str(self.taken[-1])}
+
+    def pages(self, service: str, path: str, **query: str) -> Iterator[dict[str, Any]]:
+        assert (service, path, query) == ("read-view", "articles", {"board_id": "9"})
+        if self.silent:
+            raise NoAnswer("GET")
+        for number in sorted(self.taken if self.shown else [], reverse=True):
+            yield {"id": str(number)}
+        yield {"id": "7"}
+        raise AssertionError("what is older than every post that is waited for is not read")

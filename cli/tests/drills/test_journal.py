@@ -1,0 +1,78 @@
+"""Only processes that a drill has suspended are continued, also by others than the drill."""
+
+import os
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from board_cli.drills import journal
+from board_cli.drills.journal import Journal
+from board_cli.errors import DemoError
+
+from .conftest import became
+
+
+@pytest.fixture
+def child() -> Iterator["subprocess.Popen[bytes]"]:
+    with subprocess.Popen([sys.executable, "-c", "import time; time.sleep(1000)"]) as process:
+        yield process
+        process.kill()
+
+
+def test_without_changes_there_is_no_file(tmp_path: Path, child: "subprocess.Popen[bytes]") -> None:
+    path = tmp_path / "changes.json"
+    own = Journal(path)
+    own.suspend(child.pid)
+    own.hold("popular worker")
+    assert became(child, os.WSTOPPED)
+    assert journal.held(path) == {"popular worker"}
+    own.release("popular worker")
+    assert journal.held(path) == frozenset()
+    own.resume()
+    assert became(child, os.WCONTINUED)
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_a_later_process_with_the_same_id_is_left_alone(
+    tmp_path: Path, child: "subprocess.Popen[bytes]", monkeypatch: pytest.MonkeyPatch
+) -> None:
+    path = tmp_path / "changes.json"
+    with monkeypatch.context() as patch:
+        patch.setattr(journal, "start_time", lambda pid: "another")
+        Journal(path).suspend(child.pid)
+    assert became(child, os.WSTOPPED)
+    journal.restore(path)
+    assert os.waitid(os.P_PID, child.pid, os.WCONTINUED | os.WNOHANG) is None
+    assert not path.exists()
+
+
+def test_a_copy_of_the_directory_leaves_the_processes_of_the_original_alone(
+    tmp_path: Path, child: "subprocess.Popen[bytes]"
+) -> None:
+    (tmp_path / "original").mkdir()
+    Journal(tmp_path / "original" / "changes.json").suspend(child.pid)
+    assert became(child, os.WSTOPPED)
+    copy = shutil.copytree(tmp_path / "original", tmp_path / "copy") / "changes.json"
+    journal.restore(copy)
+    assert os.waitid(os.P_PID, child.pid, os.WCONTINUED | os.WNOHANG) is None
+    assert not copy.exists()
+    journal.restore((tmp_path / "original").rename(tmp_path / "renamed") / "changes.json")
+    assert became(child, os.WCONTINUED)
+
+
+def test_what_cannot_be_written_down_is_not_changed(tmp_path: Path, child: "subprocess.Popen[bytes]") -> None:
+    own = Journal(tmp_path / "no such directory" / "changes.json")
+    with pytest.raises(DemoError, match=r"changes.json cannot be written: No such file"):
+        own.suspend(child.pid)
+    assert os.waitid(os.P_PID, child.pid, os.WSTOPPED | os.WNOHANG) is None
+
+
+def test_a_damaged_file_holds_nothing(tmp_path: Path) -> None:
+    path = tmp_path / "changes.json"
+    path.write_text('{"suspended": {"1')
+    assert journal.held(path) == frozenset()
+    journal.restore(path)
+    assert not path.exists()

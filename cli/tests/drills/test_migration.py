@@ -1,0 +1,113 @@
+"""The order in which brokers become Apache Kafka and come back, and which answer follows."""
+
+import subprocess
+from pathlib import Path
+
+import pytest
+from board_cli.deployment import apache_kafka
+from board_cli.deployment.apache_kafka import ApacheKafka
+from board_cli.drills import migration
+from board_cli.drills.drill import Drill
+from board_cli.errors import DemoError
+
+from .fakes import FakeDrill, look
+
+ORDER = (3, 1, 2)
+
+
+@pytest.fixture
+def drill(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeDrill:
+    """Each broker has a file, and has moved as soon as it is restarted."""
+
+    def left(drill: Drill, *options: str) -> list[int]:
+        kafka = apache_kafka.chosen(drill.layout.data)
+        moved = kafka.brokers if kafka is not None else ()
+        return [one for one in ORDER if (one in moved) == ("--back" in options)]
+
+    for broker in ORDER:
+        directory = tmp_path / f"broker-{broker}" / "article-topic-0"
+        directory.mkdir(parents=True)
+        (directory / "00.log").write_text("records")
+    monkeypatch.setattr(migration, "check", left)
+    monkeypatch.setattr(apache_kafka, "installed", lambda: ApacheKafka("java", "/opt/kafka"))
+    return FakeDrill(look(1), data=tmp_path)
+
+
+def moved(drill: Drill) -> tuple[int, ...]:
+    kafka = apache_kafka.chosen(drill.layout.data)
+    return kafka.brokers if kafka is not None else ()
+
+
+def test_brokers_move_in_the_order_of_the_check_and_come_back(drill: FakeDrill, monkeypatch: pytest.MonkeyPatch) -> None:
+    seen: list[tuple[int, tuple[int, ...]]] = []
+    monkeypatch.setattr(drill, "restart", lambda broker_id, seconds: seen.append((broker_id, moved(drill))))
+    # A move takes no time here.
+    drill.fake_posting.silence_seconds = 0.0
+    outcome = migration.move_to_kafka(drill)
+    assert (outcome.answer, outcome.holds) == (migration.SAME_FILES, True)
+    assert seen == [(3, (3,)), (1, (1, 3)), (2, (1, 2, 3))]
+    with pytest.raises(DemoError, match="moved already"):
+        migration.move_to_kafka(drill)
+    seen.clear()
+    assert migration.move_back(drill).holds
+    assert seen == [(3, (1, 2)), (1, (2,)), (2, ())]
+    with pytest.raises(DemoError, match="no broker of this board is Apache Kafka"):
+        migration.move_back(drill)
+
+
+def test_a_move_that_was_interrupted_continues(drill: FakeDrill) -> None:
+    ApacheKafka("java", "/elsewhere", (3,)).save(drill.layout.data)
+    migration.move_to_kafka(drill)
+    assert drill.done == ["restart 1", "restart 2"]
+
+
+@pytest.mark.parametrize(
+    ("stopped", "copied", "answer"),
+    [(True, False, migration.BOARD_STOPS), (False, True, migration.FILES_ARE_COPIED), (False, False, migration.SAME_FILES)],
+)
+def test_what_a_move_takes(stopped: bool, copied: bool, answer: int) -> None:
+    assert migration.after_move(stopped=stopped, copied=copied) == answer
+
+
+def test_a_copied_file_is_seen(drill: FakeDrill, monkeypatch: pytest.MonkeyPatch) -> None:
+    segment = drill.layout.data / "broker-1" / "article-topic-0" / "00.log"
+
+    def copy(broker_id: int, seconds: float) -> None:
+        segment.with_suffix(".new").write_text(segment.read_text())
+        segment.with_suffix(".new").replace(segment)
+
+    monkeypatch.setattr(drill, "restart", copy)
+    drill.fake_posting.silence_seconds = 0.0
+    assert migration.move_to_kafka(drill).answer == migration.FILES_ARE_COPIED
+
+
+@pytest.mark.parametrize("problem", [DemoError("it does not start"), KeyboardInterrupt()])
+def test_a_broker_that_does_not_come_back_is_what_it_was(
+    drill: FakeDrill, monkeypatch: pytest.MonkeyPatch, problem: BaseException
+) -> None:
+    def fail(broker_id: int, seconds: float) -> None:
+        assert moved(drill) == (3,)
+        raise problem
+
+    monkeypatch.setattr(drill, "restart", fail)
+    with pytest.raises(type(problem)):
+        migration.move_to_kafka(drill)
+    assert moved(drill) == ()
+
+
+def test_what_stands_in_the_way_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
+    drill = FakeDrill(look(1))
+    behind = (1, "fix first: node 2 is not running\n")
+    answers = iter([behind, (0, "cluster x\norder: 1, 3, 2 (…)\n"), (0, "done: every node is tinykraft\n"), behind])
+    monkeypatch.setattr(migration, "CHECK_AGAIN_SECONDS", 0.0)
+
+    def run(*_: object, **__: object) -> "subprocess.CompletedProcess[str]":
+        status, out = next(answers)
+        return subprocess.CompletedProcess([], status, out, "")
+
+    monkeypatch.setattr(subprocess, "run", run)
+    assert migration.check(drill) == [1, 3, 2]
+    assert migration.check(drill, "--back") == []
+    monkeypatch.setattr(migration, "CHECK_SECONDS", -1.0)
+    with pytest.raises(DemoError, match="node 2 is not running"):
+        migration.check(drill)

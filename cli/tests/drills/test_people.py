@@ -1,0 +1,42 @@
+"""What the drills have written is deleted, and nothing else."""
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from board_cli.deployment.layout import Layout
+from board_cli.drills import people
+from board_cli.drills.people import People
+
+
+class FakeBoard:
+    """The posts of two of the drills' people, and one of somebody else."""
+
+    def __init__(self) -> None:
+        self.deleted: list[tuple[str, str]] = []
+
+    def pages(self, service: str, path: str, *, board_id: str) -> Iterator[dict[str, str]]:
+        assert (service, path, board_id) == ("article", "articles", "9")
+        for article_id, writer_id in (("14", "7"), ("13", "5"), ("12", "8"), ("11", "7")):
+            yield {"id": article_id, "writer_id": writer_id}
+
+    def delete_article(self, article_id: str, writer_id: str) -> None:
+        self.deleted.append((article_id, writer_id))
+
+
+def test_posts_of_all_drills_are_deleted_within_a_bound(monkeypatch: pytest.MonkeyPatch) -> None:
+    board = FakeBoard()
+    monkeypatch.setattr(people, "log_in", lambda layout, *names, sample: dict(zip("7801234", names, strict=False)))
+    monkeypatch.setattr(people, "ensure_board", lambda *_: "9")
+    monkeypatch.setattr(People, "open", lambda self: board)
+    one = People(Layout(Path("/data")), 1)
+    assert one.ids == ("7",)
+    assert one.have_posts()
+    one.delete_posts()
+    assert board.deleted == [("14", "7"), ("12", "8"), ("11", "7")]
+    board.deleted.clear()
+    monkeypatch.setattr(people, "DELETE_SECONDS", -1.0)
+    one.delete_posts()
+    assert board.deleted == []
+    monkeypatch.setattr(board, "pages", lambda *_, board_id: iter([{"id": "13", "writer_id": "5"}]))
+    assert not one.have_posts()

@@ -1,0 +1,47 @@
+"""Every post is counted, and looked for in the list that shows it."""
+
+import time
+from collections.abc import Iterator
+
+import pytest
+from board_cli.drills import posting as module
+from board_cli.drills.posting import Posting
+from waiting import wait_until
+
+from .fakes import FakePeople
+
+
+@pytest.fixture
+def people() -> FakePeople:
+    return FakePeople()
+
+
+@pytest.fixture
+def posting(people: FakePeople, monkeypatch: pytest.MonkeyPatch) -> Iterator[Posting]:
+    monkeypatch.setattr(module, "INTERVAL_SECONDS", 0.001)
+    with Posting(people, 0.001) as posting:  # type: ignore[arg-type]
+        yield posting
+
+
+def test_every_post_is_counted_and_looked_for_in_the_list(people: FakePeople, posting: Posting) -> None:
+    wait_until(lambda: people.asked > 10, "posts")
+    began, asked = time.monotonic(), people.asked
+    # The first of them may have begun before, and every other one is refused.
+    wait_until(lambda: people.asked > asked + 2, "later posts")
+    assert (posting.shown, posting.silence_seconds, posting.newest_shown) == (0, 0.0, 0.0)
+    assert posting.waiting > 0
+    people.shown = True
+    assert posting.wait_for_next(30)
+    assert posting.lost(30) == 0
+    assert posting.taken == posting.shown == len(people.taken)
+    assert posting.refused == people.asked // 2
+    assert posting.silence_seconds > 0.0
+    assert posting.newest_shown > began
+
+
+@pytest.mark.parametrize("silent", [False, True])
+def test_posts_that_are_never_shown_are_lost(people: FakePeople, posting: Posting, silent: bool) -> None:
+    people.silent = silent
+    wait_until(lambda: len(people.taken) > 1, "posts")
+    assert not posting.wait_for_next(0)
+    assert posting.lost(0) == len(people.taken)

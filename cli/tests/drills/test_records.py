@@ -1,0 +1,120 @@
+"""Which answer follows from the records that were found; each is reached once."""
+
+import json
+import os
+from contextlib import nullcontext
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+from board_cli.drills import records
+from board_cli.errors import DemoError
+
+from .fakes import FakeDrill, look, record
+
+
+@pytest.mark.parametrize(
+    ("called", "reads_database", "has_read_event", "answer"),
+    [
+        (True, False, True, records.CALLED),
+        (False, True, True, records.READ_DATABASE),
+        (False, False, True, records.READ_EVENT),
+    ],
+)
+def test_how_popular_learned_of_a_post(called: bool, reads_database: bool, has_read_event: bool, answer: int) -> None:
+    assert records.way_of_learning(called=called, reads_database=reads_database, has_read_event=has_read_event) == answer
+
+
+def test_not_having_learned_of_it_is_no_answer() -> None:
+    with pytest.raises(DemoError, match="popular did not learn of the post within 20 s"):
+        records.way_of_learning(called=False, reads_database=False, has_read_event=False)
+
+
+def test_an_open_file_of_another_service_is_seen(tmp_path: Path) -> None:
+    (tmp_path / "article").mkdir()
+    with (tmp_path / "article" / "db.sqlite3").open("w"):
+        assert records.has_open(os.getpid(), tmp_path / "article")
+    assert not records.has_open(os.getpid(), tmp_path / "article")
+
+
+@pytest.mark.parametrize(
+    ("topics", "answer"),
+    [
+        ({"article-topic"}, records.ARTICLE_TOPIC_GROWS),
+        ({"comment-topic"}, records.COMMENT_TOPIC_GROWS),
+        ({"article-topic", "comment-topic"}, records.BOTH_GROW),
+    ],
+)
+def test_which_topic_grows_by_a_comment(topics: set[str], answer: int) -> None:
+    assert records.grown(topics) == answer
+
+
+def test_a_comment_that_is_in_no_topic_is_an_error() -> None:
+    with pytest.raises(DemoError, match="look at the log of the comment worker"):
+        records.grown(set())
+
+
+@pytest.mark.parametrize(
+    ("partitions", "answer"),
+    [
+        ({"a": (1,), "b": (1,)}, records.INTO_ONE),
+        ({"a": (0, 1), "b": (0, 1)}, records.COPIED),
+        ({"a": (0,), "b": (2,)}, records.SPREAD),
+    ],
+)
+def test_where_posts_are(partitions: dict[str, tuple[int, ...]], answer: int) -> None:
+    found = [record(key, partition=one) for key, several in partitions.items() for one in several]
+    assert records.placement(partitions.keys(), found) == answer
+    with pytest.raises(DemoError, match="not all posts reached article-topic"):
+        records.placement({*partitions, "missing"}, found)
+
+
+WRITTEN = [("a", 1), ("b", 1), ("a", 2), ("b", 2)]
+
+
+@pytest.mark.parametrize(
+    ("read", "answer"),
+    [
+        (WRITTEN, records.ALL_IN_ORDER),
+        ([("a", 1), ("a", 2), ("b", 1), ("b", 2)], records.IN_ORDER_PER_POST),
+        ([("a", 1), ("a", 2), ("b", 2), ("b", 1)], records.NO_ORDER),
+    ],
+)
+def test_in_which_order_likes_are_read(read: list[tuple[str, int]], answer: int) -> None:
+    assert records.order_of(WRITTEN, read) == answer
+    with pytest.raises(DemoError, match="4 likes were written, and 3 read"):
+        records.order_of(WRITTEN, read[1:])
+
+
+def test_the_order_in_which_likes_were_read_is_a_fact(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The people like in turn; the log has the partition of the second post first."""
+    people = SimpleNamespace(ids="12345", post=None, board=SimpleNamespace(like=lambda *_, liked: None))
+    found = [record(key, value=json.dumps({"data": {"like_count": one}}).encode()) for key in "yx" for one in range(1, 6)]
+    drill = FakeDrill(look(1))
+    tail = nullcontext(SimpleNamespace(of=lambda keys, count: found))
+    for name, value in {"people": people, "tail": tail, "tail_from": tail}.items():
+        monkeypatch.setattr(drill, name, lambda *_, value=value: value)
+    monkeypatch.setattr(records, "_in_different_partitions", lambda tail, post: ("x", "y"))
+    assert records.likes_in_turn(drill).facts == {
+        "order_written": "A1 B1 A2 B2 A3 B3 A4 B4 A5 B5",
+        "order": "B1 B2 B3 B4 B5 A1 A2 A3 A4 A5",
+    }
+    found.sort(key=lambda one: (one.value, one.key))
+    by_chance = records.likes_in_turn(drill)
+    assert (by_chance.answer, by_chance.holds) == (records.ALL_IN_ORDER, True)
+
+
+CREATED, CHANGED, DELETED = (record("a", offset, value=value) for offset, value in ((5, b"new"), (6, b"other"), (7, b"gone")))
+
+
+@pytest.mark.parametrize(
+    ("now", "answer"),
+    [
+        ([CHANGED, DELETED], records.OFFSET_IS_FREE),
+        ([record("a", 5, value=b"gone"), CHANGED], records.OFFSET_IS_FREE),
+        ([CREATED, CHANGED, DELETED], records.RECORD_STAYS),
+        ([record("a", 5, value=b"other"), record("a", 6, value=b"gone")], records.RECORDS_MOVE_UP),
+    ],
+)
+def test_what_is_at_the_offset_of_a_deleted_post(now: list[records.Record], answer: int) -> None:
+    assert records.after_deletion(CREATED, CHANGED, now) == answer

@@ -1,0 +1,56 @@
+"""The report of a run: read while it is written, bounded, and replaced by the next."""
+
+from pathlib import Path
+
+import pytest
+from board_cli.drills import report
+from board_cli.drills.report import PROBLEM_CHARACTERS_MAX, Report
+from board_lessons.text import Text
+
+STEP = Text("{count}개", "{count} posts")
+
+
+def test_a_run_is_read_line_by_line(tmp_path: Path) -> None:
+    path = tmp_path / "run.jsonl"
+    assert report.read(path) is None
+    report.begin(path, "acks", by="minji", replicas=1)
+    own = Report(path)
+    own.step(STEP, count=3)
+    run = report.read(path)
+    assert run is not None
+    assert (run.name, run.by, run.replicas, run.state, run.outcome, run.problem) == ("acks", "minji", 1, "running", None, None)
+    (step,) = run.steps
+    assert (step["ko"], step["en"]) == ("3개", "3 posts")
+    with path.open("a") as file:
+        file.write('{"seconds": 1')  # a line that is being written
+    assert report.read(path) == run
+    report.begin(path, "leader-dies", by="", replicas=3)
+    later = report.read(path)
+    assert later is not None
+    assert later.id != run.id
+    assert later.steps == []
+
+
+def test_it_is_bounded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(report, "STEPS_MAX", 2)
+    path = tmp_path / "run.jsonl"
+    report.begin(path, "acks", by="", replicas=3)
+    own = Report(path)
+    for count in range(5):
+        own.step(STEP, count=count)
+    own.fail("x" * 100_000)
+    run = report.read(path)
+    assert run is not None
+    assert [step["en"] for step in run.steps] == ["0 posts", "1 posts"]
+    assert (run.state, run.problem) == ("failed", "x" * PROBLEM_CHARACTERS_MAX)
+
+
+def test_a_full_disk_does_not_keep_the_drill_from_restoring(tmp_path: Path) -> None:
+    Report(tmp_path / "no such directory" / "run.jsonl").step(STEP, count=1)
+
+
+@pytest.mark.parametrize("content", ["", "{\n", "[]\n", '{"id": 1}\n'])
+def test_a_damaged_report_counts_as_none(tmp_path: Path, content: str) -> None:
+    path = tmp_path / "run.jsonl"
+    path.write_text(content)
+    assert report.read(path) is None

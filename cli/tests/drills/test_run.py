@@ -1,0 +1,60 @@
+"""A drill begins and ends with a whole cluster."""
+
+import pytest
+from board_cli.clients.api import NoAnswer, Refused
+from board_cli.drills import run
+from board_cli.drills.drill import Drill, Outcome
+from board_cli.errors import DemoError
+from confluent_kafka import KafkaError, KafkaException
+
+from .fakes import FakeDrill, look
+
+BROKEN = look(1, (1, 2))
+
+
+@pytest.fixture(autouse=True)
+def script(monkeypatch: pytest.MonkeyPatch) -> None:
+    """It breaks something."""
+
+    def break_it(drill: Drill) -> Outcome:
+        assert drill.view.look() == look(1)
+        drill.tell(run.texts.RATE, rate=1.0)
+        return Outcome(1, True)
+
+    monkeypatch.setitem(run.SCRIPTS, "acks", break_it)
+    monkeypatch.setattr("board_cli.drills.view.GROUPS", ("read-view",))
+
+
+def test_everything_is_waited_for_before_and_after() -> None:
+    drill = FakeDrill(BROKEN, look(1), look(1), BROKEN, look(1))
+    assert run.measure("acks", drill) == Outcome(1, True)
+    assert drill.done == ["delete the posts"]
+    assert drill.told == [
+        "broker 3 is back in the ISR (watched partitions: 2)",
+        run.texts.RATE.of("en", rate=1.0),
+        "broker 3 left the ISR (watched partitions: 2)",
+        "broker 3 is back in the ISR (watched partitions: 2)",
+        run.texts.BACK.en,
+    ]
+
+
+def test_what_does_not_come_back_is_an_error() -> None:
+    with pytest.raises(DemoError, match="it is not so that every replica is in the ISR"):
+        run.measure("acks", FakeDrill(look(1), look(1), BROKEN))
+
+
+@pytest.mark.parametrize(
+    ("error", "message"),
+    [
+        (KafkaException(KafkaError(KafkaError._TIMED_OUT)), "the brokers do not answer: Local: Timed out"),
+        (Refused(503, "POST /v1/articles"), "it could not be measured: 503 POST /v1/articles"),
+        (NoAnswer("POST /v1/articles"), "it could not be measured: POST /v1/articles"),
+    ],
+)
+def test_what_cannot_be_measured_is_an_error(error: Exception, message: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    def fail(drill: Drill) -> Outcome:
+        raise error
+
+    monkeypatch.setitem(run.SCRIPTS, "acks", fail)
+    with pytest.raises(DemoError, match=message):
+        run.measure("acks", FakeDrill(look(1)))

@@ -1,0 +1,22 @@
+"""Which answer follows from the steps that two workers have printed."""
+
+import pytest
+from board_cli.drills import tasks
+from board_cli.drills.tasks import Step
+
+
+@pytest.mark.parametrize(
+    ("after", "left", "answer", "holds"),
+    [
+        ((1, 2, 3), 0, tasks.BEGUN_AGAIN, True),
+        ((1, 2, 3), 1, tasks.BEGUN_AGAIN, False),
+        ((1, 2), 0, tasks.BEGUN_AGAIN, False),
+        ((2, 3), 0, tasks.CONTINUED, False),
+        ((), 0, tasks.LOST, False),
+        ((), 1, None, False),
+    ],
+)
+def test_what_became_of_the_task(after: tuple[int, ...], left: int, answer: int | None, holds: bool) -> None:
+    seen = [Step("killed", 1, 1, 9.0), *(Step("other", number, 2, 10.25) for number in after)]
+    outcome = tasks.judge(seen, "killed", 10.0, last=3, left=left)
+    assert (outcome.answer, outcome.holds, outcome.facts.get("takeover_ms")) == (answer, holds, 250 if after else None)

@@ -1,0 +1,71 @@
+"""What the seeded board looks like, without a board."""
+
+import random
+from collections import Counter
+from datetime import datetime, timedelta
+from zoneinfo import ZoneInfo
+
+import pytest
+from board_cli.sample import Life, live
+from board_cli.sample.texts import chosen
+
+NOW = datetime(2026, 6, 15, 20, 0, tzinfo=ZoneInfo("Asia/Seoul"))
+BOARDS = {slug: str(number) for number, slug in enumerate(("free", "questions", "kafka", "django", "show", "notice"), 1)}
+PEOPLE = [str(number) for number in range(60)]
+STAFF = "99"
+
+
+@pytest.fixture(scope="module")
+def life() -> Life:
+    return live(PEOPLE, STAFF, BOARDS, NOW)
+
+
+def test_it_is_the_same_every_time(life: Life) -> None:
+    assert live(PEOPLE, STAFF, BOARDS, NOW) == life
+
+
+def test_it_is_as_large_as_a_board_that_is_used(life: Life) -> None:
+    assert len(life.articles) == len({article["title"] for article in life.articles}) == 400
+    assert {article["board_id"] for article in life.articles} == set(BOARDS.values())
+    threads = Counter(comment["article_id"] for comment in life.comments)
+    assert threads.most_common(1)[0][1] == 500
+    assert len({article["writer_id"] for article in life.articles}) > 50
+    hangul = sum(any("가" <= letter <= "힣" for letter in article["title"]) for article in life.articles)
+    assert 150 < hangul < 300
+
+
+def test_nothing_is_answered_before_it_is_written(life: Life) -> None:
+    written = {record["id"]: datetime.fromisoformat(record["created_at"]) for record in (*life.articles, *life.comments)}
+    assert len(written) == len(life.articles) + len(life.comments)
+    assert min(written.values()) > NOW - timedelta(days=10)
+    assert max(written.values()) <= NOW
+    depths: dict[str, int] = {}
+    for comment in life.comments:
+        answered = comment["parent_id"] or comment["article_id"]
+        assert written[answered] <= written[comment["id"]]
+        assert int(answered) < int(comment["id"])
+        depths[comment["id"]] = 1 + depths.get(comment["parent_id"], 0)
+    assert max(depths.values()) == 5
+
+
+def test_whoever_said_something_had_read_it(life: Life) -> None:
+    said = {article["id"]: {like["user_id"] for like in article["likes"]} for article in life.articles}
+    for comment in life.comments:
+        said[comment["article_id"]].add(comment["writer_id"])
+    views: dict[str, int] = {}
+    for record in life.views:
+        assert record["view_count"] >= views.get(record["article_id"], 0)
+        views[record["article_id"]] = record["view_count"]
+    assert all(views.get(article_id, 0) >= len(people) for article_id, people in said.items())
+    assert len(views) > 0.95 * len(life.articles)
+
+
+def test_staff_write_the_notices(life: Life) -> None:
+    assert {article["board_id"] for article in life.articles if article["writer_id"] == STAFF} == {BOARDS["notice"]}
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"), [("{책}을", "책을"), ("{지도}을", "지도를"), ("{서울}으로", "서울로"), ("{글}가", "글이")]
+)
+def test_particles_fit_the_word_before_them(text: str, expected: str) -> None:
+    assert chosen(text, random.Random(1)) == expected

@@ -1,0 +1,112 @@
+"""The choice, the secrets and the rights of a secured board, without any process."""
+
+import ssl
+import stat
+import time
+from pathlib import Path
+
+import pytest
+from board_cli.compose import security as compose_security
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.secret_paths import Secrets
+from board_cli.errors import DemoError
+from board_cli.securing import acls, choice, embedded, files
+from board_cli.services import ROOT, SERVICES, TOPICS
+from tinykraft_wire.client.client_file import ClientFile
+from tinykraft_wire.protocol.acls import AclOperation
+from tinykraft_wire.tls.contexts import client_context
+
+
+def test_a_wish_counts_before_what_is_remembered_and_that_before_the_default(tmp_path: Path) -> None:
+    assert choice.decide(tmp_path, None, is_new_and_public=False) is None
+    assert choice.decide(tmp_path, None, is_new_and_public=True) is True
+    choice.remember(tmp_path, False)
+    assert choice.decide(tmp_path, None, is_new_and_public=True) is False
+    assert choice.decide(tmp_path, True, is_new_and_public=False) is True
+    (tmp_path / choice.FILE).write_bytes(b"")
+    assert choice.decide(tmp_path, None, is_new_and_public=False) is True
+
+
+def test_an_unknown_word_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(choice.VARIABLE, "maybe")
+    with pytest.raises(DemoError, match="on or off"):
+        choice.wished()
+
+
+def test_secrets_are_for_their_owner_and_on_no_command_line(tmp_path: Path) -> None:
+    layout = Layout(tmp_path, secure=True)
+    embedded.Security(layout, print).prepare()
+    assert {stat.S_IMODE(path.stat().st_mode) for path in layout.secrets.root.rglob("*") if path.is_file()} == {0o600}
+    passwords = {ClientFile.read(layout.client_file(name)).settings["sasl.password"] for name in SERVICES}
+    assert len(passwords) == len(SERVICES)
+    passwords.add((layout.secrets.of("web") / "valkey-password").read_text().strip())
+    assert not [one for one in passwords if one in repr(layout.processes())]
+
+
+def shake_hands(client: ssl.SSLContext, key_store: Path) -> None:
+    """ssl.SSLError unless the client accepts the certificate."""
+    server, up, down = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), ssl.MemoryBIO(), ssl.MemoryBIO()
+    server.load_cert_chain(key_store)
+    asking, answering = client.wrap_bio(down, up, server_hostname="127.0.0.1"), server.wrap_bio(up, down, server_side=True)
+    for side in (asking, answering):
+        with pytest.raises(ssl.SSLWantReadError):
+            side.do_handshake()
+    asking.do_handshake()
+
+
+def test_a_day_later_there_is_a_new_certificate_that_running_clients_accept(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    layout = Layout(tmp_path, secure=True)
+    security, store = embedded.Security(layout, print), layout.secrets.key_store
+    security.prepare()
+    first, client = store.read_bytes(), ClientFile.read(layout.client_file("popular"))
+    security.tick()
+    assert store.read_bytes() == first
+    tomorrow = time.time() + embedded.RENEW_SECONDS + 1
+    monkeypatch.setattr(time, "time", lambda: tomorrow)
+    security.tick()
+    assert store.read_bytes() != first
+    shake_hands(client_context(client.properties), store)
+    assert ClientFile.read(client.path).settings["sasl.password"] == client.settings["sasl.password"]
+
+
+def test_damaged_secrets_are_made_again(tmp_path: Path) -> None:
+    layout = Layout(tmp_path, secure=True)
+    files.write(layout.secrets, ["127.0.0.1"], {})
+    for path in layout.secrets.authority.iterdir():
+        path.write_bytes(path.read_bytes()[:40])
+    files.write(layout.secrets, ["127.0.0.1"], {"compression.type": "zstd"})
+    client = ClientFile.read(layout.client_file("search"))
+    shake_hands(client_context(client.properties), layout.secrets.key_store)
+    assert f'user_search="{client.settings["sasl.password"]}"' in layout.secrets.jaas_file.read_text()
+    assert client.tuning() == {"compression.type": "zstd"}
+
+
+def test_only_publishers_write_events_and_consumers_read_only_their_topics() -> None:
+    def granted(operation: AclOperation) -> set[tuple[str, str]]:
+        found = [one for one in acls.wanted() if one.operation == operation and one.resource_name in TOPICS]
+        return {(one.principal.removeprefix("User:"), one.resource_name) for one in found}
+
+    own = {("web", "user-topic"), ("article", "article-topic"), ("comment", "comment-topic")}
+    assert granted(AclOperation.WRITE) == own | {("web", "article-topic")}
+    assert {user for user, topic in granted(AclOperation.READ) if topic == "user-topic"} == {"web", "read-view", "notification"}
+
+
+def test_the_manual_names_every_topic_and_group_that_needs_a_right() -> None:
+    text = (ROOT / "docs/security.md").read_text("utf-8")
+    assert not [one for one in acls.needed() if f"`{one.name}`" not in text and not one.name.endswith(".dlt")]
+
+
+@pytest.mark.parametrize("is_new", [True, False])
+def test_under_compose_only_a_new_public_board_is_secured_unasked(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_new: bool
+) -> None:
+    places, brokers = Secrets(tmp_path / "secrets"), tmp_path / "brokers"
+    (brokers / "broker-1").mkdir(parents=True)
+    if not is_new:
+        (brokers / "broker-1/meta.properties").touch()
+    monkeypatch.setenv("BOARD_PUBLIC_URL", "https://board.example.org")
+    compose_security.start(places, tmp_path / "keys", brokers)
+    assert ClientFile.read(places.of("article") / "client.properties").is_secured == is_new
+    assert ("StandardAuthorizer" in (places.brokers / "environment").read_text()) == is_new

@@ -1,0 +1,61 @@
+"""The board raises the feature levels of its own brokers, says so, and leaves other clusters alone."""
+
+import subprocess
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+import yaml
+from board_cli.compose import generator
+from board_cli.deployment.layout import Layout
+from board_cli.installation import tinykraft
+from board_cli.startup import feature_levels
+from tinykraft.cli import main as cli
+from tinykraft.testing import BrokerThread
+
+LEVELS = {"transaction.version": 2, "group.version": 1, "share.version": 1}
+
+
+@pytest.fixture
+def older(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
+    """The board's broker, at the levels of the first release."""
+    with BrokerThread() as broker:
+        features = [f"--feature={name}" for name in LEVELS]
+        assert cli.main(["features", "--bootstrap-server", broker.bootstrap_servers, "disable", *features]) == 0
+        monkeypatch.setattr(Layout, "bootstrap_servers", broker.bootstrap_servers)
+        yield broker.bootstrap_servers
+
+
+def said(layout: Layout) -> list[str]:
+    lines: list[str] = []
+    feature_levels.raise_levels(layout, lambda: None, lines.append)
+    return [line.partition(";")[0] for line in lines]
+
+
+@pytest.mark.full
+def test_only_its_own_cluster_is_raised_and_only_once(older: str, tmp_path: Path) -> None:
+    layout = Layout(tmp_path)
+    assert said(replace(layout, external_broker=older)) == []
+    assert said(layout) == [f"raised {name} of the brokers from 0 to {level}" for name, level in LEVELS.items()]
+    assert said(layout) == []
+
+
+@pytest.mark.full
+def test_a_refusal_is_a_warning_with_the_command(older: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(feature_levels, "LEVEL", 3)
+    monkeypatch.setattr(feature_levels, "RETRY_SECONDS", 0)
+    warning, *others = said(Layout(tmp_path))
+    assert [line.split()[:2] for line in others] == [["raised", "group.version"], ["raised", "share.version"]]
+    assert warning.startswith("warning: transaction.version stays at 0: Could not upgrade")
+    assert warning.endswith(f"broker features --bootstrap-server {older} upgrade --feature transaction.version=3")
+
+
+@pytest.mark.full
+def test_compose_raises_the_levels_once(older: str) -> None:
+    """The end of the script of the container `topics`."""
+    (script,) = yaml.safe_load(generator.FILE.read_text("utf-8"))["services"]["topics"]["command"]
+    script = f'cluster="--bootstrap-server {older}"\n' + script[script.index("features()") :].replace("$$", "$")
+    environment = {"PATH": f"{Path(tinykraft()).parent}:/usr/bin:/bin"}
+    outputs = [subprocess.check_output(["sh", "-ec", script], env=environment, text=True, timeout=120) for _ in range(2)]
+    assert outputs == ["".join(f"{name} was upgraded to {level}.\n" for name, level in LEVELS.items()), ""]

@@ -1,0 +1,198 @@
+"""Topics, tables, and the cluster that a data directory belongs to."""
+
+import base64
+import socket
+import sqlite3
+import time
+from concurrent.futures import Future
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+from board_cli.deployment.layout import Layout
+from board_cli.errors import DemoError
+from board_cli.services import GROUPS, SERVICES, TOPICS
+from board_cli.startup import prepare
+from confluent_kafka import KafkaError, KafkaException
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic, ResourceType
+from tinykraft.testing import BrokerThread, Cluster
+
+
+class Stop(Exception):
+    """What the supervisor's check raises."""
+
+
+def go_on() -> None:
+    pass
+
+
+def stop() -> None:
+    raise Stop
+
+
+def test_topics_are_made_once_and_events_are_kept_for_ever() -> None:
+    with BrokerThread() as broker:
+        for _ in range(2):
+            prepare.create_topics(broker.bootstrap_servers, go_on)
+        admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
+        topics = {name: len(topic.partitions) for name, topic in admin.list_topics(timeout=30).topics.items() if name[0] != "_"}
+        events = [f"{topic}{suffix}" for topic in TOPICS for suffix in ("", *(f".{group}.dlt" for group in GROUPS))]
+        queues = ["popular-jobs", "read-view-jobs"]
+        assert topics == dict.fromkeys(events, 3) | dict.fromkeys(queues, 1)
+        resources = [ConfigResource(ResourceType.TOPIC, name) for name in topics]
+        retention = {one.name: future.result()["retention.ms"].value for one, future in admin.describe_configs(resources).items()}
+        # What waits in a queue for a day is out of date.
+        assert retention == dict.fromkeys(events, "-1") | dict.fromkeys(queues, "86400000")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    ("name", "value"), [("retention.ms", "604800000"), ("retention.bytes", "1000000"), ("cleanup.policy", "compact")]
+)
+def test_a_topic_that_loses_events_is_refused_with_the_command_that_mends_it(name: str, value: str) -> None:
+    with BrokerThread() as broker:
+        admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
+        admin.create_topics([NewTopic(TOPICS[0], 3, config={**prepare.KEPT, name: value})])[TOPICS[0]].result(30)
+        with pytest.raises(DemoError, match=rf"(?s)has {name}={value} .*{TOPICS[0]} --add-config {name}=") as refused:
+            prepare.create_topics(broker.bootstrap_servers, go_on)
+        setting = ConfigEntry(*str(refused.value).rpartition(" ")[2].split("="), incremental_operation=AlterConfigOpType.SET)
+        resource = ConfigResource(ResourceType.TOPIC, TOPICS[0], incremental_configs=[setting])
+        admin.incremental_alter_configs([resource])[resource].result()
+        prepare.create_topics(broker.bootstrap_servers, go_on)
+
+
+@pytest.mark.parametrize(("count", "remedy"), [(1, f"--alter --topic {TOPICS[1]} --partitions 3"), (6, "cannot be removed")])
+def test_a_topic_with_another_number_of_partitions_is_refused(count: int, remedy: str) -> None:
+    with BrokerThread() as broker:
+        admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
+        admin.create_topics([NewTopic(TOPICS[1], count, config=prepare.KEPT)])[TOPICS[1]].result(30)
+        with pytest.raises(DemoError, match=rf"(?s){TOPICS[1]} .* needs 3 partitions, and has {count}.*{remedy}"):
+            prepare.create_topics(broker.bootstrap_servers, go_on)
+
+
+def forbidden(names: list[Any]) -> dict[Any, "Future[None]"]:
+    future: Future[None] = Future()
+    future.set_exception(KafkaException(KafkaError(KafkaError.TOPIC_AUTHORIZATION_FAILED)))
+    return dict.fromkeys(names, future)
+
+
+@pytest.mark.full
+def test_an_account_without_rights_to_administer_needs_only_that_the_topics_exist(monkeypatch: pytest.MonkeyPatch) -> None:
+    with BrokerThread() as broker:
+        prepare.create_topics(broker.bootstrap_servers, go_on)
+        monkeypatch.setattr(AdminClient, "create_topics", lambda _, topics, **__: forbidden([one.topic for one in topics]))
+        monkeypatch.setattr(AdminClient, "describe_configs", lambda _, resources, **__: forbidden(resources))
+        warnings: list[str] = []
+        prepare.create_topics(broker.bootstrap_servers, go_on, warnings.append)
+        assert ["may not read the settings" in warning for warning in warnings] == [True] * len(TOPICS)
+        admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
+        admin.delete_topics(["popular-jobs"])["popular-jobs"].result(30)
+        with pytest.raises(
+            DemoError, match=r"may not create.*\n +--topic popular-jobs --partitions 1 --config retention.ms=\d+$"
+        ):
+            prepare.create_topics(broker.bootstrap_servers, go_on)
+
+
+@pytest.mark.full
+def test_three_brokers_get_three_replicas_whatever_their_default_and_a_single_one_is_named() -> None:
+    with Cluster(3, {"default.replication.factor": "1", "min.insync.replicas": "1"}) as cluster:
+        admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers})
+        admin.create_topics([NewTopic(TOPICS[0], 3, config=prepare.KEPT)])[TOPICS[0]].result(30)
+        warnings: list[str] = []
+        prepare.create_topics(cluster.bootstrap_servers, go_on, warnings.append)
+        assert len(warnings) == 1
+        assert f"one replica on a cluster of 3 brokers: {TOPICS[0]}. " in warnings[0]
+        assert len(admin.list_topics(timeout=30).topics[TOPICS[1]].partitions[0].replicas) == 3
+
+
+@pytest.mark.full
+def test_a_broker_that_is_not_there_is_said_and_a_stop_is_heard(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(prepare, "REQUEST_TIMEOUT_SECONDS", 0.3)
+    monkeypatch.setattr(prepare, "CREATE_TIMEOUT_SECONDS", 0.5)
+    with pytest.raises(DemoError, match=r"could not be created on the broker at 127.0.0.1:1: "):
+        prepare.create_topics("127.0.0.1:1", go_on)
+    with pytest.raises(Stop):
+        prepare.create_topics("127.0.0.1:1", stop)
+
+
+def test_brokers_that_hang_delay_neither_a_stop_nor_the_start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        monkeypatch.setattr(Layout, "bootstrap_servers", f"127.0.0.1:{silent.getsockname()[1]}")
+        with pytest.raises(Stop):
+            prepare.spread_leaders(Layout(tmp_path), stop)
+        monkeypatch.setattr(prepare, "REQUEST_TIMEOUT_SECONDS", 0.1)
+        prepare.spread_leaders(Layout(tmp_path), go_on)
+
+
+def test_a_data_directory_stays_with_its_cluster(tmp_path: Path) -> None:
+    layout = Layout(tmp_path)
+    with BrokerThread() as first, BrokerThread() as second:
+        for _ in range(2):
+            prepare.check_cluster(replace(layout, external_broker=first.bootstrap_servers))
+        cluster_id = (tmp_path / prepare.CLUSTER_FILE).read_text().strip()
+        with pytest.raises(DemoError, match=f"belongs to the cluster {cluster_id}, the broker at {second.bootstrap_servers}"):
+            prepare.check_cluster(replace(layout, external_broker=second.bootstrap_servers))
+        layout.republish_marker.touch()
+        prepare.check_cluster(replace(layout, external_broker=second.bootstrap_servers))
+        assert (tmp_path / prepare.CLUSTER_FILE).read_text().strip() != cluster_id
+
+
+def test_a_cluster_of_several_brokers_is_named_once(tmp_path: Path) -> None:
+    layout = Layout(tmp_path)
+    prepare.name_cluster(layout)
+    name = layout.cluster_id_file.read_text().strip()
+    # As Kafka's random-uuid: 16 bytes, base64 without padding.
+    assert len(base64.urlsafe_b64decode(name + "==")) == 16
+    prepare.name_cluster(layout)
+    assert layout.cluster_id_file.read_text().strip() == name
+    brokers = [spec for spec in layout.processes() if spec.name.startswith("broker-")]
+    assert [spec.env["CLUSTER_ID"] for spec in brokers] == [name] * 3
+
+
+@pytest.mark.parametrize("layout", [{"brokers": 1}, {"external_broker": "kafka.example:9092"}])
+def test_one_broker_or_one_elsewhere_needs_no_name(tmp_path: Path, layout: dict[str, Any]) -> None:
+    prepare.name_cluster(Layout(tmp_path, **layout))
+    assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.full
+def test_tables_are_made(tmp_path: Path) -> None:
+    for _ in range(2):
+        prepare.migrate(Layout(tmp_path), SERVICES["article"], go_on)
+    database = sqlite3.connect(tmp_path / "article" / "db.sqlite3")
+    tables = {name for (name,) in database.execute("SELECT name FROM sqlite_master WHERE type = 'table'")}
+    database.close()
+    assert "django_migrations" in tables
+    assert len(tables) > 3
+
+
+@pytest.mark.full
+def test_a_migration_that_fails_is_told_in_its_own_words(tmp_path: Path) -> None:
+    (tmp_path / "article" / "db.sqlite3").mkdir(parents=True)
+    with pytest.raises(DemoError, match=r"(?s)manage.py migrate of article failed:\n.*unable to open database file"):
+        prepare.migrate(Layout(tmp_path), SERVICES["article"], go_on)
+
+
+def test_a_migration_ends_when_the_board_is_asked_to_stop(tmp_path: Path) -> None:
+    began = time.monotonic()
+    with pytest.raises(Stop):
+        prepare.migrate(Layout(tmp_path), SERVICES["article"], stop)
+    assert time.monotonic() - began < 10
+
+
+@pytest.mark.full
+def test_keys_are_made_once_and_the_private_ones_are_for_one_service(tmp_path: Path) -> None:
+    layout = Layout(tmp_path)
+    prepare.make_keys(layout, go_on)
+    files = [layout.public_key_file, *layout.private_key_files.values()]
+    before = [path.read_bytes() for path in files]
+    assert all(before)
+    assert [path.stat().st_mode & 0o077 for path in layout.private_key_files.values()] == [0, 0]
+    prepare.make_keys(layout, go_on)
+    assert [path.read_bytes() for path in files] == before
+    knowing = [name for name, service in SERVICES.items() if layout.private_key_files.keys() & layout.service_env(service).keys()]
+    assert knowing == ["web"]
+    assert {layout.service_env(service)["TOKEN_PUBLIC_KEY_FILE"] for service in SERVICES.values()} == {
+        str(layout.public_key_file)
+    }

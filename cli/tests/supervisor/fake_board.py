@@ -1,0 +1,80 @@
+"""A supervisor over small children, as a process of its own: `python fake_board.py DATA PORT_BASE NAME=BEHAVIOUR…`.
+
+A child listens on a port of its own, notes its process id in DATA/NAME.pids, and behaves: `good`; `dies` always, before it
+listens; `refuses` a setting; `stubborn` ignores SIGTERM; `once` dies once, after it was ready. There are no keys, no
+migrations and no topics. A drill is fake_drill.py.
+"""
+
+import os
+import sys
+from pathlib import Path
+
+from board_cli.deployment.layout import Layout, ProcessSpec
+from board_cli.errors import DemoError
+from board_cli.startup import feature_levels, prepare
+from board_cli.supervisor import supervisor
+from tinykraft.testing.ports import free_ports
+
+CHILD = """
+import os, signal, socket, sys, time
+from pathlib import Path
+behaviour, port, pids = sys.argv[1], int(sys.argv[2]), Path(sys.argv[3])
+with pids.open("a") as file:
+    file.write(f"{os.getpid()}\\n")
+print("child starts", flush=True)
+if behaviour == "dies":
+    sys.exit("no reason to live")
+if behaviour == "refuses":
+    sys.exit(2)
+if behaviour == "stubborn":
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)
+server = socket.create_server(("127.0.0.1", port))
+if behaviour == "once" and len(pids.read_text().splitlines()) == 1:
+    server.accept()
+    time.sleep(0.5)
+    os.kill(os.getpid(), signal.SIGKILL)
+while True:
+    server.accept()[0].close()
+"""
+
+
+class FakeLayout(Layout):
+    """The children that the command line names, the first of them one stage before the rest."""
+
+    def processes(self) -> list[ProcessSpec]:
+        specs = []
+        for number, argument in enumerate(sys.argv[3:]):
+            name, behaviour = argument.split("=")
+            port = free_ports(1)[0]
+            command = (sys.executable, "-c", CHILD, behaviour, str(port), str(self.data / f"{name}.pids"))
+            specs.append(ProcessSpec(name, command, self.data, {}, min(number, 1), port))
+        return specs
+
+    def ports(self) -> dict[int, str]:
+        return {self.control_port: "the control port"}
+
+    def drill(self, name: str, replicas: int, lock_descriptor: int) -> ProcessSpec:
+        program = Path(__file__).with_name("fake_drill.py")
+        command = (sys.executable, str(program), str(self.data), str(lock_descriptor))
+        return ProcessSpec("drill", command, self.data, dict(os.environ), 0, 0, descriptors=(lock_descriptor,))
+
+
+def main() -> int:
+    prepare.make_keys = lambda *arguments: None
+    prepare.migrate = lambda *arguments: None
+    prepare.create_topics = lambda *arguments: None
+    prepare.spread_leaders = lambda *arguments: None
+    feature_levels.raise_levels = lambda *arguments: None
+    prepare.check_cluster = lambda layout: (layout.data / prepare.CLUSTER_FILE).touch()
+    try:
+        supervisor.Supervisor(FakeLayout(Path(sys.argv[1]), int(sys.argv[2])), say=lambda text: print(text, flush=True)).run(
+            on_ready=lambda: print("ready", flush=True)
+        )
+    except DemoError as error:
+        print(f"error: {error}", flush=True)
+        return 1
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

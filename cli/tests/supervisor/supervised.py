@@ -1,0 +1,80 @@
+"""A supervisor over small children, as tests see it: what it says, its state, and what it leaves behind."""
+
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from board_cli.deployment.layout import CONTROL_PORT_OFFSET, Layout
+from board_cli.deployment.state import State, running_state
+from tinykraft.testing.ports import free_ports
+from waiting import wait_until
+
+PROGRAM = Path(__file__).with_name("fake_board.py")
+
+
+class Supervised:
+    """A supervisor process and what it says."""
+
+    def __init__(self, data: Path) -> None:
+        self.layout = Layout(data, free_ports(1)[0] - CONTROL_PORT_OFFSET)
+        self.said: list[str] = []
+        self.process: subprocess.Popen[str] | None = None
+
+    def start(self, *children: str) -> None:
+        command = [sys.executable, str(PROGRAM), str(self.layout.data), str(self.layout.port_base), *children]
+        self.process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
+
+    def until(self, text: str) -> None:
+        """Read on to a line that holds `text`."""
+        assert self.process is not None and self.process.stdout is not None
+        for line in self.process.stdout:
+            self.said.append(line.rstrip())
+            if text in line:
+                return
+        raise AssertionError(f"never said {text!r}: {self.said}")
+
+    def send(self, number: int) -> None:
+        assert self.process is not None
+        self.process.send_signal(number)
+
+    def end(self) -> int:
+        """Everything that is still said, and the exit status."""
+        assert self.process is not None
+        out, _ = self.process.communicate()
+        self.said += out.splitlines()
+        return self.process.returncode
+
+    def pids(self, name: str) -> list[int]:
+        """Of all starts of a child so far."""
+        path = self.layout.data / f"{name}.pids"
+        return [int(line) for line in path.read_text().splitlines()] if path.exists() else []
+
+    def state(self) -> State:
+        state = running_state(self.layout)
+        assert state is not None
+        return state
+
+    def left_behind(self) -> list[int]:
+        return [int(pid) for path in self.layout.data.glob("*.pids") for pid in path.read_text().split() if is_alive(int(pid))]
+
+
+def is_alive(pid: int) -> bool:
+    try:
+        # A zombie has ended; only its parent has not looked yet.
+        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
+    except FileNotFoundError:
+        return False
+
+
+@contextmanager
+def supervised_on(data: Path) -> Iterator[Supervised]:
+    """Nothing is left of it at the end."""
+    one = Supervised(data)
+    yield one
+    if one.process is not None and one.process.stdout is not None:
+        one.process.kill()
+        one.process.wait()
+        one.process.stdout.close()
+    wait_until(lambda: one.left_behind() == [], "no child left")

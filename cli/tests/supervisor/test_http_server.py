@@ -1,0 +1,117 @@
+"""Nobody can hold the small server up, whatever they send."""
+
+import socket
+import threading
+import time
+from collections.abc import Iterator
+from http import HTTPStatus
+from types import SimpleNamespace
+
+import pytest
+from board_cli.supervisor import http_server
+from board_cli.supervisor.http_server import CONNECTIONS_MAX, REQUEST_BYTES_MAX, Answer, Request, Server
+from tinykraft.testing.ports import free_ports
+
+
+def answer(request: Request) -> Answer:
+    if request.path == "/broken":
+        raise KeyError("no such thing")
+    if request.path == "/half-a-character":
+        return Answer(HTTPStatus.OK, {"title": "\ud800"})
+    if request.path == "/no-json":
+        return Answer(HTTPStatus.OK, {"title": object()})
+    size = int(request.path.removeprefix("/") or 0)
+    return Answer(HTTPStatus.OK, {"method": request.method, "body": request.body.decode(), "filling": "x" * size})
+
+
+@pytest.fixture
+def port() -> Iterator[int]:
+    port = free_ports(1)[0]
+    server = Server("127.0.0.1", port, answer)
+    ended = threading.Event()
+
+    def serve() -> None:
+        while not ended.is_set():
+            server.serve(0.02)
+
+    thread = threading.Thread(target=serve)
+    thread.start()
+    yield port
+    ended.set()
+    thread.join()
+    server.close()
+
+
+def send(port: int, *parts: bytes) -> bytes:
+    """Everything that is answered until the server closes the connection."""
+    with socket.create_connection(("127.0.0.1", port), timeout=60) as client:
+        for part in parts:
+            client.sendall(part)
+        return b"".join(iter(lambda: client.recv(1 << 16), b""))
+
+
+def test_a_request_may_arrive_in_pieces(port: int) -> None:
+    said = send(port, b"POST / HTTP/1.1\r\ncontent-le", b"ngth: 5\r\n\r\nhe", b"llo")
+    assert said.startswith(b"HTTP/1.1 200 OK\r\n")
+    assert said.endswith(b'{"method": "POST", "body": "hello", "filling": ""}')
+
+
+def test_a_long_answer_arrives_whole(port: int) -> None:
+    head, _, body = send(port, b"GET /5000000 HTTP/1.1\r\n\r\n").partition(b"\r\n\r\n")
+    assert f"Content-Length: {len(body)}".encode() in head
+    assert len(body) > 5_000_000
+
+
+@pytest.mark.parametrize(
+    ("sent", "status"),
+    [
+        (b"nonsense\r\n\r\n", b"400"),
+        (b"GET / HTTP/1.1\r\nContent-Length: many\r\n\r\n", b"400"),
+        (b"GET / HTTP/1.1\r\nContent-Length: -1\r\n\r\n", b"400"),
+        (b"POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", b"400"),
+        (b"GET / HTTP/1.1\r\n" + b"a: b\r\n" * 200 + b"\r\n", b"400"),
+        (f"POST / HTTP/1.1\r\nContent-Length: {REQUEST_BYTES_MAX + 1}\r\n\r\n".encode(), b"413"),
+        (b"x" * (REQUEST_BYTES_MAX + 1), b"413"),
+        (b"GET /broken HTTP/1.1\r\n\r\n", b"500"),
+    ],
+)
+def test_what_cannot_be_served_is_refused(port: int, sent: bytes, status: bytes) -> None:
+    assert send(port, sent).split()[1] == status
+
+
+def test_an_answer_that_cannot_be_sent_ends_one_connection_only(port: int) -> None:
+    assert send(port, b"GET /half-a-character HTTP/1.1\r\n\r\n").endswith(b'{"title": "\\ud800"}')
+    assert send(port, b"GET /no-json HTTP/1.1\r\n\r\n") == b""
+    assert send(port, b"GET / HTTP/1.1\r\n\r\n").startswith(b"HTTP/1.1 200")
+
+
+def test_requests_that_never_end_hold_up_nobody_and_are_closed(port: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(http_server, "CONNECTION_SECONDS", 600.0)
+    silent = [socket.create_connection(("127.0.0.1", port), timeout=60) for _ in range(CONNECTIONS_MAX - 1)]
+    for client in silent:
+        client.sendall(b"GET / HTTP/1.1\r\n")
+    assert send(port, b"GET / HTTP/1.1\r\n\r\n").startswith(b"HTTP/1.1 200")
+    monkeypatch.setattr(http_server, "time", SimpleNamespace(monotonic=lambda: time.monotonic() + 600.0))
+    assert [client.recv(1) for client in silent] == [b""] * len(silent)
+    for client in silent:
+        client.close()
+
+
+def test_connections_over_the_limit_are_closed_at_once(port: int) -> None:
+    silent = [socket.create_connection(("127.0.0.1", port), timeout=60) for _ in range(CONNECTIONS_MAX)]
+    with socket.create_connection(("127.0.0.1", port), timeout=60) as late:
+        assert late.recv(1) == b""
+    for client in silent:
+        client.close()
+
+
+def test_a_bell_ends_the_wait() -> None:
+    bell, ringing = socket.socketpair()
+    server = Server("127.0.0.1", 0, lambda request: Answer(HTTPStatus.OK, {}))
+    with bell, ringing:
+        server.interrupt_by(bell)
+        ringing.send(b"ab")
+        server.serve(1_000_000)
+        server.close()
+        with pytest.raises(BlockingIOError):
+            bell.recv(1, socket.MSG_DONTWAIT)

@@ -1,0 +1,38 @@
+"""Where the data is, in a checkout and without one."""
+
+from pathlib import Path
+
+import pytest
+from board_cli.__main__ import SCRIPTS, main
+from board_cli.installation import default_data
+from board_cli.services import ROOT
+
+
+@pytest.mark.parametrize(
+    ("in_checkout", "variables", "expected"),
+    [
+        (True, {"XDG_DATA_HOME": "/share"}, ROOT / "data"),
+        (False, {}, "/home/mina/.local/share/board"),
+        (False, {"XDG_DATA_HOME": "/share"}, "/share/board"),
+        (False, {"XDG_DATA_HOME": "relative"}, "/home/mina/.local/share/board"),
+        (False, {"XDG_DATA_HOME": "/share", "BOARD_DATA": "/chosen"}, "/chosen"),
+    ],
+)
+def test_the_default_data_directory(
+    in_checkout: bool, variables: dict[str, str], expected: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("board_cli.installation.IN_CHECKOUT", in_checkout)
+    for name, value in {"HOME": "/home/mina", "XDG_DATA_HOME": "", "BOARD_DATA": "", **variables}.items():
+        monkeypatch.setenv(name, value)
+    assert default_data() == Path(expected)
+
+
+@pytest.mark.parametrize("command", [*SCRIPTS, "compose"])
+def test_commands_that_need_a_checkout_say_so(
+    command: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr("board_cli.__main__.IN_CHECKOUT", False)
+    assert main([command]) == 1
+    said = capsys.readouterr().err
+    assert said.startswith(f"board: {command} needs a checkout")
+    assert f"git clone the repository, and run ./board {command} in it" in said

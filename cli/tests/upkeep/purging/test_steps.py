@@ -1,0 +1,43 @@
+"""What makes the job purge, and the order in which deletions are completed."""
+
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+from board_cli.deployment.layout import Layout
+from board_cli.terminal import Terminal
+from board_cli.upkeep.purging import reading, steps
+from confluent_kafka import Message
+
+RUN = "2026-03-01T04:00:00.000Z"
+
+
+@pytest.mark.parametrize(
+    ("event", "is_needed"),
+    [
+        ({"type": "article.created"}, False),
+        ({"type": "article.deleted"}, True),
+        ({"type": "article.deleted", "republished": RUN}, False),
+        ({"type": "log.republish-began", "data": {"run": RUN}}, False),
+        ({"type": "log.republish-began", "data": {"run": RUN, "fault": "lost log"}}, True),
+        ({"type": "log.incomplete", "data": {"reason": "the log was lost"}}, True),
+    ],
+)
+def test_deletions_and_logs_that_may_have_lost_them_need_a_purge(
+    event: dict[str, Any], is_needed: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(reading, "records", lambda *_: [Message(value=json.dumps(event).encode())])
+    assert reading.has_deletions("", {}) == is_needed
+
+
+def test_comments_are_looked_at_when_the_deletions_of_accounts_and_posts_have_been_read(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Otherwise the comments below a post that was deleted a moment ago would outlast the purge."""
+    done: list[str] = []
+    monkeypatch.setattr(steps, "Topics", lambda *_: None)
+    monkeypatch.setattr(steps.Purge, "_in_service", lambda _, service, *__: done.append(service.name))
+    monkeypatch.setattr(steps.Purge, "_wait_for_groups", lambda _, topics: done.extend(topics) or {})
+    steps.Purge(Layout(tmp_path), Terminal())._complete_deletions()
+    assert done == ["web", "user-topic", "article", "article-topic", "comment", "comment-topic"]

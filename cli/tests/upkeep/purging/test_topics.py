@@ -1,0 +1,58 @@
+"""Rolling and cutting topics on three real brokers: the bytes go from every replica, and the topics keep their own settings."""
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from board_cli.upkeep.purging import cluster, files, reading
+from board_cli.upkeep.purging.topics import Topics
+from confluent_kafka import Producer
+from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic, ResourceType
+from tinykraft.testing import Cluster
+from waiting import wait_until
+
+pytestmark = pytest.mark.soak
+TOPIC, PLACE = "letters", ("letters", 0)
+WEEK_MS = "604800001"
+Brokers = tuple[str, list[Path]]
+
+
+@pytest.fixture
+def brokers() -> Iterator[Brokers]:
+    with Cluster(3) as ours:
+        yield ours.bootstrap_servers, [one.data for one in ours.brokers.values()]
+
+
+def having(text: bytes, directories: list[Path]) -> int:
+    return sum(any(text in path.read_bytes() for path in one.glob(f"{TOPIC}-0/*.log*")) for one in directories)
+
+
+def test_only_letters_about_records_that_stay_are_left_on_any_replica(brokers: Brokers, tmp_path: Path) -> None:
+    servers, directories = brokers
+    admin, topics = AdminClient({"bootstrap.servers": servers}), Topics(servers, tmp_path / "settings.json")
+    admin.create_topics([NewTopic(TOPIC, 1, 3, config={"segment.ms": WEEK_MS})])[TOPIC].result()
+    producer = Producer({"bootstrap.servers": servers, "enable.idempotence": True})
+    for value, offset in (("secret", "6"), ("stays", "7"), ("secret", "no number")):
+        producer.produce(TOPIC, value, headers={"dlt.topic": "events", "dlt.partition": "0", "dlt.offset": offset})
+    assert producer.flush(60) == 0
+    assert having(b"secret", directories) == 3
+
+    ends = topics.roll([TOPIC])
+    ranges = cluster.ranges(servers, [TOPIC])
+    *_, mark = letters = list(reading.records(servers, ranges))
+    assert json.loads(mark.value() or b"")["type"] == "log.rolled"
+    topics.append_again(one for one in letters if reading.is_about_kept_record(one, {("events", 0): 7}))
+    assert files.old_segments(directories, ends)[0] == 3
+    with topics.cut({PLACE: ranges[PLACE].stop}):
+        wait_until(lambda: files.old_segments(directories, ends)[0] == 0, "the segments to go")
+
+    assert (having(b"secret", directories), having(b"stays", directories)) == (0, 3)
+    assert [one.value() for one in reading.records(servers, cluster.ranges(servers, [TOPIC]))] == [b"stays"]
+    assert topics.deletion_seconds() > 1
+
+    def settings() -> tuple[str, str]:
+        (future,) = admin.describe_configs([ConfigResource(ResourceType.TOPIC, TOPIC)]).values()
+        return future.result()["segment.ms"].value, future.result()["file.delete.delay.ms"].value
+
+    wait_until(lambda: settings() == (WEEK_MS, "60000"), "the former settings")

@@ -1,0 +1,203 @@
+"""What backup and restore refuse, and what a failure leaves behind. tests/promises/test_backups.py has real databases."""
+
+import errno
+import hashlib
+import io
+import json
+import os
+import shutil
+import zipfile
+from collections.abc import Iterator
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from board_cli.__main__ import build_parser, main
+from board_cli.deployment import lock
+from board_cli.deployment.containers import MARK
+from board_cli.deployment.layout import Layout
+from board_cli.errors import DemoError
+from board_cli.services import SERVICES
+from board_cli.startup.preconditions import FREE_BYTES_MIN, check_data_directory
+from board_cli.upkeep.backups import archive, destination, output
+
+MEMBERS = {"databases/article.jsonl": b'{"migrations":[],"rows":0}\n', "keys/secret": b"s", "uploads/사진 1/a.png": b"\x89PNG"}
+
+
+def written(members: dict[str, bytes]) -> bytes:
+    file = io.BytesIO()
+    archive.write(file.write, ((name, [content]) for name, content in members.items()))
+    return file.getvalue()
+
+
+def read(content: bytes) -> dict[str, bytes]:
+    found = archive.Archive(io.BytesIO(content), "FILE")
+    return {name: b"".join(found.chunks(name)) for name in found.sizes}
+
+
+def zipped(members: dict[str, bytes], *, listed: dict[str, bytes] | None = None, **manifest: Any) -> bytes:
+    """By another program than ours. `listed`: what the manifest describes."""
+    files = {name: {"bytes": len(one), "sha256": hashlib.sha256(one).hexdigest()} for name, one in (listed or members).items()}
+    file = io.BytesIO()
+    with zipfile.ZipFile(file, "w") as made:
+        made.writestr("manifest.json", json.dumps({"format": 1, "created": "once", "files": files} | manifest))
+        for name, content in members.items():
+            made.writestr(name, content)
+    return file.getvalue()
+
+
+def refusal(capsys: pytest.CaptureFixture[str], *words: object) -> str:
+    assert main(list(map(str, words))) == 1
+    return capsys.readouterr().err
+
+
+@pytest.fixture
+def data(tmp_path: Path) -> Path:
+    """Looks like a board until a database is opened."""
+    layout = Layout(tmp_path / "data")
+    for service in SERVICES.values():
+        if service.database:
+            layout.database_file(service).parent.mkdir(parents=True)
+            layout.database_file(service).touch()
+    return layout.data
+
+
+@pytest.mark.full
+def test_no_changed_byte_and_no_cut_gives_other_contents() -> None:
+    whole = written(MEMBERS)
+    assert read(whole) == MEMBERS
+    for place in range(len(whole)):
+        with pytest.raises(DemoError, match=r"FILE is (damaged|not a backup)"):
+            read(whole[:place])
+        for bits in (0x01, 0x04, 0x80):
+            with suppress(DemoError):  # some bytes, such as dates, mean nothing
+                assert read(whole[:place] + bytes([whole[place] ^ bits]) + whole[place + 1 :]) == MEMBERS
+
+
+@pytest.mark.parametrize(
+    ("content", "said"),
+    [
+        (b"", "is not a backup of the board: it is empty"),
+        (b"SQLite format 3\0", "is not a backup of the board"),
+        (zipped(MEMBERS, format="1"), "has no manifest.json with a format"),
+        (zipped(MEMBERS, format=2, files=None), "has format 2, and this release reads formats up to 1"),
+        (zipped(MEMBERS, files=[]), "manifest.json is incomplete"),
+        (zipped(MEMBERS, listed=MEMBERS | {"keys/public.pem": b"k"}), "keys/public.pem is missing"),
+        (zipped(MEMBERS | {"keys/more": b"k"}, listed=MEMBERS), "keys/more is not what its manifest says"),
+        (zipped({"keys/secret": b"s"}), "it has no database"),
+        (zipped({"databases/shop.jsonl": b"{}"}), "has a database of shop, and this board has none"),
+        *(
+            (zipped(MEMBERS | {name: b"x"}), f"it has {name!r}, which is outside")
+            for name in ("../out", "/out", "uploads/../../out", "uploads//out", "keys/..", "run/lock")
+        ),
+    ],
+    ids=lambda value: value if isinstance(value, str) else "",
+)
+def test_a_bad_archive_changes_nothing(content: bytes, said: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    (tmp_path / "file").write_bytes(content)
+    assert said in refusal(capsys, "restore", tmp_path / "file", "--data", tmp_path / "new")
+    assert os.listdir(tmp_path) == ["file"]
+
+
+def test_a_member_that_was_replaced_is_found_by_its_checksum() -> None:
+    found = archive.Archive(io.BytesIO(zipped(MEMBERS | {"keys/secret": b"t"}, listed=MEMBERS)), "FILE")
+    with pytest.raises(DemoError, match="keys/secret has another checksum"):
+        found.check(lambda _: None)
+
+
+def test_a_directory_with_anything_in_it_is_refused(data: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    assert f"{data} is not empty: it holds article" in refusal(capsys, "restore", "file", "--data", data)
+    assert "is not a directory" in refusal(capsys, "restore", "file", "--data", data / "web/db.sqlite3")
+    held = lock.take(Layout(data).lock_file)
+    assert f"a board runs on {data} (process {os.getpid()})" in refusal(capsys, "restore", "file", "--data", data)
+    held.release()
+
+
+def test_a_restore_needs_its_file_and_space(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    words = ("restore", tmp_path / "file", "--data", tmp_path / "new")
+    assert "file cannot be read: No such file" in refusal(capsys, *words)
+    (tmp_path / "file").write_bytes(written(MEMBERS))
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(free=FREE_BYTES_MIN))
+    assert "has 64 MiB free, and 65 MiB are needed" in refusal(capsys, *words)
+    assert os.listdir(tmp_path) == ["file"]
+
+
+def test_a_restore_that_fails_takes_its_files_along(tmp_path: Path) -> None:
+    (tmp_path / "lost+found").mkdir()
+    for layout in (Layout(tmp_path), Layout(tmp_path / "new")):
+        with pytest.raises(OSError, match="full"), destination.filling(layout):  # noqa: PT012 - its end is under test
+            (layout.data / "keys").mkdir()
+            with pytest.raises(DemoError, match="has not finished"):
+                check_data_directory(layout)
+            with pytest.raises(DemoError, match="another restore"):
+                destination.check(layout)
+            raise OSError(errno.ENOSPC, "full")
+        assert os.listdir(tmp_path) == ["lost+found"]
+
+
+def test_what_was_put_beside_an_unfinished_restore_is_kept(data: Path) -> None:
+    Layout(data).restore_marker.touch()
+    destination.check(Layout(data))
+    (data / "notes.txt").touch()
+    with pytest.raises(DemoError, match=r"it holds notes\.txt"):
+        destination.check(Layout(data))
+
+
+def test_a_backup_needs_a_whole_board_and_a_new_name(data: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    (tmp_path / "old").write_text("precious")
+    assert "old exists already" in refusal(capsys, "backup", tmp_path / "old", "--data", data)
+    assert f"{tmp_path} is a directory" in refusal(capsys, "backup", tmp_path, "--data", data)
+    assert f"there is no directory {tmp_path / 'no'}" in refusal(capsys, "backup", tmp_path / "no/file", "--data", data)
+    assert "there is no board in" in refusal(capsys, "backup", tmp_path / "file", "--data", tmp_path / "no")
+    (data / "comment/db.sqlite3").unlink()
+    assert "comment/db.sqlite3 is missing" in refusal(capsys, "backup", tmp_path / "file", "--data", data)
+    Layout(data).restore_marker.touch()
+    assert "has not finished" in refusal(capsys, "backup", tmp_path / "file", "--data", data)
+    assert sorted(os.listdir(tmp_path)) == ["data", "old"] and (tmp_path / "old").read_text() == "precious"
+
+
+def test_a_file_that_would_end_with_its_container_is_refused(capsys: pytest.CaptureFixture[str], monkeypatch: Any) -> None:
+    monkeypatch.setenv(MARK, "1")
+    monkeypatch.setattr(os.path, "ismount", lambda path: path == Path("/"))
+    assert "backup - > FILE" in refusal(capsys, "backup", "/app/board.zip", "--data", "/nowhere")
+
+
+def test_a_backup_that_fails_is_no_zip_file() -> None:
+    def members() -> Iterator[tuple[str, list[bytes]]]:
+        yield "keys/secret", [b"s"]
+        raise DemoError("a database has gone")
+
+    file = io.BytesIO()
+    with pytest.raises(DemoError):
+        archive.write(file.write, members())
+    assert file.getvalue() and not zipfile.is_zipfile(file)
+
+
+def test_a_backup_leaves_the_board_its_space(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(free=FREE_BYTES_MIN + 5))
+    with pytest.raises(DemoError, match="too full"), output.new_file(tmp_path / "file", tmp_path) as write:
+        write(b"six b.")
+    assert os.listdir(tmp_path) == []
+
+
+def test_of_two_backups_with_one_name_the_first_stays(tmp_path: Path) -> None:
+    (tmp_path / f"{output.DRAFT_PREFIX}killed").write_text("half")
+    with ExitStack() as slow:
+        slow.enter_context(output.new_file(tmp_path / "file", tmp_path))(bytes(1 << 20))
+        with output.new_file(tmp_path / "file", tmp_path) as quick:
+            quick(b"first")
+        assert len(os.listdir(tmp_path)) == 2
+        with pytest.raises(DemoError, match="exists already"):
+            slow.close()
+    assert os.listdir(tmp_path) == ["file"] and (tmp_path / "file").read_text() == "first"
+
+
+def test_names_as_people_type_them(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("HOME", "/home/minji")
+    files = [build_parser().parse_args(["backup", text]).file for text in ("백업 1.zip", "~/board.zip", "-")]
+    assert files == [tmp_path / "백업 1.zip", Path("/home/minji/board.zip"), None]

@@ -1,0 +1,117 @@
+"""The four services as dictionaries, for what only needs their answers. Everything agrees until a test changes it."""
+
+import copy
+import json
+from datetime import datetime
+from typing import Any
+
+import requests
+from board_cli.clients.api import Board, Json, NoAnswer, Refused
+from board_cli.verify import LogView
+from board_cli.verify.log_view import ZONE
+
+NOW = datetime.now(ZONE).isoformat()
+
+
+def article(article_id: str, board_id: str = "1", version: int = 1) -> Json:
+    texts = {"title": f"title {article_id}", "content": f"text {article_id}"}
+    return {"id": article_id, "board_id": board_id, **texts, "version": version, "created_at": NOW, "pinned": False}
+
+
+class FakeBoard(Board):
+    """Three articles of one board, number 3 with two likes and a comment; all of them shown everywhere."""
+
+    def __init__(self) -> None:
+        self.articles = {number: article(number) for number in ("1", "2", "3")}
+        self.likes: dict[str, set[str]] = {"3": {"7", "8"}}
+        self.comments: dict[str, Json] = {"90": {"id": "90", "article_id": "3", "deleted": False}}
+        self.views = {
+            number: {**copy.deepcopy(one), "like_count": 2 * (number == "3"), "comment_count": int(number == "3")}
+            for number, one in self.articles.items()
+        }
+        for view in self.views.values():
+            view["excerpt"] = view["content"]
+        self.requests = 0
+        self.list_source = "projection"
+        self.source = dict.fromkeys(self.views, "projection")
+        self.view_lists = {"1": ["3", "2", "1"]}
+        shown = {"rank": 1, "article_id": "3", "board_id": "1", "title": "title 3"}
+        self.popular = [shown | {"score": 13, "like_count": 2, "comment_count": 1, "view_count": 5}]
+        self.silent = False
+        # Articles that staff have hidden.
+        self.hidden: set[str] = set()
+        self.decisions: list[Json] = []
+
+    def log(self) -> LogView:
+        """The events that made all this."""
+        view = LogView()
+        for number, one in sorted(self.articles.items()):
+            data = {name: one[name] for name in ("board_id", "title", "created_at")}
+            self._event(view, "article.created", number, one["version"], **data)
+        for number, users in self.likes.items():
+            self._event(view, "article.liked", number, len(users), like_count=len(users))
+        self._event(view, "article.viewed", "3", 4, view_count=5)
+        for number in {comment["article_id"] for comment in self.comments.values()}:
+            count = sum(comment["article_id"] == number for comment in self.comments.values())
+            self._event(view, "comment.created", number, count, comment_count=count)
+        return view
+
+    @staticmethod
+    def _event(view: LogView, kind: str, subject: str, version: int, **data: Any) -> None:
+        fields = {"type": kind, "time": NOW, "subject": subject, "aggregateversion": version, "data": data}
+        view.add(json.dumps(fields).encode())
+
+    def call(
+        self, service: str, method: str, path: str, body: Json | None = None, *, by: str | None = None, **query: str
+    ) -> requests.Response:
+        if self.silent:
+            raise NoAnswer(f"{method} {path}")
+        self.requests += 1
+        found = self._answer(service, path.split("/"), by, query)
+        if found is None:
+            raise Refused(404, path)
+        answer = requests.Response()
+        answer.status_code = 200
+        answer._content = json.dumps(found).encode()
+        if service == "read-view":
+            answer.headers["X-Source"] = self.source[path.split("/")[1]] if "/" in path else self.list_source
+        return answer
+
+    def _answer(self, service: str, path: list[str], by: str | None, query: dict[str, str]) -> Any:
+        ids = query.get("ids", "").split(",")
+        assert len(ids) <= 100
+        match service, path:
+            case "article", ["boards"]:
+                return {"items": [{"id": "1", "slug": "free"}, {"id": "2", "slug": "qna"}]}
+            case _, ["decisions"]:
+                return page(self.decisions, query)
+            case "article", ["articles", "states"]:
+                shown = sorted(self.articles.keys() - self.hidden, key=int, reverse=True)
+                return page([{**self.articles[one], "like_count": len(self.likes.get(one, ()))} for one in shown], query)
+            case "article", ["articles", "access"]:
+                return {"items": [{"id": one, "hidden": one in self.hidden} for one in ids if one in self.articles]}
+            case "article", ["articles", number, "likes", "me"]:
+                return {"liked": by in self.likes.get(number, ())}
+            case "comment", ["comment-counts"]:
+                commented = [comment["article_id"] for comment in self.comments.values()]
+                return {"items": [{"article_id": one, "comment_count": commented.count(one)} for one in ids]}
+            case "comment", ["comments", number]:
+                return self.comments.get(number)
+            case "read-view", ["articles", number]:
+                return self.views.get(number)
+            case "read-view", ["articles"] if "ids" in query:
+                return {"items": [self.views[one] for one in ids if one in self.views]}
+            case "read-view", ["articles"]:
+                listed = self.view_lists.get(query["board_id"], [])
+                views = [self.views[one] for one in listed if self.source[one] == "projection" and one in self.views]
+                return page(views, query) | {"total": len(views), "pinned": [view for view in views if view["pinned"]]}
+            case "popular", ["popular"]:
+                today = query["date"] == datetime.now(ZONE).date().isoformat()
+                return {"items": self.popular if today else []}
+        raise AssertionError(f"{service} has no {path}")
+
+
+def page(items: list[Json], query: dict[str, str]) -> Json:
+    first = int(query.get("cursor", "0"))
+    end = first + int(query["page_size"])
+    return {"items": items[first:end], "next_cursor": str(end) if end < len(items) else None}

@@ -1,0 +1,163 @@
+"""Every kind of difference is found and named, and nothing else is."""
+
+from collections.abc import Callable
+
+import pytest
+from board_cli.sample.ledger import Entry
+from board_cli.terminal import Terminal
+from board_cli.verify import Differences, Origins, compare_ledger, compare_popular, compare_views
+
+from .fake_services import FakeBoard, article
+
+PROMISES = [
+    Entry("create", "1", version=1),
+    Entry("like", "3", user_id="7"),
+    Entry("like", "3", user_id="9"),
+    Entry("unlike", "3", user_id="9"),
+    Entry("comment", "3", comment_id="90"),
+    Entry("comment", "3", comment_id="91"),
+    Entry("uncomment", "3", comment_id="91"),
+    Entry("create", "4", version=1),
+    Entry("delete", "4"),
+]
+
+
+def differences_of(board: FakeBoard, ledger: list[Entry], change: Callable[[], object] = lambda: None) -> list[str]:
+    """All three comparisons; `change` comes after the log was written."""
+    log = board.log()
+    change()
+    found = Differences()
+    with Terminal().progress() as progress:
+        origins = Origins.read(board, log, ledger, progress)
+        compare_ledger(board, ledger, origins, found, progress)
+        compare_views(board, origins, log, found, progress)
+        compare_popular(board, log, found)
+    assert found.checks > 20
+    return found.texts
+
+
+def test_nothing_differs_where_all_agree() -> None:
+    assert differences_of(FakeBoard(), PROMISES) == []
+
+
+def test_what_staff_have_hidden_is_neither_lost_nor_shown() -> None:
+    board = FakeBoard()
+
+    def hide() -> None:
+        board.hidden.add("1")
+        board.view_lists["1"].remove("1")
+        del board.views["1"]
+
+    assert differences_of(board, [*PROMISES, Entry("create", "1", version=1)], hide) == []
+
+
+@pytest.mark.parametrize(
+    ("entry", "decision"),
+    [
+        (Entry("create", "5", version=1, writer_id="6"), ("delete", "article", "5")),
+        (Entry("update", "5", version=2, writer_id="6"), ("remove_articles", "user", "6")),
+        (Entry("comment", "3", comment_id="92", writer_id="6"), ("delete", "comment", "92")),
+        (Entry("comment", "3", comment_id="92", writer_id="6"), ("remove_comments", "user", "6")),
+        (Entry("like", "3", user_id="6"), ("remove_likes", "user", "6")),
+    ],
+)
+def test_what_staff_have_removed_is_not_lost(entry: Entry, decision: tuple[str, str, str]) -> None:
+    board, (action, kind, subject_id) = FakeBoard(), decision
+    board.decisions = [{"action": action, "kind": kind, "subject_id": "77"}]
+    assert len(differences_of(board, [entry])) == 1
+    board.decisions.append({"action": action, "kind": kind, "subject_id": subject_id})
+    assert differences_of(board, [entry]) == []
+
+
+# What is changed behind the back of everybody else -> what is said of it.
+PLANTED: list[tuple[str, Callable[[FakeBoard], object], str]] = [
+    ("like count", lambda b: b.views["3"].update(like_count=5), "read-view, article 3, like_count: expected 2, found 5"),
+    ("comment count", lambda b: b.views["3"].update(comment_count=0), "read-view, article 3, comment_count: expected 1, found 0"),
+    ("title", lambda b: b.views["2"].update(title="x"), "read-view, article 2, title: expected 'title 2', found 'x'"),
+    ("text", lambda b: b.views["2"].update(content="x"), "read-view, article 2, content: expected 'text 2', found 'x'"),
+    ("excerpt", lambda b: b.views["2"].update(excerpt="x"), "read-view, article 2, excerpt: expected 'text 2', found 'x'"),
+    ("no excerpt", lambda b: b.views["2"].update(excerpt=""), "read-view, article 2, excerpt: expected 'text 2', found ''"),
+    ("list of the origin", lambda b: setattr(b, "list_source", "origin"), "list of board 1, X-Source: expected 'projection'"),
+    ("list too short", lambda b: b.view_lists["1"].pop(), "list of board 1, from place 3 on: expected ['1'], found []"),
+    ("list too long", lambda b: b.view_lists["1"].append("1"), "list of board 1, from place 4 on: expected [], found ['1']"),
+    ("old version", lambda b: b.views["2"].update(version=0), "read-view, article 2, version: expected 1, found 0"),
+    (
+        "fallback",
+        lambda b: b.source.update({"1": "origin"}),
+        "read-view, article 1, X-Source: expected 'projection', found 'origin'",
+    ),
+    ("missing view", lambda b: b.views.pop("1"), "read-view, article 1, X-Source: expected 'projection', found None"),
+    ("list order", lambda b: b.view_lists.update({"1": ["2", "3", "1"]}), "read-view, list of board 1"),
+    ("list gap", lambda b: b.view_lists.update({"1": ["3", "1"]}), "read-view, list of board 1"),
+    ("left on a board", lambda b: b.view_lists.update({"2": ["1"]}), "list of board 2 by liked, total: expected 0, found 1"),
+    ("pin lost", lambda b: b.articles["2"].update(pinned=True), "list of board 1 by active, pinned: expected ['2'], found []"),
+    ("popular score", lambda b: b.popular[0].update(score=7), "expected [('3', 13)], found [('3', 7)]"),
+    ("popular like count", lambda b: b.popular[0].update(like_count=77), "article 3, like_count: expected 2, found 77"),
+    ("popular view count", lambda b: b.popular[0].update(view_count=4), "article 3, view_count: expected 5, found 4"),
+    ("popular title", lambda b: b.popular[0].update(title="x"), "article 3, title: expected 'title 3', found 'x'"),
+    ("popular extra", lambda b: b.popular.append({"article_id": "1", "score": 1}), "popular, list of"),
+    ("popular empty", lambda b: b.popular.clear(), "expected [('3', 13)], found []"),
+    ("lost article", lambda b: b.articles.pop("1"), "article 1 has at least version 1 at its origin"),
+    ("lost article, shown", lambda b: b.articles.pop("1"), "read-view shows article 1, which its origin has not"),
+    ("lost like", lambda b: b.likes["3"].discard("7"), "article 3, like of user 7: expected True, found False"),
+    ("late unlike", lambda b: b.likes["3"].add("9"), "article 3, like of user 9: expected False, found True"),
+    ("lost comment", lambda b: b.comments.pop("90"), "article 3, comment 90: expected True, found False"),
+    (
+        "comment back",
+        lambda b: b.comments.update({"91": {"article_id": "3"}}),
+        "article 3, comment 91: expected False, found True",
+    ),
+    ("article back", lambda b: b.articles.update({"4": article("4")}), "article 4 was deleted, origin still has it"),
+    ("event lost", lambda b: b.articles["2"].update(version=2), "log, article 2, version: expected 2, found 1"),
+    ("like event lost", lambda b: b.likes.update({"2": {"7"}}), "log, article 2, like_count: expected 1, found 0"),
+    (
+        "comment event lost",
+        lambda b: b.comments.update({"92": {"article_id": "1"}}),
+        "log, article 1, comment_count: expected 1",
+    ),
+]
+
+
+@pytest.mark.parametrize(("change", "said"), [case[1:] for case in PLANTED], ids=[case[0] for case in PLANTED])
+def test_a_planted_difference_is_named(change: Callable[[FakeBoard], object], said: str) -> None:
+    board = FakeBoard()
+    texts = differences_of(board, PROMISES, lambda: change(board))
+    assert any(said in text for text in texts), texts
+
+
+def test_articles_are_asked_for_by_the_hundred() -> None:
+    board = FakeBoard()
+    for number in map(str, range(4, 1001)):
+        board.articles[number] = article(number)
+        board.views[number] = {**article(number), "excerpt": f"text {number}", "like_count": 0, "comment_count": 0}
+        board.source[number] = "projection"
+        board.view_lists["1"].insert(0, number)
+    board.views["500"]["title"] = "x"
+    assert differences_of(board, []) == ["read-view, article 500, title: expected 'title 500', found 'x'"]
+    assert board.requests < 60
+
+
+def test_an_update_that_was_promised_is_at_its_origin() -> None:
+    texts = differences_of(FakeBoard(), [Entry("create", "1", version=1), Entry("update", "1", version=2)])
+    assert texts == ["article 1 has at least version 2 at its origin: expected True, found False"]
+
+
+def test_a_write_without_an_answer_may_have_gone_either_way() -> None:
+    doubtful = [
+        Entry("like", "3", user_id="7"),
+        Entry("unlike", "3", user_id="7", certain=False),
+        Entry("like", "2", user_id="5", certain=False),
+        Entry("comment", "3", comment_id="90"),
+        Entry("uncomment", "3", comment_id="90", certain=False),
+        Entry("update", "1", certain=False),
+    ]
+    assert differences_of(FakeBoard(), doubtful) == []
+    board = FakeBoard()
+    gone = [Entry("create", "5", version=1), Entry("like", "5", user_id="7"), Entry("delete", "5", certain=False)]
+    assert differences_of(board, gone) == []
+
+
+def test_a_like_that_comes_again_after_one_without_an_answer_stays_in_doubt() -> None:
+    """The unanswered one may still be on its way, and arrive last."""
+    entries = [Entry("unlike", "3", user_id="8", certain=False), Entry("unlike", "3", user_id="8")]
+    assert differences_of(FakeBoard(), entries) == []

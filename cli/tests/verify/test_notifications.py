@@ -1,0 +1,86 @@
+"""Notifications against the log."""
+
+from datetime import UTC, datetime
+from typing import Any
+
+import pytest
+from board_cli.verify import Differences
+from board_cli.verify.causes import Causes
+from board_cli.verify.notifications import compare_notifications, people_in
+
+NOW = datetime.now(UTC).isoformat()
+Rows = dict[str, list[dict[str, Any]]]
+
+
+def causes() -> Causes:
+    """1 writes a post, 2 comments and names 3, 1 replies, 3 writes a comment that staff hide."""
+    found, common = Causes(), {"article_id": "10", "created_at": NOW}
+    events: list[tuple[str, dict[str, Any]]] = [
+        *(("user.created", {"user_id": one, "name": f"User{one}", "version": 1}) for one in "123"),
+        ("article.created", {"title": "제목", "content": "", "writer_id": "1"}),
+        ("comment.created", {"comment_id": "20", "content": "@user3 보세요", "writer_id": "2"}),
+        ("comment.created", {"comment_id": "21", "content": "`@user3`", "writer_id": "1", "parent_id": "20"}),
+        ("comment.created", {"comment_id": "22", "content": "광고", "writer_id": "3"}),
+        ("comment.deleted", {"comment_id": "22"}),
+        ("comment.decided", {"decision_id": "1", "action": "hide", "kind": "comment", "subject_id": "22", "staff_id": "9"}),
+    ]
+    for version, (kind, data) in enumerate(events, 1):
+        found.take({"type": kind, "aggregateversion": version, "data": common | data})
+    return found
+
+
+def row(kind: str, comment_id: str, actor_id: str | None, excerpt: str, action: str = "") -> dict[str, Any]:
+    given = {"kind": kind, "comment_id": comment_id, "actor_id": actor_id, "excerpt": excerpt, "action": action}
+    return {"id": "1", "article_id": "10", "title": "제목", "created_at": NOW} | given
+
+
+def right() -> Rows:
+    return {
+        "1": [row("comment", "20", "2", "@user3 보세요")],
+        "2": [row("reply", "21", "1", "`@user3`")],
+        "3": [row("mention", "20", "2", "@user3 보세요"), row("decision", "22", None, "", "hide")],
+    }
+
+
+def compared(rows: Rows) -> str:
+    differences, logged = Differences(), causes()
+    compare_notifications(logged, people_in(logged), rows.__getitem__, differences)
+    return "\n".join(differences.texts)
+
+
+def test_the_right_ones_make_no_difference() -> None:
+    assert compared(right()) == ""
+
+
+def test_a_post_of_a_blocked_writer_has_no_title() -> None:
+    rows = right()
+    rows["2"][0] |= {"article_blocked": True, "title": ""}
+    assert compared(rows) == ""
+    rows["2"][0]["title"] = "제목"
+    assert "title: expected '', found '제목'" in compared(rows)
+
+
+@pytest.mark.parametrize(("person", "place"), [("1", 0), ("2", 0), ("3", 0), ("3", 1)])
+def test_one_that_is_missing_or_there_twice_is_found(person: str, place: int) -> None:
+    rows = right()
+    one = rows[person].pop(place)
+    assert "expected 1, found 0" in compared(rows)
+    rows[person] += [one, one]
+    assert "expected 1, found 2" in compared(rows)
+
+
+@pytest.mark.parametrize(
+    ("person", "wrong", "said"),
+    [
+        ("1", row("comment", "22", "3", "광고"), "its text can be read"),
+        ("1", row("comment", "21", "1", "`@user3`"), "is a comment for that user"),
+        ("3", row("reply", "21", "1", "`@user3`"), "is a reply for that user"),
+        ("3", row("decision", "22", None, "광고", "delete"), "excerpt"),
+        ("2", row("decision", "22", None, "", "hide"), "the writer of its text"),
+        ("3", row("mention", "21", "1", "`@user3`") | {"title": "옛 제목"}, "title"),
+    ],
+)
+def test_one_without_a_cause_or_with_another_text_is_found(person: str, wrong: dict[str, Any], said: str) -> None:
+    rows = right()
+    rows[person].append(wrong)
+    assert said in compared(rows)

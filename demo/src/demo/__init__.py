@@ -1,1 +1,0 @@
-"""The embedded run of the board: supervisor, seed data, load generator, and the checks from outside."""

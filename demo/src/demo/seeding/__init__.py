@@ -1,5 +1,0 @@
-"""Realistic sample data: users, posts of the last ten days, threads. Generated from the text files in this directory."""
-
-from demo.seeding.life import Life, live
-
-__all__ = ["Life", "live"]

@@ -1,0 +1,74 @@
+"""The lessons as a document, `docs/learn`: the same words as on the pages, with what each result would mean."""
+
+from collections.abc import Iterable
+
+from board_lessons import tools
+from board_lessons.drill import Drill
+from board_lessons.drills import DRILLS
+from board_lessons.steps import LESSONS
+from board_lessons.text import LANGUAGES, Text
+
+# File names as in the rest of the repository: English without a suffix.
+FILES = {"ko": "README.ko.md", "en": "README.md"}
+TITLE = Text("열여덟 문장으로 배우는 Kafka", "Kafka in eighteen sentences")
+OTHER_LANGUAGE = Text("[English](README.md)", "[한국어](README.ko.md)")
+INTRODUCTION = Text(
+    "Kafka를 공부하며 적은 문장 열여덟 개입니다. 문장마다 먼저 답을 예상하고, 진짜 클러스터에서 눌러 보고, 왜 그런지 읽습니다. "
+    "`./board up`으로 보드를 켠 다음 <http://127.0.0.1:8000/learn>을 여세요. 여기 적힌 훈련은 터미널에서도 할 수 있습니다.",
+    "These are eighteen sentences from somebody's notes on Kafka. For each, predict an answer, press a button that does it to "
+    "the real cluster, and read why. Start the board with `./board up` and open <http://127.0.0.1:8000/learn>. A shell can run "
+    "the same drills.",
+)
+GENERATED = "<!-- Made from libs/lessons by `.venv/bin/python -m board_lessons`; change the texts there. -->"
+ANSWER = Text("답과 까닭", "Answer and reason")
+PROMISED = Text("나와야 할 답:", "Expected:")
+NOT_PROMISED = Text("정해진 답이 없습니다. 컴퓨터마다 다릅니다.", "There is no fixed answer: it depends on the machine.")
+OTHERWISE = Text("다르게 나왔다면:", "If it was different:")
+SINGLE = Text("`--replicas 1`로 해 보면:", "The same with `--replicas 1`:")
+CODE = Text("코드로 보기:", "In our code:")
+TOOLS = Text("Kafka 도구로 해 보기(4.2 이상):", "The same with Kafka's own tools (4.2 or newer):")
+OTHERS = Text("다른 훈련", "Other drills")
+
+
+def render(language: str) -> str:
+    lessons = [line for one in LESSONS for line in _section(f"## {one.number}. {one.sentence.of(language)}", one.drill, language)]
+    known = {one.drill for one in LESSONS}
+    others = [
+        line
+        for name, one in DRILLS.items()
+        if name not in known
+        for line in _section(f"### {one.title.of(language)}", name, language)
+    ]
+    head = [f"# {TITLE.of(language)}", GENERATED, OTHER_LANGUAGE.of(language), INTRODUCTION.of(language)]
+    return "\n\n".join([*head, *lessons, f"## {OTHERS.of(language)}", *others]) + "\n"
+
+
+def _section(title: str, name: str, language: str) -> Iterable[str]:
+    """Paragraphs. The answer is folded, so that the reader can predict."""
+    drill = DRILLS[name]
+    yield title
+    yield drill.question.of(language)
+    yield "\n".join(f"- {answer.of(language)}" for answer in drill.answers)
+    yield f"```sh\n./board drill {name}\n```"
+    yield f"<details><summary>{ANSWER.of(language)}</summary>"
+    yield _promise(drill, language)
+    yield drill.why.of(language)
+    yield f"{OTHERWISE.of(language)} {drill.otherwise.of(language)}"
+    if drill.single is not None:
+        yield f"{SINGLE.of(language)} {drill.single.of(language)}"
+    path, _, function = drill.code.partition(":")
+    yield f"{CODE.of(language)} [`{function}`](../../{path})"
+    yield TOOLS.of(language)
+    yield "\n".join(["```sh", *tools.commands(drill, tools.place()), "```"])
+    yield "</details>"
+
+
+def _promise(drill: Drill, language: str) -> str:
+    if drill.claim is None:
+        return NOT_PROMISED.of(language)
+    return f"{PROMISED.of(language)} **{drill.answers[drill.claim].of(language)}**"
+
+
+def documents() -> dict[str, str]:
+    """Name of a file -> its text."""
+    return {FILES[language]: render(language) for language in LANGUAGES}

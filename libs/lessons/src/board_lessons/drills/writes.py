@@ -1,0 +1,181 @@
+"""What a write waits for: acks, the ISR and its minimum."""
+
+from board_lessons.drill import STRICT, Drill
+from board_lessons.drills.brokers import LEADER
+from board_lessons.text import PROGRAM, Text
+
+# One partition that broker 1 leads, so that broker 3 is a follower.
+CREATE = "kafka-topics.sh --bootstrap-server {broker} --create --if-not-exists --topic my-acks --replica-assignment 1:2:3"
+MINIMUM = " --config min.insync.replicas=2"
+SEND = (
+    "kafka-producer-perf-test.sh --bootstrap-server {broker} --topic my-acks --num-records 1 --record-size 100 --throughput -1 "
+    "--command-property acks="
+)
+# A record a second for half a minute, with each setting at the same time: the longest latency is the answer.
+COMPARE = (
+    'for acks in 0 1 all; do echo "acks=$acks: $('
+    + SEND.replace("--num-records 1 ", "--num-records 30 ").replace("--throughput -1", "--throughput 1")
+    + '$acks | tail -n 1)" & done; wait'
+)
+SHORT = "kafka-topics.sh --bootstrap-server {broker} --describe --under-replicated-partitions"
+
+DRILLS = (
+    Drill(
+        name="acks",
+        title=Text("acks 0, 1, all", "acks 0, 1, all"),
+        question=Text(
+            "팔로워 하나가 응답 없이 멈춰 있습니다. acks를 0, 1, all로 바꿔 가며 쓰면, 어느 쓰기가 바로 끝날까요?",
+            "A follower hangs. You write with acks=0, acks=1 and acks=all. Which writes complete immediately?",
+        ),
+        answers=(
+            Text("셋 다", "All three"),
+            Text("acks=0과 acks=1", "acks=0 and acks=1"),
+            Text("acks=0만", "Only acks=0"),
+        ),
+        claim=1,
+        button=Text("팔로워를 멈추고 쓰기", "Stop a follower and write"),
+        seconds=25,
+        why=Text(
+            "acks=0은 응답을 기다리지 않고, acks=1은 리더가 쓰면 끝납니다. acks=all은 ISR 전체를 기다리는데, 멈춘 팔로워는 "
+            "브로커 세션이 끝나는 약 9초 뒤에야 ISR에서 빠집니다.",
+            "acks=0 waits for no response, and acks=1 for the leader alone. acks=all waits for the whole ISR, and a follower "
+            "that hangs leaves it only when its session ends, after about nine seconds.",
+        ),
+        otherwise=Text(
+            "멈춘 팔로워가 처음부터 ISR에 없었다면 acks=all도 바로 끝나고, 끝내 ISR에서 빠지지 않으면 응답을 받지 못합니다. "
+            "acks=1도 기다렸다면 리더가 느렸던 것입니다.",
+            "If the follower was not in the ISR to begin with, acks=all completes immediately as well; if it never leaves, "
+            "acks=all gets no response. If acks=1 had to wait, the leader itself was slow.",
+        ),
+        code="broker/src/tinykraft/replication/manager.py:ReplicaManager.when_committed",
+        kafka=(CREATE + MINIMUM, "id=3; (sleep 10; {hang}; sleep 15; {resume}) &", COMPARE),
+        topics=("playground",),
+        single=Text(
+            "replication factor가 1이면 ISR에 리더만 있어서 acks=all도 바로 끝납니다. 빠르지만, 그 한 벌을 잃으면 남는 것이 "
+            "없습니다.",
+            "With a replication factor of 1 the ISR is the leader alone, so acks=all completes immediately as well. That is "
+            "fast, but nothing is left when that one copy is lost.",
+        ),
+    ),
+    Drill(
+        name="no-majority",
+        title=Text("셋 가운데 둘이 멈추면", "Two of three hang"),
+        question=Text(
+            "게시판은 글을 데이터베이스에 저장한 다음, 그 이벤트를 acks=all로 보냅니다. 브로커 세 대 가운데 두 대가 멈춘 동안 "
+            "쓴 글은 어떻게 될까요?",
+            "The board saves a post in its database, and then sends its event with acks=all. What happens to posts that are "
+            "written while two of the three brokers hang?",
+        ),
+        answers=(
+            Text("거절된다", "They are refused"),
+            Text("저장되고, 이벤트는 기다렸다가 나간다", "They are saved, and their events wait"),
+            Text("저장된 듯하지만 사라진다", "They seem to be saved, but are lost"),
+        ),
+        claim=1,
+        button=Text("한 대를 꺼 본 뒤, 두 대 멈추기", "Kill one broker, then stop two"),
+        seconds=30,
+        why=Text(
+            "먼저 한 대를 끄자 ISR에 둘이 남았고, acks=all 쓰기는 min.insync.replicas가 2인 토픽에서는 성공, 3인 토픽에서는 "
+            "거절되었습니다. 두 대가 멈추면 컨트롤러도 과반수를 잃어 ISR을 줄이지 못하므로, 쓰기는 거절되는 대신 기다립니다. "
+            "글은 이미 데이터베이스에 있었고, 이벤트는 아웃박스 테이블에서 기다리다가 브로커가 돌아오자 나갔습니다.",
+            "First, with one broker down and two in the ISR, a write with acks=all succeeded where min.insync.replicas is 2, and "
+            "was refused where it is 3. When two hang, the controllers have no majority to shrink an ISR, so writes wait instead "
+            "of being refused. The posts were in the database, and their events waited in the outbox until the brokers were "
+            "back.",
+        ),
+        otherwise=Text(
+            "쓰기의 성공 여부가 min.insync.replicas와 맞지 않았거나, 글이 거절되었거나, 이벤트가 기다렸다가 나가지 않았습니다. "
+            "누가 토픽의 min.insync.replicas를 바꿨을 수도 있습니다.",
+            "Writes did not succeed and fail as min.insync.replicas says, or posts were refused, or their events did not wait "
+            "and then leave. Somebody may have changed min.insync.replicas of a topic.",
+        ),
+        code="broker/src/tinykraft/replication/partition.py:Partition.append",
+        kafka=(
+            CREATE + MINIMUM,
+            CREATE.replace("my-acks", "my-strict") + MINIMUM.replace("=2", "=3"),
+            "id=3; {hang}; sleep 20",
+            f"{SEND}all",
+            f"{SEND}all enable.idempotence=false retries=0".replace("my-acks", "my-strict"),
+            "id=2; {hang}",
+            f"timeout 30 {SEND}all",
+            "id=2; {resume}; id=3; {resume}",
+            f"{SEND}all",
+        ),
+        topics=("article-topic", STRICT),
+    ),
+    Drill(
+        name="follower-falls-behind",
+        title=Text("팔로워가 뒤처지면", "A follower falls behind"),
+        question=Text(
+            "팔로워 브로커 하나가 멈춥니다. 이때 쓴 글은 어떻게 될까요?",
+            "One follower hangs. What happens to posts that are written meanwhile?",
+        ),
+        answers=(
+            Text("팔로워가 돌아올 때까지 거절된다", "They are refused until it is back"),
+            Text(
+                "저장되고, 이벤트는 팔로워가 ISR에서 빠질 때까지 기다린다",
+                "They are saved; their events wait until it has left the ISR",
+            ),
+            Text("아무도 알아채지 못한다", "Nobody notices"),
+        ),
+        claim=1,
+        button=Text("팔로워 멈추기", "Stop a follower"),
+        seconds=25,
+        why=Text(
+            "acks=all은 ISR 전체를 기다리므로, 멈춘 팔로워가 ISR에 있는 동안은 이벤트가 나가지 못합니다. 약 9초 뒤 ISR에서 "
+            "빠지자 나머지 둘로 쓰기가 이어졌습니다. 팔로워는 깨어나 밀린 레코드를 가져온 뒤 ISR로 돌아왔습니다.",
+            "acks=all waits for the whole ISR, so no event is done while the follower that hangs is part of it. It was removed "
+            "after about nine seconds, and the other two continued. Later it fetched what it lacked and joined the ISR again.",
+        ),
+        otherwise=Text(
+            "멈춘 브로커를 아무도 기다리지 않았거나, 제때 ISR에서 빠지지 않았습니다. 그 브로커가 처음부터 ISR에 없었다면 쓰기는 "
+            "기다리지 않습니다. 죽지 않고 느리기만 한 팔로워는 replica.lag.time.max.ms(기본 30초)가 지나야 ISR에서 빠집니다.",
+            "Nothing waited for the broker that was stopped, or it did not leave the ISR in time. Writes do not wait for a "
+            "replica that was not in the ISR to begin with. A follower that is alive but slow leaves only after "
+            "replica.lag.time.max.ms, 30 seconds by default.",
+        ),
+        code="broker/src/tinykraft/replication/leader_state.py:PartitionLeader.next_high_watermark",
+        kafka=(CREATE + MINIMUM, "id=3; {hang}", f"{SEND}all", SHORT, "id=3; {resume}"),
+        topics=("article-topic",),
+    ),
+    Drill(
+        name="busy-and-broken",
+        title=Text("바쁠 때 리더가 죽으면", "A leader dies under load"),
+        question=Text(
+            "쉬지 않고 글을 쓰는 동안 리더 하나를 끕니다. 이 게시판은 1초에 글을 몇 개 받을까요?",
+            "People post without a pause, and a leader is killed meanwhile. How many posts a second does this board take?",
+        ),
+        answers=(
+            Text("10개보다 적게", "Fewer than 10"),
+            Text("10개에서 50개", "10 to 50"),
+            Text("50개보다 많이", "More than 50"),
+        ),
+        claim=None,
+        button=Text("글을 쏟아붓고 리더 끄기", "Post a lot and kill a leader"),
+        seconds=40,
+        why=Text(
+            "리더가 죽어도 다른 브로커가 이어받아 거절된 글이 없었고(가용성), 사라진 글도 없었습니다(내구성). 1초에 몇 "
+            "개인지는 브로커만이 아니라 Django와 데이터베이스까지 합친 이 게시판의 속도입니다. 확장성은 컴퓨터 한 대로는 "
+            "볼 수 없어 측정하지 않았습니다.",
+            "Another broker took over, so that no post was refused (available), and none was lost (durable). The "
+            "number is the speed of the whole board with Django and its database, not of the brokers alone. Scalability was not "
+            "measured: one machine cannot show it.",
+        ),
+        otherwise=Text(
+            "리더를 이어받은 브로커가 없었거나, 거절되거나 찾을 수 없는 글이 있었습니다. 컴퓨터가 너무 바빠 제시간에 답하지 "
+            f"못했을 수도 있습니다. {PROGRAM} verify가 모든 글을 하나씩 확인합니다.",
+            "No broker took over, or some posts were refused or could not be found. The machine may have been too busy to "
+            f"respond in time. {PROGRAM} verify checks every post.",
+        ),
+        code="libs/servicekit/src/servicekit/outbox/publishing.py:publish",
+        kafka=(
+            CREATE + MINIMUM,
+            LEADER.replace("my-posts", "my-acks"),
+            "(sleep 5; {kill}) & "
+            + SEND.replace("{broker}", "{brokers}").replace("--num-records 1 ", "--num-records 500000 ").replace("-1 ", "30000 ")
+            + "all",
+            "kafka-get-offsets.sh --bootstrap-server {brokers} --topic my-acks",
+        ),
+        topics=("article-topic",),
+    ),
+)

@@ -1,0 +1,85 @@
+"""Kafka's own tools as the drills' commands use them, for the cluster that the reader has.
+
+Commands have these gaps: `{broker}`, an address; `{brokers}`, all of them, for when one of them is down; `{kill}`, `{hang}`,
+`{resume}` and `{restart}`, what kills, stops, continues and restarts the broker whose id is in the shell's variable `id`.
+Where a board cannot run a drill, a second one can, without any of these tools.
+"""
+
+import re
+from dataclasses import dataclass
+
+from board_lessons.drill import Drill
+from board_lessons.text import PROGRAM, Text
+
+USUAL = "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094"
+SECOND_DATA, SECOND_PORT_BASE = "data/lessons", 28000
+
+NOT_OFFERED = Text(
+    "이 훈련에는 보드가 직접 켠 브로커 세 대가 필요합니다. 프로젝트 폴더에서 다음 명령을 실행하면 연습용 보드를 따로 켜서 "
+    "측정합니다. 지금 보드는 건드리지 않습니다.",
+    "This drill needs three brokers that the board has started itself. In the project's directory, these commands measure it "
+    "on a second board, and leave this one alone.",
+)
+NEEDED = Text(
+    "프로젝트 폴더에서 한 줄씩 실행하세요. Apache Kafka(4.2 이상)의 bin 폴더가 PATH에 있어야 합니다.",
+    "Run them line by line in the project's directory, with the directory bin of Apache Kafka (4.2 or newer) in your PATH.",
+)
+WITHOUT_TOOLS = Text(
+    "Kafka 도구가 없다면 연습용 보드를 따로 켜서 측정할 수 있습니다.",
+    "Without Kafka's tools, a second board can measure the same.",
+)
+
+
+@dataclass(frozen=True)
+class Place:
+    """Where the brokers are, and how one of them is broken."""
+
+    brokers: str
+    kill: str
+    hang: str
+    resume: str
+    restart: str
+    # Starts a killed broker again; None where the board does that itself.
+    start: str | None = None
+
+    @property
+    def broker(self) -> str:
+        return self.brokers.partition(",")[0]
+
+
+def place(bootstrap_servers: str = USUAL) -> Place:
+    """Brokers of one machine listen on successive ports, in the order of their ids."""
+    first = int(bootstrap_servers.partition(",")[0].rpartition(":")[2]) - 1
+    tool = f"kill -{{}} $(lsof -t -i :$(({first} + id)) -s TCP:LISTEN)"
+    kill, hang, resume, restart = (tool.format(signal) for signal in ("KILL", "STOP", "CONT", "TERM"))
+    return Place(bootstrap_servers, kill, hang, resume, restart)
+
+
+def in_compose(published: str) -> Place:
+    """`published`: the brokers' addresses outside their containers.
+
+    `start`, because `up` replaces the containers when the reader's shell lacks the ports or the image that they were made with.
+    """
+    return Place(published, *(f"docker compose {verb} broker-$id" for verb in ("kill", "pause", "unpause", "restart", "start")))
+
+
+def topics(drill: Drill) -> tuple[str, ...]:
+    """The topics that the drill's commands create and use."""
+    return tuple(re.findall(r"--create .*--topic (\S+)", "\n".join(drill.kafka)))
+
+
+def commands(drill: Drill, where: Place) -> tuple[str, ...]:
+    """The drill's commands as they can be copied into a shell."""
+    gaps = vars(where) | {"broker": where.broker}
+    lines = tuple(line.format(**gaps) for line in drill.kafka)
+    is_killed = any("{kill}" in line for line in drill.kafka)
+    return (*lines, where.start) if is_killed and where.start else lines
+
+
+def on_second_board(drill: Drill, language: str | None = None) -> tuple[str, ...]:
+    """Commands that run the drill on a board with brokers of its own; without `language`, in that of the shell."""
+    return (
+        f"BOARD_BOOTSTRAP_SERVERS= {PROGRAM} up --detach --data {SECOND_DATA} --port-base {SECOND_PORT_BASE}",
+        f"{PROGRAM} drill {drill.name} --data {SECOND_DATA}" + (f" --language {language}" if language else ""),
+        f"{PROGRAM} down --data {SECOND_DATA}",
+    )
