@@ -20,14 +20,15 @@ PLAIN = (
     "libs/cluster/src",
     "libs/celery/src",
     "libs/lessons/src",
-    "libs/events/src",
+    "libs/events/src/board_events",
+    "libs/events/src/events",
     "simulation/src",
     "playground/src",
     "cli/src",
 )
 # What has Django in it is checked by itself: the services are separate programs, each with a settings module of its own.
 DJANGO = {
-    "libs/servicekit/src": "sample_service.settings",
+    "libs/servicekit/src libs/events/src/board_rules": "sample_service.settings",
     **{f"services/{service.name}/src": f"{service.package}.settings" for service in SERVICES.values()},
 }
 SETTINGS = {
@@ -51,7 +52,7 @@ def django_types(path: str, settings_module: str) -> Step:
     environment = {**SETTINGS, "DJANGO_SETTINGS_MODULE": settings_module}
     # Django's types depend on the settings: in one cache, each package would throw away what the one before it found.
     options = ("--config-file", "services/mypy.ini", "--cache-dir", f".mypy_cache/{settings_module}")
-    return Step(f"types of {path} (mypy --strict)", ("mypy", *options, path), environment)
+    return Step(f"types of {path} (mypy --strict)", ("mypy", *options, *path.split()), environment)
 
 
 def deployment(service: Service) -> Step:

@@ -19,7 +19,7 @@ from board_events.topics import ARTICLE_TOPIC, PARTITIONS, TOPICS
 from confluent_kafka import Consumer, Message, Producer, TopicPartition
 from running_board import EmbeddedBoard, embedded_board
 from servicekit.consuming.dead_letters import dead_letter_topic
-from servicekit.crash_points import CRASH_AT, CRASH_MARK, POINTS
+from servicekit.runtime.crash_points import CRASH_AT, CRASH_MARK, POINTS
 from waiting import wait_until
 
 

@@ -70,7 +70,7 @@ class Question:
     path: str
     query: dict[str, str]
     body: Json
-    # A `servicekit.identity.Caller`, or None.
+    # A `servicekit.rest.identity.Caller`, or None.
     caller: Any
     # The Idempotency-Key.
     key: str | None
@@ -572,7 +572,7 @@ def _handler(services: BoardServices) -> type[BaseHTTPRequestHandler]:
         wbufsize = 1 << 20
 
         def do_GET(self) -> None:
-            from servicekit.identity import public_key, verify
+            from servicekit.rest.identity import public_key, verify
 
             body = json.loads(self.rfile.read(int(self.headers.get("Content-Length", 0))) or "{}")
             parts = urlsplit(self.path)

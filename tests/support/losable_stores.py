@@ -17,18 +17,18 @@ from django.apps import apps
 from django.core.management import call_command
 from django.core.management.color import no_style
 from django.db import connection
+from servicekit.consuming import marks
 from servicekit.consuming.log_ends import log_ranges, reader
 from servicekit.consuming.positions import Partition
 from servicekit.envelope import Envelope, decode
-from servicekit.outbox import ledger
+from servicekit.outbox import position_table
 from servicekit.outbox.models import RelayLease
 from servicekit.outbox.relay import Relay
-from servicekit.republishing import marks
-from servicekit.republishing.examining import Examiner
-from servicekit.republishing.reading import records
-from servicekit.republishing.run import Result, republish
-from servicekit.republishing.tables import configured_publisher
-from servicekit.republishing.watch import LogWatch
+from servicekit.upkeep.republishing.examining import Examiner
+from servicekit.upkeep.republishing.reading import records
+from servicekit.upkeep.republishing.run import Result, republish
+from servicekit.upkeep.republishing.tables import configured_publisher
+from servicekit.upkeep.republishing.watch import LogWatch
 from tinykraft.testing import BrokerThread
 
 TIMEOUT_SECONDS = 60.0
@@ -106,8 +106,8 @@ class Stores:
         with closing(Examiner(publisher)) as examiner:
             while not watch.check(examiner):
                 pass
-        assert watch.warning() == ledger.describe(ledger.standing())
-        return ledger.standing().fault
+        assert watch.warning() == position_table.describe(position_table.standing())
+        return position_table.standing().fault
 
     @contextmanager
     def relaying(self) -> Iterator[None]:

@@ -9,8 +9,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
+from board_rules.excerpts import excerpt
 from event_histories import History
-from servicekit.excerpts import excerpt
 
 
 @dataclass(frozen=True)

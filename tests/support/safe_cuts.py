@@ -4,9 +4,9 @@ from collections.abc import Sequence
 from contextlib import closing
 
 from servicekit.consuming.log_ends import log_ranges, reader
+from servicekit.consuming.marks import Coverage
 from servicekit.consuming.positions import Partition
-from servicekit.republishing.marks import Coverage
-from servicekit.republishing.reading import TIMEOUT_SECONDS, records
+from servicekit.upkeep.republishing.reading import TIMEOUT_SECONDS, records
 
 
 def safe_cuts(bootstrap_servers: str, topics: Sequence[str]) -> dict[Partition, int]:

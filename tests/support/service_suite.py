@@ -74,7 +74,7 @@ def key_files() -> dict[str, str]:
 
 def token(user_id: int, *, staff: bool = False) -> str:
     """A token that every service accepts for an hour."""
-    from servicekit.identity import Caller, sign
+    from servicekit.rest.identity import Caller, sign
 
     return sign(Caller(user_id, f"user {user_id}", staff), private_key(), timedelta(hours=1))
 
@@ -141,7 +141,7 @@ def database(request: pytest.FixtureRequest, django_db_blocker: Any, monkeypatch
 def database_at(url: str) -> Iterator[None]:
     """Inside, DATABASE_URL is this one, and Django's default database is there."""
     from django.db import connections
-    from servicekit import environment
+    from servicekit.runtime import environment
 
     before, address_before = connections.settings, os.environ["DATABASE_URL"]
     os.environ["DATABASE_URL"] = url

@@ -14,8 +14,8 @@ from django.http import HttpResponse
 from django.test import Client
 from outbox_events import outbox_events
 from service_suite import Database, client_of, database_at
-from servicekit.fields import ID_MAX
 from servicekit.outbox.models import OutboxEvent
+from servicekit.rest.fields import ID_MAX
 
 pytestmark = pytest.mark.usefixtures("database")
 TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z")

@@ -11,8 +11,8 @@ from at_once import at_once
 from django.db import close_old_connections
 from outbox_events import outbox_events
 from servicekit.envelope import Envelope
-from servicekit.identity import Caller
-from servicekit.problems import NotFound
+from servicekit.rest.identity import Caller
+from servicekit.rest.problems import NotFound
 
 WRITER = Caller(9, "writer")
 pytestmark = pytest.mark.usefixtures("database")

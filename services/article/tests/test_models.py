@@ -6,8 +6,8 @@ from article.models import Article, Board, Like
 from django.core.management import call_command
 from django.db import IntegrityError, connection
 from django.db.migrations.executor import MigrationExecutor
-from servicekit.identity import Caller
 from servicekit.outbox.publishing import now
+from servicekit.rest.identity import Caller
 
 pytestmark = pytest.mark.usefixtures("database")
 

@@ -9,12 +9,12 @@ import pytest
 from article import moderation, services
 from article.models import PINNED_MAX, Article
 from at_once import at_once
+from board_rules.decisions.models import Decision
 from django.test import Client
 from outbox_events import outbox_events
 from service_suite import client_of
-from servicekit.decisions.models import Decision
-from servicekit.identity import Caller
-from servicekit.problems import FieldConflict, NotFound
+from servicekit.rest.identity import Caller
+from servicekit.rest.problems import FieldConflict, NotFound
 
 pytestmark = pytest.mark.usefixtures("database")
 on_sqlite = pytest.mark.parametrize("database", ["sqlite"], indirect=True)

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 from article.models import Article
 from at_once import at_once
+from board_rules.posting import limits, rates
 from django.test import Client
 from service_suite import client_of, private_key
-from servicekit.identity import Caller, sign
 from servicekit.ids.generator import next_id
-from servicekit.posting import limits, rates
+from servicekit.rest.identity import Caller, sign
 
 HOUR = 3600
 

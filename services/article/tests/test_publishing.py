@@ -16,10 +16,10 @@ from board_topics import Taken, by_key, create_topics, read_topic, without_repet
 from django.db import connection
 from repeats import soak_after
 from service_suite import Database, ServiceProcess, bearer
-from servicekit import crash_points
-from servicekit.identity import Caller
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.relay import Relay
+from servicekit.rest.identity import Caller
+from servicekit.runtime import crash_points
 from tinykraft.testing import BrokerProcess
 from waiting import wait_until
 

@@ -14,14 +14,14 @@ from django.db import connection
 from losable_stores import Stores, stores  # noqa: F401 - the fixture
 from repeats import soak_after
 from safe_cuts import safe_cuts
-from servicekit import dumps
 from servicekit.envelope import Envelope
-from servicekit.identity import Caller
-from servicekit.outbox import ledger
+from servicekit.outbox import position_table
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import now, outbox_row
-from servicekit.republishing import run
-from servicekit.republishing.run import RepublishFailed
+from servicekit.rest.identity import Caller
+from servicekit.upkeep import dumps
+from servicekit.upkeep.republishing import run
+from servicekit.upkeep.republishing.run import RepublishFailed
 
 # ruff: noqa: F811 - the fixture
 WRITER, STAFF = Caller(9, "writer"), Caller(1, "staff", is_staff=True)
@@ -234,7 +234,7 @@ def test_what_is_no_fault(stores: Stores) -> None:
     producer = Producer({"bootstrap.servers": stores.address})
     article.version = 2**70
     for value in (None, b"[]", outbox_row(events.updated(article), now()).value):
-        producer.produce("article-topic", value, str(article.id), headers=[(ledger.HEADER, b"\xff")])
+        producer.produce("article-topic", value, str(article.id), headers=[(position_table.HEADER, b"\xff")])
     assert producer.flush(30) == 0
     like(article.id, 1)
     call_command("republish", "--check", stdout=StringIO())

@@ -5,8 +5,8 @@ from article import selectors, services
 from article.models import Article
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
-from servicekit.identity import Caller
-from servicekit.problems import NotFound
+from servicekit.rest.identity import Caller
+from servicekit.rest.problems import NotFound
 
 pytestmark = pytest.mark.usefixtures("database")
 

@@ -6,11 +6,11 @@ import pytest
 from article import services
 from article.models import Article, Like
 from outbox_events import outbox_events
-from servicekit import crash_points
 from servicekit.envelope import Envelope
-from servicekit.identity import Caller
 from servicekit.outbox.models import OutboxEvent
-from servicekit.problems import NotFound
+from servicekit.rest.identity import Caller
+from servicekit.rest.problems import NotFound
+from servicekit.runtime import crash_points
 
 WRITER = Caller(9, "writer")
 pytestmark = pytest.mark.usefixtures("database")

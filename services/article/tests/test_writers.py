@@ -8,7 +8,7 @@ from article.models import Article
 from django.test import Client
 from outbox_events import outbox_events
 from service_suite import client_of
-from servicekit.identity import Caller
+from servicekit.rest.identity import Caller
 
 pytestmark = pytest.mark.usefixtures("database")
 WRITER, OTHER, STAFF = Caller(7, "writer"), Caller(8, "other"), Caller(9, "staff", is_staff=True)

@@ -8,8 +8,8 @@ from at_once import at_once
 from comment import services
 from comment.models import Comment, Thread
 from outbox_events import outbox_events
-from servicekit.identity import Caller
-from servicekit.problems import BadInput, NotFound
+from servicekit.rest.identity import Caller
+from servicekit.rest.problems import BadInput, NotFound
 
 WRITER = Caller(9, "writer")
 pytestmark = pytest.mark.usefixtures("database")

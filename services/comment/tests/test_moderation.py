@@ -13,8 +13,8 @@ from comment.models import Comment, Thread
 from django.test import Client
 from outbox_events import outbox_events
 from service_suite import client_of
-from servicekit.identity import Caller
-from servicekit.problems import NotFound
+from servicekit.rest.identity import Caller
+from servicekit.rest.problems import NotFound
 
 pytestmark = pytest.mark.usefixtures("database", "others")
 on_sqlite = pytest.mark.parametrize("database", ["sqlite"], indirect=True)

@@ -5,8 +5,8 @@ from datetime import timedelta
 import pytest
 from django.test import Client
 from service_suite import private_key
-from servicekit.identity import Caller, sign
 from servicekit.ids.generator import next_id
+from servicekit.rest.identity import Caller, sign
 
 
 @pytest.mark.usefixtures("database")

@@ -5,7 +5,7 @@ from comment import moderation, services
 from comment.models import Thread
 from losable_stores import Stores, stores  # noqa: F401 - the fixture
 from servicekit.envelope import format_time
-from servicekit.identity import Caller
+from servicekit.rest.identity import Caller
 
 # ruff: noqa: F811 - the fixture
 WRITER, STAFF = Caller(9, "writer"), Caller(1, "staff", is_staff=True)

@@ -5,7 +5,7 @@ from comment import selectors, services
 from comment.models import Comment, Thread
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
-from servicekit.problems import NotFound
+from servicekit.rest.problems import NotFound
 
 pytestmark = pytest.mark.usefixtures("database")
 

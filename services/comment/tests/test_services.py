@@ -6,10 +6,10 @@ import pytest
 from comment import services
 from comment.models import Comment, Thread
 from outbox_events import outbox_events
-from servicekit import crash_points
-from servicekit.identity import Caller
 from servicekit.outbox.models import OutboxEvent
-from servicekit.problems import BadInput, NotFound
+from servicekit.rest.identity import Caller
+from servicekit.rest.problems import BadInput, NotFound
+from servicekit.runtime import crash_points
 
 WRITER = Caller(9, "writer")
 pytestmark = pytest.mark.usefixtures("database")

@@ -7,8 +7,8 @@ import pytest
 from comment import selectors, services
 from comment.models import DEPTH_MAX
 from outbox_events import outbox_events
-from servicekit.identity import Caller
-from servicekit.problems import BadInput, NotFound
+from servicekit.rest.identity import Caller
+from servicekit.rest.problems import BadInput, NotFound
 
 WRITER = Caller(9, "writer")
 pytestmark = pytest.mark.usefixtures("database")

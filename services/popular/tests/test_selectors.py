@@ -8,7 +8,7 @@ from event_histories import History
 from peers.valkey import valkey
 from popular import selectors
 from popular.projection import SHAPE
-from servicekit.problems import BadInput, NotFound, Unavailable
+from servicekit.rest.problems import BadInput, NotFound, Unavailable
 
 SEOUL = ZoneInfo("Asia/Seoul")
 DAY = date(2026, 3, 1)

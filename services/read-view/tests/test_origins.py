@@ -10,10 +10,10 @@ from event_histories import History
 from origins import Origins as Services
 from read_view import origins as origins_module
 from read_view.origins import Origins
-from servicekit import neighbours
-from servicekit.consuming.looking import Ranking
-from servicekit.correlation import correlated
-from servicekit.problems import Unavailable
+from servicekit.consuming.reads import Ranking
+from servicekit.rest import neighbours
+from servicekit.rest.problems import Unavailable
+from servicekit.runtime.correlation import correlated
 from waiting import wait_until
 
 

@@ -10,8 +10,8 @@ from read_view import origins as origins_module
 from read_view import selectors
 from read_view.projection import SHAPE
 from reading_suite import Feed
-from servicekit.pagination import CursorField
-from servicekit.problems import Unavailable
+from servicekit.rest.pagination import CursorField
+from servicekit.rest.problems import Unavailable
 
 
 def written(number: int, **given: str) -> History:

@@ -10,7 +10,7 @@ from django.test.utils import CaptureQueriesContext
 from search import selectors
 from searching import NOW_MS, PARTITIONS, Index, post, saying
 from servicekit.consuming.positions import Progress, Step
-from servicekit.problems import Unavailable
+from servicekit.rest.problems import Unavailable
 
 
 def test_filters(index: Index) -> None:

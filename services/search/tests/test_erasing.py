@@ -15,7 +15,7 @@ from search.projection import Indexing
 from search.tables import NEXT
 from searching import Index, post, saying
 from service_suite import database_at
-from servicekit import dumps
+from servicekit.upkeep import dumps
 
 pytestmark = pytest.mark.full
 

@@ -1,4 +1,4 @@
-"""The Celery queues of the board on its cluster: their names, as in `servicekit.queues`, and whether the board can use them."""
+"""The board's Celery queues on its cluster: their names, as in `servicekit.tasks.queues`, and whether the board can use them."""
 
 from tinykraft_wire.client.client_file import ClientFile
 from tinykraft_wire.client.exchange import ConnectionFailed

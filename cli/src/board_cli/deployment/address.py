@@ -24,7 +24,7 @@ def public_url() -> str:
     """The variable as the services will read it; empty when it is not set. DemoError when they would refuse it."""
     if not os.environ.get(VARIABLE, "").strip():
         return ""
-    command = [sys.executable, "-P", "-m", "servicekit.public_url"]
+    command = [sys.executable, "-P", "-m", "servicekit.runtime.public_url"]
     done = subprocess.run(command, env=inherited(), capture_output=True, text=True, check=False)
     if done.returncode != 0:
         raise DemoError(done.stderr.strip())

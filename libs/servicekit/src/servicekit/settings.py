@@ -7,7 +7,7 @@ Everything that varies comes from the environment. Not here: anything about one 
 import secrets
 from typing import Any
 
-from servicekit import environment, public_url
+from servicekit.runtime import environment, public_url
 
 # The name of the service's package. Its paths are in `<SERVICE>.urls`, its Celery tasks in `<SERVICE>.tasks`.
 SERVICE = ""
@@ -20,9 +20,9 @@ PUBLIC_URL = public_url.read()
 ALLOWED_HOSTS += public_url.hosts(PUBLIC_URL)
 ROOT_URLCONF = "servicekit.urls"
 
-COMMON_APPS = ["rest_framework", "drf_spectacular", "servicekit", "servicekit.erasing"]
+COMMON_APPS = ["rest_framework", "drf_spectacular", "servicekit", "servicekit.upkeep.erasing"]
 MIDDLEWARE = [
-    "servicekit.correlation.CorrelationMiddleware",
+    "servicekit.runtime.correlation.CorrelationMiddleware",
     "django.middleware.security.SecurityMiddleware",
     "django.middleware.common.CommonMiddleware",
 ]
@@ -45,28 +45,28 @@ DATA_UPLOAD_MAX_MEMORY_SIZE = REQUEST_BYTES_MAX
 
 REST_FRAMEWORK: dict[str, Any] = {
     "DEFAULT_RENDERER_CLASSES": ["rest_framework.renderers.JSONRenderer"],
-    "DEFAULT_PARSER_CLASSES": ["servicekit.parsing.StrictJsonParser"],
+    "DEFAULT_PARSER_CLASSES": ["servicekit.rest.parsing.StrictJsonParser"],
     # Answers have one format; a parameter of this name is none of ours.
     "URL_FORMAT_OVERRIDE": None,
-    "DEFAULT_AUTHENTICATION_CLASSES": ["servicekit.identity.TokenAuthentication"],
+    "DEFAULT_AUTHENTICATION_CLASSES": ["servicekit.rest.identity.TokenAuthentication"],
     "DEFAULT_PERMISSION_CLASSES": ["rest_framework.permissions.IsAuthenticatedOrReadOnly"],
     "UNAUTHENTICATED_USER": None,
     "DEFAULT_SCHEMA_CLASS": "drf_spectacular.openapi.AutoSchema",
-    "EXCEPTION_HANDLER": "servicekit.problems.handle",
+    "EXCEPTION_HANDLER": "servicekit.rest.problems.handle",
 }
 SPECTACULAR_SETTINGS: dict[str, Any] = {
     "VERSION": "1",
     "SERVE_INCLUDE_SCHEMA": False,
     # What a PATCH takes has a serializer of its own, which says what is optional.
     "COMPONENT_SPLIT_PATCH": False,
-    "POSTPROCESSING_HOOKS": [f"servicekit.openapi.{name}" for name in ("add_title", "require_bodies", "add_problems")],
+    "POSTPROCESSING_HOOKS": [f"servicekit.rest.openapi.{name}" for name in ("add_title", "require_bodies", "add_problems")],
 }
 
 LOG_LEVELS = ("DEBUG", "INFO", "WARNING", "ERROR", "CRITICAL")
 LOGGING: dict[str, Any] = {
     "version": 1,
     "disable_existing_loggers": False,
-    "formatters": {"json": {"()": "servicekit.logs.JsonFormatter"}},
+    "formatters": {"json": {"()": "servicekit.runtime.logs.JsonFormatter"}},
     "handlers": {"stderr": {"class": "logging.StreamHandler", "formatter": "json"}},
     "root": {
         "handlers": ["stderr"],

@@ -7,11 +7,11 @@ from django.conf import settings
 from django.urls import include, path
 from drf_spectacular.views import SpectacularAPIView
 
-from servicekit import health
+from servicekit.runtime import health
 
-handler400 = "servicekit.problems.bad_request"
-handler404 = "servicekit.problems.not_found"
-handler500 = "servicekit.problems.server_error"
+handler400 = "servicekit.rest.problems.bad_request"
+handler404 = "servicekit.rest.problems.not_found"
+handler500 = "servicekit.rest.problems.server_error"
 
 urlpatterns = [
     path("", include(f"{settings.SERVICE}.urls")),

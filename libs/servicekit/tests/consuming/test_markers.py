@@ -8,7 +8,7 @@ from servicekit.consuming.log_ends import is_read, reader
 from servicekit.consuming.rebuild import rebuild
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.envelope import encode
-from servicekit.republishing.reading import records
+from servicekit.upkeep.republishing.reading import records
 from transacting import Transacting
 from waiting import wait_until
 

@@ -7,7 +7,7 @@ import pytest
 from confluent_kafka import Producer, TopicPartition
 from event_histories import History, posts
 from safe_cuts import safe_cuts
-from servicekit.consuming import topic_watch
+from servicekit.consuming import marks, topic_watch
 from servicekit.consuming.positions import DependencyDown, Step, StoreFull
 from servicekit.consuming.projecting import DocumentProjection
 from servicekit.consuming.rebuild import RebuildFailed, Renewal, rebuild
@@ -15,7 +15,6 @@ from servicekit.consuming.runner import GroupConsumer
 from servicekit.consuming.store import Change, ProjectionStore, connect
 from servicekit.consuming.topics import Topics
 from servicekit.envelope import SOURCES, Envelope, encode
-from servicekit.republishing import marks
 from waiting import wait_until
 
 

@@ -8,8 +8,8 @@ from collections.abc import Callable
 import pytest
 from peers.valkey import ValkeyServer
 from servicekit.consuming.generations import Generation
-from servicekit.consuming.looking import Ranking
 from servicekit.consuming.positions import DependencyDown, PositionMoved, Step
+from servicekit.consuming.reads import Ranking
 from servicekit.consuming.store import Change, Document, ProjectionStore, connect
 
 TOPIC = "article-topic"

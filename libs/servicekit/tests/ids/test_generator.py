@@ -22,7 +22,7 @@ from servicekit.ids.generator import (
     next_id,
 )
 from servicekit.ids.models import WorkerLease
-from servicekit.problems import Unavailable
+from servicekit.rest.problems import Unavailable
 
 START_MS = EPOCH_MS + 1_000_000
 

@@ -15,15 +15,15 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import DatabaseError, IntegrityError, close_old_connections, connection, connections, transaction
 from django.test import TestCase as DjangoCase
 from django.utils import timezone
-from servicekit import pruning
 from servicekit.consuming.positions import DependencyDown, Step
-from servicekit.correlation import current_id
+from servicekit.db import pruning
 from servicekit.envelope import Envelope
 from servicekit.inbox import handling
 from servicekit.inbox.calling import HandlerFailed
 from servicekit.inbox.handling import BatchInbox, handles
 from servicekit.inbox.models import ClosedLetter, ConsumedEvent
 from servicekit.inbox.positions import KEEP
+from servicekit.runtime.correlation import current_id
 
 pytestmark = pytest.mark.usefixtures("database")
 on_sqlite = pytest.mark.parametrize("database", ["sqlite"], indirect=True)

@@ -4,8 +4,8 @@ from datetime import timedelta
 
 import pytest
 from django.utils import timezone
-from servicekit import pruning
 from servicekit.consuming.positions import PositionMoved, Step
+from servicekit.db import pruning
 from servicekit.inbox.models import ConsumedEvent
 from servicekit.inbox.positions import KEEP, TablePositions
 

@@ -10,6 +10,7 @@ from typing import Any
 from unittest.mock import Mock
 
 import pytest
+from board_rules.decisions.models import Decision
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management import CommandError
 from django.db import OperationalError, connection, connections, transaction
@@ -18,14 +19,14 @@ from django.test import TestCase as DjangoCase
 from django.utils import timezone
 from fake_broker import FakeBroker
 from service_suite import Database
-from servicekit import jobs, pruning
-from servicekit.decisions.models import Decision
-from servicekit.outbox import databases, ledger, looking, relays, tasks
+from servicekit.db import pruning
+from servicekit.outbox import backlog, databases, position_table, relays, tasks
 from servicekit.outbox import relay as module
 from servicekit.outbox.idempotency import claim
 from servicekit.outbox.models import IdempotencyKey, OutboxEvent
 from servicekit.outbox.publishing import NewEvent, publish, unit_of_work
 from servicekit.outbox.relay import Relay
+from servicekit.tasks import jobs
 from waiting import wait_until
 
 from .test_refusals import drain, outbox
@@ -100,7 +101,7 @@ def test_no_query_goes_to_a_replica(copy: Copy, settings: Any) -> None:
         publish(placed("b"))
     drain(relay)
     assert [sent.key for sent in broker.log] == ["a", "b"]
-    assert (looking.waiting().unsent, ledger.standing().highest_sent > 0, outbox()) == (0, True, "no event is refused\n")
+    assert (backlog.waiting().unsent, position_table.standing().highest_sent > 0, outbox()) == (0, True, "no event is refused\n")
     assert relays.make_other_relays() is None and connections["replica"].connection is None
 
 
@@ -131,7 +132,7 @@ def test_each_database_commits_and_sends_its_own(
     monkeypatch.setattr(relays, "Relay", lambda using: Relay(broker.make_producer, using))
     with running(relays.make_other_relays()):
         wait_until(lambda: not OutboxEvent.objects.using("other").filter(sent_at=None).exists(), "the other database's rows")
-    assert ([one.key for one in broker.log], sent, looking.waiting().unsent) == (["found"], ["kept"], 1)
+    assert ([one.key for one in broker.log], sent, backlog.waiting().unsent) == (["found"], ["kept"], 1)
 
 
 def test_what_cannot_be_atomic_is_refused(copy: Copy, settings: Any) -> None:

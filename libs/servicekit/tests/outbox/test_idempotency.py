@@ -10,12 +10,12 @@ from django.test import RequestFactory
 from django.utils import timezone
 from fake_broker import FakeBroker
 from rest_framework.request import Request
-from servicekit import pruning
+from servicekit.db import pruning
 from servicekit.outbox import relay
 from servicekit.outbox.idempotency import claim, key_of
 from servicekit.outbox.models import IdempotencyKey, OutboxEvent
 from servicekit.outbox.publishing import unit_of_work
-from servicekit.problems import BadInput
+from servicekit.rest.problems import BadInput
 
 pytestmark = pytest.mark.usefixtures("database")
 

@@ -9,9 +9,9 @@ import pytest
 from django.db import transaction
 from fake_broker import FakeBroker
 from peers.valkey import valkey
-from servicekit import revocations
 from servicekit.outbox import relay, waking
 from servicekit.outbox.models import OutboxEvent
+from servicekit.rest import revocations
 from waiting import wait_until
 
 from .test_relay import running
@@ -20,7 +20,7 @@ FOLLOWER = """
 import sys, time
 from django.conf import settings
 settings.configure(VALKEY_URL=sys.argv[1])
-from servicekit import revocations
+from servicekit.rest import revocations
 revocations.SILENCE_SECONDS, revocations.INTERVAL_SECONDS = 1000, 0.02
 revocations.known.follow()
 for user_id in (7, 8):

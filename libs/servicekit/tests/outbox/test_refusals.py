@@ -13,7 +13,6 @@ from django.core.management import CommandError, call_command
 from django.db import connection, transaction
 from fake_broker import FakeBroker
 from rest_framework.test import APIRequestFactory
-from servicekit import jobs
 from servicekit.envelope import BadEvent
 from servicekit.outbox import refusals, tasks
 from servicekit.outbox import relay as module
@@ -21,6 +20,7 @@ from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import NewEvent, publish
 from servicekit.outbox.relay import Relay
 from servicekit.outbox.report_api import OutboxView
+from servicekit.tasks import jobs
 from tinykraft.testing import BrokerThread
 from waiting import wait_until
 

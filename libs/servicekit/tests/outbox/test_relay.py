@@ -15,7 +15,7 @@ from django.db import DatabaseError, OperationalError, connection, connections, 
 from django.db.backends.signals import connection_created
 from django.utils import timezone
 from fake_broker import FakeBroker, FakeProducer, Sent
-from servicekit import pruning
+from servicekit.db import pruning
 from servicekit.outbox import relay as module
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.relay import DeliveryFailed, Relay

@@ -7,11 +7,11 @@ from django.db import transaction
 from django.db.transaction import TransactionManagementError
 from fake_broker import FakeBroker
 from kombu.exceptions import OperationalError
-from servicekit import jobs
 from servicekit.outbox import tasks
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import now
 from servicekit.outbox.relay import Relay
+from servicekit.tasks import jobs
 
 pytestmark = pytest.mark.usefixtures("database")
 

@@ -1,6 +1,6 @@
 """Settings of the sample service: what every service has, a database and a relay."""
 
-from servicekit import environment
+from servicekit.runtime import environment
 from servicekit.settings import *
 
 SERVICE = "sample_service"
@@ -9,8 +9,8 @@ INSTALLED_APPS = [
     "servicekit.ids",
     "servicekit.inbox",
     "servicekit.outbox",
-    "servicekit.decisions",
-    "servicekit.posting",
+    "board_rules.decisions",
+    "board_rules.posting",
 ]
 DATABASES = {"default": environment.database()}
 JOBS = {"sample_service.tasks.note": 1}

@@ -1,7 +1,7 @@
 """Paths of the sample service."""
 
 from django.urls import path, register_converter
-from servicekit.fields import IdConverter
+from servicekit.rest.fields import IdConverter
 
 from sample_service import api
 

@@ -2,6 +2,9 @@
 
 from typing import TYPE_CHECKING, Any
 
+from board_rules.decisions.api import ReasonInput
+from board_rules.excerpts import excerpt
+from board_rules.posting import limits
 from drf_spectacular.extensions import OpenApiSerializerExtension
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers, status
@@ -10,15 +13,12 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 from servicekit.aliases import moved
-from servicekit.decisions.api import ReasonInput
-from servicekit.excerpts import excerpt
-from servicekit.fields import ID, BooleanField, IdField, IdInputField, IdsField, StringField, TextField, TimeField
-from servicekit.identity import WriterInput, caller_of, reader_of, require_own_id
 from servicekit.outbox import idempotency
-from servicekit.pagination import FULL, CursorField, PageQuery, ViewField, listed, page
-from servicekit.parsing import body_of, query_of
-from servicekit.posting import limits
-from servicekit.problems import Conflict
+from servicekit.rest.fields import ID, BooleanField, IdField, IdInputField, IdsField, StringField, TextField, TimeField
+from servicekit.rest.identity import WriterInput, caller_of, reader_of, require_own_id
+from servicekit.rest.pagination import FULL, CursorField, PageQuery, ViewField, listed, page
+from servicekit.rest.parsing import body_of, query_of
+from servicekit.rest.problems import Conflict
 
 from article import selectors, services
 from article.models import BOARD_NAME_MAX, CONTENT_MAX, SLUG_MAX, TITLE_MAX, Article, Board
@@ -327,4 +327,4 @@ def _like(request: Request, article: Article, *, liked: bool) -> Response:
 
 
 if not TYPE_CHECKING:
-    __getattr__ = moved(__name__, HiddenView="article.moderation_api.HiddenView", HideInput="servicekit.decisions.api.HideInput")
+    __getattr__ = moved(__name__, HiddenView="article.moderation_api.HiddenView", HideInput="board_rules.decisions.api.HideInput")

@@ -4,7 +4,7 @@ from typing import Any
 
 from django.db import transaction
 from rest_framework.exceptions import NotFound, PermissionDenied
-from servicekit.identity import Caller
+from servicekit.rest.identity import Caller
 
 from article.models import Board
 

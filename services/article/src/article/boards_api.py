@@ -7,9 +7,9 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
-from servicekit.fields import BooleanField, TextField
-from servicekit.identity import caller_of
-from servicekit.parsing import body_of
+from servicekit.rest.fields import BooleanField, TextField
+from servicekit.rest.identity import caller_of
+from servicekit.rest.parsing import body_of
 
 from article import boards
 from article.api import BoardOutput

@@ -7,9 +7,9 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
-from servicekit.fields import IdField
-from servicekit.pagination import PAGE_SIZE_MAX
-from servicekit.parsing import query_of
+from servicekit.rest.fields import IdField
+from servicekit.rest.pagination import PAGE_SIZE_MAX
+from servicekit.rest.parsing import query_of
 
 from article import selectors
 

@@ -1,7 +1,7 @@
 """Rows as events: the only place that knows both shapes."""
 
 from board_events import article as types
-from servicekit.decisions.models import Decision
+from board_rules.decisions.models import Decision
 from servicekit.envelope import format_time
 from servicekit.outbox.publishing import NewEvent
 

@@ -7,8 +7,8 @@ from collections.abc import Iterable
 from typing import Any
 
 from rest_framework import serializers
-from servicekit.fields import IdField
 from servicekit.outbox.publishing import publish, unit_of_work
+from servicekit.rest.fields import IdField
 
 from article import events
 from article.models import CONTENT_MAX, TITLE_MAX, Article, Like

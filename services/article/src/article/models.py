@@ -4,8 +4,8 @@
 and `pinned`. All are raised under the lock of the article's row, so events of one article have one order.
 """
 
+from board_rules.decisions.models import REASON_MAX
 from django.db import models
-from servicekit.decisions.models import REASON_MAX
 
 TITLE_MAX = 200
 CONTENT_MAX = 65_536

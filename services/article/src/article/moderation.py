@@ -3,12 +3,12 @@
 Deciding what is so already changes nothing, and is not logged. All raise PermissionDenied for members, and NotFound.
 """
 
+from board_rules.decisions import log
+from board_rules.decisions.models import Decision
 from django.core.exceptions import PermissionDenied
-from servicekit.decisions import log
-from servicekit.decisions.models import Decision
-from servicekit.identity import Caller
 from servicekit.outbox.publishing import now, publish, unit_of_work
-from servicekit.problems import FieldConflict
+from servicekit.rest.identity import Caller
+from servicekit.rest.problems import FieldConflict
 
 from article import events
 from article.models import PINNED_MAX, Article, Board

@@ -3,14 +3,14 @@
 from collections.abc import Callable
 from typing import Any
 
+from board_rules.decisions.api import HideInput, ReasonInput
 from drf_spectacular.utils import extend_schema
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
-from servicekit.decisions.api import HideInput, ReasonInput
-from servicekit.fields import IdInputField
-from servicekit.identity import caller_of
-from servicekit.parsing import body_of, query_of
+from servicekit.rest.fields import IdInputField
+from servicekit.rest.identity import caller_of
+from servicekit.rest.parsing import body_of, query_of
 
 from article import moderation
 from article.api import ArticleOutput

@@ -1,11 +1,11 @@
-"""The present state of all articles as events: see `servicekit.republishing`."""
+"""The present state of all articles as events: see `servicekit.upkeep.republishing`."""
 
 from collections.abc import Iterator, Mapping
 from datetime import datetime
 from typing import Any
 
 from board_events import article as types
-from servicekit.republishing.tables import Fact, Logged, Publisher, Restated, Table, first_count, is_recent, set_versions
+from servicekit.upkeep.republishing.tables import Fact, Logged, Publisher, Restated, Table, first_count, is_recent, set_versions
 
 from article import events
 from article.models import Article, Tombstone

@@ -2,13 +2,13 @@
 
 from collections.abc import Sequence
 
+from board_rules.excerpts import READ_MAX
 from django.core.exceptions import PermissionDenied
 from django.db.models import QuerySet
 from django.db.models.functions import Substr
-from servicekit.excerpts import READ_MAX
-from servicekit.identity import Caller
-from servicekit.plain_sql import places, rows
-from servicekit.problems import NotFound
+from servicekit.db.plain_sql import places, rows
+from servicekit.rest.identity import Caller
+from servicekit.rest.problems import NotFound
 
 from article.models import PINNED_MAX, Article, Board
 
@@ -19,7 +19,7 @@ def board_list() -> list[Board]:
 
 
 def article_find(article_id: int) -> Article | None:
-    # Written out, for the reason that `servicekit.plain_sql` gives.
+    # Written out, for the reason that `servicekit.db.plain_sql` gives.
     return next(iter(Article.objects.raw("SELECT * FROM article WHERE id = %s", [article_id])), None)
 
 

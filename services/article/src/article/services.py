@@ -2,19 +2,19 @@
 
 from typing import TYPE_CHECKING
 
+from board_rules.decisions import log
+from board_rules.decisions.models import Decision
+from board_rules.posting import limits
 from django.core.exceptions import PermissionDenied
 from django.db import IntegrityError, transaction
 from rest_framework import status
 from rest_framework.exceptions import APIException
 from servicekit.aliases import moved
-from servicekit.decisions import log
-from servicekit.decisions.models import Decision
-from servicekit.identity import Caller
 from servicekit.ids.generator import next_id
 from servicekit.outbox.idempotency import claim
 from servicekit.outbox.publishing import now, publish, unit_of_work
-from servicekit.posting import limits
-from servicekit.problems import FieldConflict, NotFound
+from servicekit.rest.identity import Caller
+from servicekit.rest.problems import FieldConflict, NotFound
 
 from article import events
 from article.models import Article, Board, Like, Tombstone

@@ -1,9 +1,9 @@
 """Paths of the article service."""
 
+from board_rules.decisions.api import DecisionsView
 from django.urls import path, register_converter
-from servicekit.decisions.api import DecisionsView
-from servicekit.fields import IdConverter
 from servicekit.outbox.report_api import OutboxView
+from servicekit.rest.fields import IdConverter
 
 from article import api, boards_api, cursors_api, moderation_api, writers_api
 

@@ -1,9 +1,9 @@
 """Everything of one person, for that person and staff: reading it, and removing it in batches. All raise PermissionDenied."""
 
+from board_rules.decisions import log
 from django.core.exceptions import PermissionDenied
-from servicekit.decisions import log
-from servicekit.identity import Caller
 from servicekit.outbox.publishing import unit_of_work
+from servicekit.rest.identity import Caller
 
 from article.models import Article, Like
 from article.services import decision_record, erase, like_store

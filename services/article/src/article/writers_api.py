@@ -2,17 +2,17 @@
 
 from typing import Any
 
+from board_rules.decisions.api import ReasonInput, RemovalOutput
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.permissions import IsAuthenticated
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
-from servicekit.decisions.api import ReasonInput, RemovalOutput
-from servicekit.fields import ContainingField, IdField, TimeField
-from servicekit.identity import caller_of
-from servicekit.pagination import listed, page
-from servicekit.parsing import query_of
+from servicekit.rest.fields import ContainingField, IdField, TimeField
+from servicekit.rest.identity import caller_of
+from servicekit.rest.pagination import listed, page
+from servicekit.rest.parsing import query_of
 
 from article import writers
 from article.api import ArticlePageQuery, StateListOutput

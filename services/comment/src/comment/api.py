@@ -4,6 +4,8 @@ import hashlib
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
+from board_rules.decisions.api import ReasonInput
+from board_rules.posting import limits
 from django.http import HttpResponseBase, HttpResponseNotModified
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers, status
@@ -11,14 +13,12 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 from servicekit.aliases import moved
-from servicekit.decisions.api import ReasonInput
-from servicekit.fields import IdField, IdInputField, IdsField, TextField, TimeField
-from servicekit.identity import WriterInput, caller_of, reader_of
 from servicekit.outbox import idempotency
-from servicekit.pagination import CursorField, PageQuery, listed, page
-from servicekit.parsing import query_of
-from servicekit.posting import limits
-from servicekit.problems import Conflict
+from servicekit.rest.fields import IdField, IdInputField, IdsField, TextField, TimeField
+from servicekit.rest.identity import WriterInput, caller_of, reader_of
+from servicekit.rest.pagination import CursorField, PageQuery, listed, page
+from servicekit.rest.parsing import query_of
+from servicekit.rest.problems import Conflict
 
 from comment import selectors, services
 from comment.articles import articles

@@ -14,10 +14,10 @@ from typing import Any
 from django.conf import settings
 from rest_framework import status
 from rest_framework.exceptions import APIException
-from servicekit.neighbours import Neighbours
-from servicekit.pagination import SHORT
-from servicekit.problems import Unavailable
-from servicekit.processes import WEB_THREADS
+from servicekit.rest.neighbours import Neighbours
+from servicekit.rest.pagination import SHORT
+from servicekit.rest.problems import Unavailable
+from servicekit.rest.server import WEB_THREADS
 
 log = logging.getLogger(__name__)
 # Both questions together end before a page gives up on this service.

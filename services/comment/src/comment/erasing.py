@@ -4,11 +4,11 @@ from contextlib import suppress
 from datetime import datetime
 
 from django.conf import settings
-from servicekit.erasing.waiting import NotErased
-from servicekit.identity import Caller
-from servicekit.neighbours import Neighbours
-from servicekit.pagination import SHORT
-from servicekit.problems import NotFound, Unavailable
+from servicekit.rest.identity import Caller
+from servicekit.rest.neighbours import Neighbours
+from servicekit.rest.pagination import SHORT
+from servicekit.rest.problems import NotFound, Unavailable
+from servicekit.upkeep.erasing.waiting import NotErased
 
 from comment.models import Comment, Thread
 from comment.services import comment_delete

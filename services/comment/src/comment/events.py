@@ -6,7 +6,7 @@ The event of a hidden comment is always `comment.deleted`, which has no text.
 from typing import Any
 
 from board_events import comment as types
-from servicekit.decisions.models import Decision
+from board_rules.decisions.models import Decision
 from servicekit.envelope import format_time
 from servicekit.outbox.publishing import NewEvent
 

@@ -6,8 +6,8 @@ thread order. `Thread` is the aggregate, one row per article: its lock gives the
 
 from datetime import datetime
 
+from board_rules.decisions.models import REASON_MAX
 from django.db import models
-from servicekit.decisions.models import REASON_MAX
 
 CONTENT_MAX = 4096
 # How deep an answer to an answer may go.

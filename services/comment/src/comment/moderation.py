@@ -3,10 +3,10 @@
 Each function is one transaction: the comments, their events, the decision and its event.
 """
 
+from board_rules.decisions import log
 from django.core.exceptions import PermissionDenied
-from servicekit.decisions import log
-from servicekit.identity import Caller
 from servicekit.outbox.publishing import now, publish, unit_of_work
+from servicekit.rest.identity import Caller
 
 from comment import events
 from comment.models import Comment

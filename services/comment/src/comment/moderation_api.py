@@ -1,12 +1,12 @@
 """The REST API for the decisions of staff about a comment."""
 
+from board_rules.decisions.api import HideInput, ReasonInput
 from drf_spectacular.utils import extend_schema
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
-from servicekit.decisions.api import HideInput, ReasonInput
-from servicekit.identity import caller_of
-from servicekit.parsing import body_of, query_of
+from servicekit.rest.identity import caller_of
+from servicekit.rest.parsing import body_of, query_of
 
 from comment import moderation
 from comment.api import CommentOutput, for_caller

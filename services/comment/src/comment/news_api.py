@@ -8,9 +8,9 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
-from servicekit.fields import ID, IdField, StringField
-from servicekit.pagination import PAGE_SIZE_MAX
-from servicekit.parsing import query_of
+from servicekit.rest.fields import ID, IdField, StringField
+from servicekit.rest.pagination import PAGE_SIZE_MAX
+from servicekit.rest.parsing import query_of
 
 from comment import selectors
 from comment.api import token_of

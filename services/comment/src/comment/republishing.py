@@ -1,10 +1,10 @@
-"""The present state of all threads and comments as events: see `servicekit.republishing`."""
+"""The present state of all threads and comments as events: see `servicekit.upkeep.republishing`."""
 
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
 from board_events import comment as types
-from servicekit.republishing.tables import Fact, Logged, Publisher, Restated, Table, first_count, is_recent, set_versions
+from servicekit.upkeep.republishing.tables import Fact, Logged, Publisher, Restated, Table, first_count, is_recent, set_versions
 
 from comment import events
 from comment.models import Comment, Thread

@@ -5,10 +5,10 @@ from datetime import datetime
 
 from django.core.exceptions import PermissionDenied
 from django.db.models import Count, Q
-from servicekit.identity import Caller
-from servicekit.pagination import PAGE_SIZE_MAX
-from servicekit.plain_sql import rows
-from servicekit.problems import NotFound
+from servicekit.db.plain_sql import rows
+from servicekit.rest.identity import Caller
+from servicekit.rest.pagination import PAGE_SIZE_MAX
+from servicekit.rest.problems import NotFound
 
 from comment.models import Comment, Thread
 

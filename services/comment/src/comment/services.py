@@ -1,14 +1,14 @@
 """Writing: each function is one transaction of rows and their event. Business rules live here, HTTP does not."""
 
+from board_rules.decisions import log
+from board_rules.decisions.models import Decision
+from board_rules.posting import limits
 from django.core.exceptions import PermissionDenied
-from servicekit.decisions import log
-from servicekit.decisions.models import Decision
-from servicekit.identity import Caller
 from servicekit.ids.generator import next_id
 from servicekit.outbox.idempotency import claim
 from servicekit.outbox.publishing import now, publish, unit_of_work
-from servicekit.posting import limits
-from servicekit.problems import FieldConflict, NotFound
+from servicekit.rest.identity import Caller
+from servicekit.rest.problems import FieldConflict, NotFound
 
 from comment import events
 from comment.models import DEPTH_MAX, PATH_PART, Comment, Thread

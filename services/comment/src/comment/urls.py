@@ -1,9 +1,9 @@
 """Paths of the comment service."""
 
+from board_rules.decisions.api import DecisionsView
 from django.urls import path, register_converter
-from servicekit.decisions.api import DecisionsView
-from servicekit.fields import IdConverter
 from servicekit.outbox.report_api import OutboxView
+from servicekit.rest.fields import IdConverter
 
 from comment import api, moderation_api, news_api, writers_api
 

@@ -1,16 +1,16 @@
 """The REST API for the comments of one person."""
 
+from board_rules.decisions.api import ReasonInput, RemovalOutput
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.exceptions import NotAuthenticated
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
-from servicekit.decisions.api import ReasonInput, RemovalOutput
-from servicekit.fields import ID, ContainingField
-from servicekit.identity import caller_of, reader_of
-from servicekit.pagination import CursorField, PageQuery, listed, page
-from servicekit.parsing import query_of
+from servicekit.rest.fields import ID, ContainingField
+from servicekit.rest.identity import caller_of, reader_of
+from servicekit.rest.pagination import CursorField, PageQuery, listed, page
+from servicekit.rest.parsing import query_of
 
 from comment import moderation, selectors
 from comment.api import CommentListOutput, for_caller, token_of

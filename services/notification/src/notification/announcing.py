@@ -13,8 +13,8 @@ from contextlib import suppress
 from django.db import Error, connection
 from redis import RedisError
 from servicekit.consuming.positions import Partition, Progress
+from servicekit.db.pruning import Pruning
 from servicekit.inbox.positions import progressed
-from servicekit.pruning import Pruning
 
 from notification import badges
 from notification.models import KEEP, Decision, Notification

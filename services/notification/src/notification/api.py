@@ -9,10 +9,10 @@ from rest_framework.permissions import IsAuthenticated
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
-from servicekit.fields import ID, IdField, IdInputField, TimeField
-from servicekit.identity import caller_of
-from servicekit.pagination import CursorField, PageQuery, listed, page
-from servicekit.parsing import body_of, query_of
+from servicekit.rest.fields import ID, IdField, IdInputField, TimeField
+from servicekit.rest.identity import caller_of
+from servicekit.rest.pagination import CursorField, PageQuery, listed, page
+from servicekit.rest.parsing import body_of, query_of
 
 from notification import badges, selectors, services
 from notification.models import Kind, Notification, Text

@@ -10,9 +10,9 @@ from datetime import datetime
 
 from board_events import article, comment, user
 from board_events.catalog import CATALOG
+from board_rules.excerpts import excerpt
 from django.db.models import Q
 from servicekit.envelope import Envelope
-from servicekit.excerpts import excerpt
 from servicekit.inbox.handling import Handler, handles
 
 from notification import badges, mentions, notifying

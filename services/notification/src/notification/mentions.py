@@ -7,8 +7,8 @@ import re
 import unicodedata
 from collections.abc import Iterator
 
-from servicekit.masks import mask, unmask
-from servicekit.mentions import MENTION, WORD, is_address
+from board_rules.masks import mask, unmask
+from board_rules.mentions import MENTION, WORD, is_address
 
 # Of one text. More than it may notify: many a word names nobody (`@Override`).
 WORDS_MAX = 50

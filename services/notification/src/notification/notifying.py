@@ -8,8 +8,8 @@ from datetime import datetime, timedelta
 
 from django.db import connection
 from django.utils import timezone
+from servicekit.db.plain_sql import rows
 from servicekit.ids import made_at
-from servicekit.plain_sql import rows
 
 from notification import badges
 from notification.models import ARTICLE, KEEP, Beginning, Decision, Kind, Member, Mention, Mute, Notification, Text, key_of, where

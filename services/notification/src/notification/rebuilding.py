@@ -16,10 +16,10 @@ from redis import RedisError
 from servicekit.consuming.log_ends import TopicMissing
 from servicekit.consuming.positions import DependencyDown, Partition, Step
 from servicekit.consuming.rebuild import Filling, RebuildFailed, Rebuilt, require_complete
+from servicekit.db.sqlite_lock import turn
 from servicekit.envelope import Envelope, NewerVersion
 from servicekit.inbox.positions import TablePositions, guarded
-from servicekit.project import bootstrap_servers
-from servicekit.sqlite_turns import turn
+from servicekit.runtime.project import bootstrap_servers
 
 from notification import badges, consumers, notifying
 from notification.models import Member, Mention, Text

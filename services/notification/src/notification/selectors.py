@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Self
 
 from django.db.models import Case, Count, Exists, F, Max, Min, OuterRef, Q, QuerySet, Value, When
-from servicekit.problems import NotFound
+from servicekit.rest.problems import NotFound
 
 from notification.models import ARTICLE, Block, Kind, Mute, Notification, Text, key_of
 

@@ -6,8 +6,8 @@ from contextlib import contextmanager
 from django.core.exceptions import PermissionDenied
 from django.db import transaction
 from django.utils import timezone
-from servicekit.problems import FieldConflict
-from servicekit.sqlite_turns import turn
+from servicekit.db.sqlite_lock import turn
+from servicekit.rest.problems import FieldConflict
 
 from notification import badges, selectors
 from notification.models import Block, Member, Mute, Notification

@@ -1,6 +1,6 @@
 """Settings of the notification service; everything that varies comes from the environment."""
 
-from servicekit import environment
+from servicekit.runtime import environment
 from servicekit.settings import *
 
 SERVICE = "notification"

@@ -2,7 +2,7 @@
 
 from django.urls import path, register_converter
 from servicekit.consuming.replay_api import ReplaysView
-from servicekit.fields import IdConverter
+from servicekit.rest.fields import IdConverter
 
 from notification import api
 

@@ -7,11 +7,11 @@ from typing import Any
 from zoneinfo import ZoneInfo
 
 from django.conf import settings
-from servicekit.consuming.looking import Ranking
 from servicekit.consuming.positions import DependencyDown
 from servicekit.consuming.projecting import live_store
+from servicekit.consuming.reads import Ranking
 from servicekit.consuming.store import Document, ProjectionStore
-from servicekit.problems import BadInput, NotFound, Unavailable
+from servicekit.rest.problems import BadInput, NotFound, Unavailable
 
 from popular import projection
 

@@ -11,9 +11,9 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
-from servicekit.fields import ID, IdField, IdsField
-from servicekit.pagination import FULL, CursorField, PageQuery, ViewField
-from servicekit.parsing import query_of
+from servicekit.rest.fields import ID, IdField, IdsField
+from servicekit.rest.pagination import FULL, CursorField, PageQuery, ViewField
+from servicekit.rest.parsing import query_of
 
 from read_view import selectors
 from read_view.projection import NEW, SORTS

@@ -15,11 +15,11 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from django.conf import settings
-from servicekit import crash_points
 from servicekit.consuming.store import Change, Document, ProjectionStore, replace_document
-from servicekit.neighbours import Neighbours
-from servicekit.pagination import FULL, SHORT
-from servicekit.problems import Unavailable
+from servicekit.rest.neighbours import Neighbours
+from servicekit.rest.pagination import FULL, SHORT
+from servicekit.rest.problems import Unavailable
+from servicekit.runtime import crash_points
 
 from read_view import projection
 
@@ -27,7 +27,7 @@ log = logging.getLogger(__name__)
 # For all that a caller waits for.
 PATIENCE_SECONDS = 5.0
 CONNECTIONS = 16
-# How many of the threads that serve requests (`servicekit.processes.WEB_THREADS`) wait at a time, and how long others for a turn.
+# How many of the threads that serve requests (`WEB_THREADS`) wait at a time, and how long others for a turn.
 WAITING_MAX = 4
 TURN_SECONDS = 0.3
 # An origin that needed longer and failed is left alone for a while.

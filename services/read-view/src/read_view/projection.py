@@ -11,11 +11,11 @@ from typing import Any
 from board_events import article as article_types
 from board_events import comment as comment_types
 from board_events import user as user_types
+from board_rules.excerpts import excerpt
 from servicekit.consuming.comparing import Answers
 from servicekit.consuming.projecting import DocumentProjection, Handler
 from servicekit.consuming.store import Change, Document
 from servicekit.envelope import Envelope, format_time
-from servicekit.excerpts import excerpt
 
 # What is in a document has changed when this has: see `DocumentProjection`.
 SHAPE = 7

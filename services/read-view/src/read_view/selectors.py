@@ -10,12 +10,12 @@ from typing import Any, Self, TypeGuard
 from board_events.topics import ARTICLE_TOPIC, PARTITIONS
 from rest_framework import status
 from rest_framework.exceptions import APIException
-from servicekit.consuming.looking import Found, Look, Ranking, Reference
 from servicekit.consuming.positions import DependencyDown
 from servicekit.consuming.projecting import configured_projection, live_store
+from servicekit.consuming.reads import Found, Look, Ranking, Reference
 from servicekit.consuming.store import Document, ProjectionStore
-from servicekit.fields import ID
-from servicekit.problems import NotFound, Unavailable
+from servicekit.rest.fields import ID
+from servicekit.rest.problems import NotFound, Unavailable
 
 from read_view import projection
 from read_view.origins import Listed, Origins

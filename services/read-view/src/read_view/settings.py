@@ -1,6 +1,6 @@
 """Settings of the read-view service; everything that varies comes from the environment."""
 
-from servicekit import environment
+from servicekit.runtime import environment
 from servicekit.settings import *
 
 SERVICE = "read_view"

@@ -3,7 +3,7 @@
 from django.urls import path, register_converter
 from servicekit.consuming.replay_api import ReplaysView
 from servicekit.consuming.report_api import ComparisonView
-from servicekit.fields import IdConverter
+from servicekit.rest.fields import IdConverter
 
 from read_view import api
 

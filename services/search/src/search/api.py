@@ -11,10 +11,10 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
-from servicekit.fields import ID, IdField, StringField, TimeField
-from servicekit.normalizing import COMPOSED_MAX
-from servicekit.pagination import CursorField, PageQuery, listed, page
-from servicekit.parsing import query_of
+from servicekit.rest.fields import ID, IdField, StringField, TimeField
+from servicekit.rest.normalizing import COMPOSED_MAX
+from servicekit.rest.pagination import CursorField, PageQuery, listed, page
+from servicekit.rest.parsing import query_of
 
 from search import queries, selectors
 from search.entries import ARTICLE, PLACE_MAX, Entries, Entry, filter_terms

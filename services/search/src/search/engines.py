@@ -13,7 +13,7 @@ from typing import Any
 from zlib import crc32
 
 from django.db import connection, transaction
-from servicekit.sqlite_turns import turn
+from servicekit.db.sqlite_lock import turn
 
 from search.text import SYMBOLS
 
@@ -35,7 +35,7 @@ class Match:
 
 
 def run(statement: str, values: Sequence[Any] | None = None) -> list[Any]:
-    """The rows of one statement; unlike `servicekit.plain_sql.rows` also of one that returns none."""
+    """The rows of one statement; unlike `servicekit.db.plain_sql.rows` also of one that returns none."""
     with connection.cursor() as cursor:
         cursor.execute(statement, values)
         return cursor.fetchall() if cursor.description else []

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
 
-from servicekit import plain_sql
+from servicekit.db import plain_sql
 
 from search import text
 from search.engines import run

@@ -2,10 +2,10 @@
 
 from datetime import datetime
 
-from servicekit.consuming.erasing import REBUILD_SECONDS
 from servicekit.consuming.positions import DependencyDown
 from servicekit.consuming.rebuild import RebuildFailed
-from servicekit.erasing.waiting import NotErased
+from servicekit.upkeep.erasing.projections import REBUILD_SECONDS
+from servicekit.upkeep.erasing.waiting import NotErased
 
 from search.rebuilding import alone
 from search.tables import LIVE

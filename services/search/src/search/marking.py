@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from itertools import accumulate, islice
 from typing import NamedTuple
 
-from servicekit.excerpts import LENGTH_MAX, excerpt
+from board_rules.excerpts import LENGTH_MAX, excerpt
 
 from search.queries import Phrase
 from search.text import FOLDING, PIECE, fold

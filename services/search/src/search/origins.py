@@ -4,9 +4,9 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from django.conf import settings
-from servicekit.neighbours import Neighbours
-from servicekit.problems import Unavailable
-from servicekit.processes import WEB_THREADS
+from servicekit.rest.neighbours import Neighbours
+from servicekit.rest.problems import Unavailable
+from servicekit.rest.server import WEB_THREADS
 
 from search.entries import ARTICLE, Entry
 

@@ -10,7 +10,7 @@ from dataclasses import replace
 from itertools import islice
 from typing import NamedTuple
 
-from servicekit.pagination import PAGE_SIZE_MAX
+from servicekit.rest.pagination import PAGE_SIZE_MAX
 
 from search.engines import Match
 from search.entries import PLACE_MAX, Entries, in_title

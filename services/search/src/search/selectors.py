@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from itertools import islice
 
-from servicekit.problems import Unavailable
+from servicekit.rest.problems import Unavailable
 
 from search import queries, ranking, text
 from search.engines import Match

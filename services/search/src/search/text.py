@@ -11,8 +11,8 @@ import re
 import unicodedata
 from contextlib import suppress
 
-from servicekit.masks import mask, masked, unmask
-from servicekit.normalizing import TooManyMarks, nfc
+from board_rules.masks import mask, masked, unmask
+from servicekit.rest.normalizing import TooManyMarks, nfc
 
 # Thai, Hangul's letters, Japanese, Chinese, and Hangul's syllables.
 _UNSPACED = "\u0e01-\u0e4e\u1100-\u11ff\u3005-\u3007\u3041-\u30ff\u3400-\u9fff\uac00-\ud7ff\uf900-\ufaff\U00020000-\U000323af"

@@ -16,7 +16,7 @@ ALIASES = {
     "board_web.pages.known_likes": "board_web.clients.like_cache",
     "board_web.pages.markdown": "board_web.markup.markdown",
     "board_web.pages.markup": "board_web.markup",
-    "board_web.pages.markup.masks": "servicekit.masks",
+    "board_web.pages.markup.masks": "board_rules.masks",
     "board_web.pages.origin": "board_web.ui.origin",
     "board_web.pages.own_writes": "board_web.ui.own_writes",
     "board_web.pages.people": "board_web.ui.people",

@@ -12,7 +12,7 @@ from pathlib import Path
 from django.conf import settings
 from django.http import HttpRequest
 from django.utils.encoding import iri_to_uri
-from servicekit import environment
+from servicekit.runtime import environment
 
 SECRET_KEY_VARIABLE = "DJANGO_SECRET_KEY_FILE"  # noqa: S105 - the name of a variable
 PROXY_VARIABLE = "BOARD_PROXY"

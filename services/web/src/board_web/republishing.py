@@ -1,11 +1,11 @@
-"""The present state of all accounts and counts of views as events: see `servicekit.republishing`."""
+"""The present state of all accounts and counts of views as events: see `servicekit.upkeep.republishing`."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
 
 from board_events import article as article_types
 from board_events import user as user_types
-from servicekit.republishing.tables import Count, Fact, Logged, Publisher, Restated, Table, set_versions
+from servicekit.upkeep.republishing.tables import Count, Fact, Logged, Publisher, Restated, Table, set_versions
 
 from board_web.accounts import events as account_events
 from board_web.accounts.models import User

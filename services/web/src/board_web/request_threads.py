@@ -12,14 +12,14 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, TypeVar
 from urllib.parse import unquote_to_bytes
 
+from board_rules.text_limits import COMMENT_MAX, CONTENT_MAX
 from django.conf import settings
 from django.core.exceptions import RequestDataTooBig
 from django.http import StreamingHttpResponse
-from servicekit import problems
-from servicekit.processes import WEB_BODY_BOUNDS
+from servicekit.rest import problems
+from servicekit.rest.server import WEB_BODY_BOUNDS
 
 from board_web.asgi import Message, Receive, Scope, Send, refuse
-from board_web.text_limits import COMMENT_MAX, CONTENT_MAX
 
 T = TypeVar("T")
 REQUESTS_MAX = 32

@@ -6,7 +6,7 @@ import secrets
 import tempfile
 from pathlib import Path
 
-from servicekit import environment
+from servicekit.runtime import environment
 from servicekit.settings import *
 
 from board_web import smtp
@@ -33,12 +33,12 @@ INSTALLED_APPS = [
     "django.contrib.sessions",
     "django.contrib.staticfiles",
     *COMMON_APPS,
-    "servicekit.decisions",
+    "board_rules.decisions",
     "servicekit.ids",
     "servicekit.outbox",
 ]
 MIDDLEWARE = [
-    "servicekit.correlation.CorrelationMiddleware",
+    "servicekit.runtime.correlation.CorrelationMiddleware",
     "board_web.proxy_health.ProxyHealthMiddleware",
     "board_web.pages.proxy_problems.ProxyProblemsMiddleware",
     "django.middleware.security.SecurityMiddleware",

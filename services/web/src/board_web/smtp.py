@@ -10,7 +10,7 @@ from email.utils import parseaddr
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
-from servicekit import environment
+from servicekit.runtime import environment
 
 from board_web.deployment import is_loopback
 

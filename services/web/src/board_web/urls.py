@@ -1,7 +1,7 @@
 """Paths of the web service."""
 
 from django.urls import include, path, register_converter
-from servicekit.fields import IdConverter
+from servicekit.rest.fields import IdConverter
 
 register_converter(IdConverter, "id")
 

@@ -13,8 +13,8 @@ from django.apps import apps
 from django.db import connection
 from django.test import Client
 from servicekit.envelope import decode
-from servicekit.identity import public_key, verify
 from servicekit.outbox.models import OutboxEvent
+from servicekit.rest.identity import public_key, verify
 
 PASSWORD = "outbox before broker"
 pytestmark = pytest.mark.usefixtures("database")

@@ -4,7 +4,7 @@ import unicodedata
 
 import pytest
 from board_web.accounts.names import fold, is_reserved, parse_name, skeleton
-from servicekit.problems import BadInput
+from servicekit.rest.problems import BadInput
 
 
 @pytest.mark.parametrize(

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 from at_once import at_once
+from board_rules.decisions.models import Decision
 from board_web.accounts import expiry, keys, revoking, services, standing
 from board_web.accounts.models import Revocation, User
 from django.core.exceptions import PermissionDenied
@@ -16,11 +17,10 @@ from peers.valkey import ValkeyServer
 from redis.exceptions import OutOfMemoryError
 from rest_framework.exceptions import AuthenticationFailed
 from rest_framework.request import Request
-from servicekit import revocations
-from servicekit.decisions.models import Decision
-from servicekit.identity import TokenAuthentication
 from servicekit.outbox.publishing import now
-from servicekit.problems import BadInput
+from servicekit.rest import revocations
+from servicekit.rest.identity import TokenAuthentication
+from servicekit.rest.problems import BadInput
 
 PASSWORD = "outbox before broker"
 HOUR = timedelta(hours=1)

@@ -6,7 +6,7 @@ import pytest
 from board_web.accounts.models import User
 from board_web.accounts.services import account_create
 from django.core.management import CommandError, call_command
-from servicekit.identity import public_key, verify
+from servicekit.rest.identity import public_key, verify
 
 pytestmark = pytest.mark.usefixtures("database")
 

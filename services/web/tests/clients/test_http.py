@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 import urllib3
 from board_web.clients import http
-from servicekit.problems import Unavailable
+from servicekit.rest.problems import Unavailable
 
 URL = "http://comment.example/v1/comments"
 

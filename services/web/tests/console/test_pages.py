@@ -19,7 +19,7 @@ from django.http import HttpRequest
 from event_histories import History
 from page_visitor import Visitor
 from servicekit.envelope import format_time
-from servicekit.outbox import ledger
+from servicekit.outbox import position_table
 from servicekit.outbox.faults import Fault
 from tinykraft_cluster.settings import topic_settings
 from tinykraft_cluster.values import Broker, Cluster, Group, Member, Partition, Position, Quorum, Voter
@@ -258,7 +258,7 @@ def test_an_empty_outbox_is_good(log: Any, guest: Visitor, services: BoardServic
 
 
 def test_the_outbox_names_a_database_that_the_log_does_not_agree_with(log: Any, guest: Visitor) -> None:
-    ledger.notice(ledger.standing(), Fault.LOST_LOG, "evidence")
+    position_table.notice(position_table.standing(), Fault.LOST_LOG, "evidence")
     page = guest.get("/console/outbox").text
     assert "데이터베이스와 맞지 않습니다: web." in page and "모두 보냈습니다" not in page
 

@@ -15,7 +15,7 @@ from django.core.exceptions import BadRequest
 from django.test import RequestFactory
 from peers.valkey import ValkeyServer
 from redis import Redis
-from servicekit.problems import Unavailable
+from servicekit.rest.problems import Unavailable
 from tinykraft_cluster.look import NoAnswer
 from tinykraft_cluster.values import Broker, Cluster
 from waiting import TIMEOUT_SECONDS, wait_until

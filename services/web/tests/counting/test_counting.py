@@ -14,8 +14,8 @@ from django.core.management.base import CommandError
 from django.test import RequestFactory
 from peers.valkey import ValkeyServer
 from redis import Redis
-from servicekit import crash_points
 from servicekit.outbox.models import OutboxEvent
+from servicekit.runtime import crash_points
 from waiting import wait_until
 
 ARTICLE = 182736451234816

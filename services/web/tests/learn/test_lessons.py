@@ -7,7 +7,7 @@ import pytest
 from board_lessons.drills import DRILLS
 from board_lessons.steps import LESSONS
 from board_web.learn import control as module
-from servicekit.problems import Unavailable
+from servicekit.rest.problems import Unavailable
 
 from .conftest import ControlPort
 

@@ -4,13 +4,13 @@ import re
 from collections.abc import Callable
 
 import pytest
+from board_rules.decisions.models import Decision
 from board_services import PINNED_MAX, BoardServices
 from board_web.accounts.models import Departure, User
 from board_web.accounts.selectors import forget_names
 from board_web.moderation.views import modlog
 from django.utils import timezone
 from page_visitor import Visitor
-from servicekit.decisions.models import Decision
 
 Join = Callable[..., Visitor]
 

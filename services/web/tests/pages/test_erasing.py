@@ -11,7 +11,7 @@ from django.contrib.sessions.models import Session
 from django.core.management import call_command
 from django.utils import timezone
 from page_visitor import Visitor
-from servicekit.logs import JsonFormatter
+from servicekit.runtime.logs import JsonFormatter
 
 
 def purge(ago: timedelta = timedelta()) -> None:

@@ -12,7 +12,7 @@ from board_web.personal import export, export_files, leaving, retry_sweeper, wri
 from board_web.personal.models import Export
 from page_visitor import Visitor
 from servicekit.outbox.publishing import now
-from servicekit.problems import Unavailable
+from servicekit.rest.problems import Unavailable
 from web_tasks import run_tasks
 
 Join = Callable[..., Visitor]

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from typing import Any
 
+from board_rules.decisions.models import Decision
 from board_services import BoardServices
 from board_web.accounts import standing
 from board_web.accounts.models import Departure, Revocation, User
@@ -11,7 +12,6 @@ from board_web.moderation.models import Block, Report
 from board_web.personal import leaving
 from django.db import connection
 from page_visitor import PASSWORD, Visitor
-from servicekit.decisions.models import Decision
 from servicekit.envelope import decode
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import now

@@ -18,6 +18,7 @@ from typing import Any
 import pytest
 from aiosmtpd.controller import Controller
 from aiosmtpd.smtp import AuthResult
+from board_rules.decisions.models import Decision
 from board_web import smtp
 from board_web.accounts import limits, standing
 from board_web.accounts.models import Revocation, User
@@ -32,7 +33,6 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from django.core.management import CommandError, call_command
 from django.db import connection
 from page_visitor import PASSWORD, Page, Visitor
-from servicekit.decisions.models import Decision
 from servicekit.outbox import tasks
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import now

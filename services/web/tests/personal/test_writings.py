@@ -12,6 +12,7 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
+from board_rules.decisions.models import Decision
 from board_services import BoardServices
 from board_web.accounts import keys, limits, revoking
 from board_web.accounts.models import Departure, User
@@ -23,7 +24,6 @@ from django.contrib.sessions.models import Session
 from page_visitor import Visitor
 from peers.valkey import ValkeyServer
 from service_suite import ROOT, ServiceProcess
-from servicekit.decisions.models import Decision
 from servicekit.outbox.publishing import now
 
 pytestmark = pytest.mark.full

@@ -27,8 +27,8 @@ from django.core.files.uploadedfile import SimpleUploadedFile
 from django.test import Client
 from page_visitor import Page, Visitor
 from photos import encoded, opened, photo, scene, shows_scene
-from servicekit.erasing.waiting import NotErased
 from servicekit.outbox.publishing import now
+from servicekit.upkeep.erasing.waiting import NotErased
 
 Join = Callable[..., Visitor]
 SVG = b'<svg xmlns="http://www.w3.org/2000/svg"><script>alert(1)</script></svg>'

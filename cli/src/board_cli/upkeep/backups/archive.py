@@ -1,6 +1,6 @@
 """The archive of a backup: a ZIP file, which can be written into a pipe, and is not valid before its last byte.
 
-    databases/SERVICE.jsonl    the rows of each database (`servicekit.dumps`)
+    databases/SERVICE.jsonl    the rows of each database (`servicekit.upkeep.dumps`)
     keys/…, uploads/…          files
     manifest.json              the format, the time, and the size and SHA-256 of every other member
 

@@ -17,7 +17,7 @@ QUEUE_KILOBYTES = 4096
 # The ends of the types after which the log may have a text or a name that the databases have not. The edit of a hidden post
 # is published as `article.hidden`.
 REPLACING = (".updated", ".deleted", ".hidden")
-# Marks of `servicekit.republishing`. A log that was lost, cut or made by a restore does not show what was deleted before.
+# Marks of `servicekit.upkeep.republishing`. A log that was lost, cut or made by a restore does not show what was deleted before.
 INCOMPLETE, BEGAN = "log.incomplete", "log.republish-began"
 Ranges = Mapping[tuple[str, int], range]
 

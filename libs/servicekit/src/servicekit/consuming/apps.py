@@ -11,4 +11,4 @@ class ConsumingConfig(AppConfig):
         "servicekit.consuming.rebuild.make_renewal",
         "servicekit.consuming.topic_watch.make_topic_watch",
     )
-    after_purge = ("servicekit.consuming.erasing.clear_generations",)
+    after_purge = ("servicekit.upkeep.erasing.projections.clear_generations",)

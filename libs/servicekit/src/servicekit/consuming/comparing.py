@@ -22,9 +22,9 @@ from urllib.parse import urljoin
 from servicekit.consuming.positions import DependencyDown
 from servicekit.consuming.store import Change, Document, ProjectionStore, replace_document
 from servicekit.envelope import format_time
-from servicekit.neighbours import Neighbours
 from servicekit.outbox.faults import NOT_EXAMINED, Fault
-from servicekit.problems import Unavailable
+from servicekit.rest.neighbours import Neighbours
+from servicekit.rest.problems import Unavailable
 
 log = logging.getLogger(__name__)
 # One page is one request to each origin.

@@ -9,10 +9,10 @@ from datetime import UTC, datetime
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
-from servicekit import kafka_config
 from servicekit.consuming import records
 from servicekit.envelope import format_time
-from servicekit.project import kafka_options
+from servicekit.runtime import kafka_config
+from servicekit.runtime.project import kafka_options
 
 log = logging.getLogger(__name__)
 ACKNOWLEDGE_SECONDS = 10.0

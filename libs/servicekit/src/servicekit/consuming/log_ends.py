@@ -5,10 +5,10 @@ from collections.abc import Sequence
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
-from servicekit import kafka_config
 from servicekit.consuming.positions import Partition
 from servicekit.consuming.store import ProjectionStore
-from servicekit.project import kafka_options
+from servicekit.runtime import kafka_config
+from servicekit.runtime.project import kafka_options
 
 # The time-out of each request, and for a consumer that is just reading the last records.
 TIMEOUT_SECONDS = 2.0

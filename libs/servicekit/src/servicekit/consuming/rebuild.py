@@ -17,6 +17,7 @@ from confluent_kafka import KafkaException, Message, TopicPartition
 from django.conf import settings
 from redis.exceptions import LockError
 
+from servicekit.consuming import marks
 from servicekit.consuming.batches import apply_batch
 from servicekit.consuming.log_ends import TopicMissing, is_end, log_ranges, reader
 from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Positions, Step
@@ -27,7 +28,6 @@ from servicekit.consuming.store import ProjectionStore
 from servicekit.consuming.topic_watch import replaced_topics
 from servicekit.consuming.topics import Topics
 from servicekit.envelope import BadEvent, NewerVersion, UnknownType
-from servicekit.republishing import marks
 
 log = logging.getLogger(__name__)
 TIMEOUT_SECONDS = 30.0

@@ -12,10 +12,10 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from servicekit.consuming.positions import DependencyDown
-from servicekit.fields import StringField
-from servicekit.identity import caller_of
-from servicekit.problems import Conflict, NotFound, Unavailable
-from servicekit.project import bootstrap_servers, inbox_group
+from servicekit.rest.fields import StringField
+from servicekit.rest.identity import caller_of
+from servicekit.rest.problems import Conflict, NotFound, Unavailable
+from servicekit.runtime.project import bootstrap_servers, inbox_group
 
 TOPIC_MAX = 249
 PARTITION_MAX, OFFSET_MAX = 2**31 - 1, 2**63 - 2

@@ -12,7 +12,7 @@ from rest_framework.views import APIView
 from servicekit.consuming.comparing import NOTE
 from servicekit.consuming.positions import DependencyDown
 from servicekit.consuming.store import ProjectionStore, connect
-from servicekit.problems import NotFound, Unavailable
+from servicekit.rest.problems import NotFound, Unavailable
 
 
 class ReportOutput(serializers.Serializer[Any]):

@@ -18,7 +18,6 @@ from typing import Protocol
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 from django.conf import settings
 
-from servicekit import crash_points, kafka_config
 from servicekit.consuming.batches import apply_batch
 from servicekit.consuming.continuity import Continuity, PositionsWithIds, TopicChanged, offsets_of
 from servicekit.consuming.dead_letters import DeadLetterFailed, DeadLetters
@@ -40,10 +39,11 @@ from servicekit.consuming.records import open_record
 from servicekit.consuming.retries import Retries, RetryLater, RetryPolicy
 from servicekit.consuming.stalls import StallWatch
 from servicekit.consuming.topics import Topics
-from servicekit.correlation import correlated
 from servicekit.envelope import BadEvent, Envelope, NewerVersion, UnknownType
-from servicekit.gathering import Gathering
-from servicekit.project import bootstrap_servers, consumer_stall_seconds, fetch_wait_ms, kafka_options
+from servicekit.runtime import crash_points, kafka_config
+from servicekit.runtime.correlation import correlated
+from servicekit.runtime.linger import Gathering
+from servicekit.runtime.project import bootstrap_servers, consumer_stall_seconds, fetch_wait_ms, kafka_options
 
 log = logging.getLogger(__name__)
 BATCH = 200

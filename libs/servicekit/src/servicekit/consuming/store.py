@@ -18,17 +18,17 @@ from redis.client import Pipeline
 from redis.exceptions import LockError, OutOfMemoryError
 from redis.lock import Lock
 
-from servicekit.consuming import looking
+from servicekit.consuming import reads
 from servicekit.consuming.generations import LABEL, OLDEST_SHAPE, Generation
-from servicekit.consuming.looking import Look, Ranking, Reference
 from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Step, StoreFull
+from servicekit.consuming.reads import Look, Ranking, Reference
 
 TIMEOUT_SECONDS = 2.0
 # How many times a change is retried when another writer changes the same document.
 TRIES_MAX = 20
 YIELD_SECONDS = 0.002
 DELETE_BATCH = 500
-Document = looking.Document
+Document = reads.Document
 
 
 @dataclass
@@ -91,7 +91,7 @@ class ProjectionStore:
         generation: Generation | None = None,
     ) -> None:
         self._client = client
-        self._reader = looking.Reader(client)
+        self._reader = reads.Reader(client)
         self._name = name
         self._shape = shape
         self._apart = tuple(apart)
@@ -142,8 +142,8 @@ class ProjectionStore:
 
     def _join(self, texts: Sequence[str | None]) -> Document | None:
         """The document in the texts of its keys."""
-        document, *apart = looking.parse(texts)
-        return looking.complete(document, self._apart, apart)
+        document, *apart = reads.parse(texts)
+        return reads.complete(document, self._apart, apart)
 
     @staticmethod
     def _position_key(prefix: str, partition: Partition) -> str:
@@ -278,7 +278,7 @@ class ProjectionStore:
 
     def mark_ends(self, partitions: Iterable[Partition]) -> None:
         """The consumer is at the end of these partitions: the projection has all present events."""
-        marks: dict[Any, Any] = {f"{topic}:{number}": looking.now_ms() for topic, number in partitions}
+        marks: dict[Any, Any] = {f"{topic}:{number}": reads.now_ms() for topic, number in partitions}
         if marks:
             with _guarded():
                 self._client.hset(f"{self._prefix()}:ends", mapping=marks)
@@ -296,7 +296,7 @@ class ProjectionStore:
         if isinstance(wanted, Ranking):
             ask |= {"index": wanted.index, "skip": wanted.skip, "limit": wanted.limit}
             if wanted.beside is not None:
-                ask |= {"beside": wanted.beside, "beside_limit": looking.BESIDE_MAX}
+                ask |= {"beside": wanted.beside, "beside_limit": reads.BESIDE_MAX}
             if wanted.before is not None:
                 # In Lua a large number loses digits when it becomes a text.
                 ask |= {"before": _member(wanted.before), "score": str(wanted.score)}
@@ -304,7 +304,7 @@ class ProjectionStore:
             ask["ids"] = list(wanted)
         with _guarded():
             answer = self._reader.read(ask)
-        take_apart = looking.take_apart if len(answer) <= looking.REMEMBERED_LENGTH else looking.take_apart.__wrapped__
+        take_apart = reads.take_apart if len(answer) <= reads.REMEMBERED_LENGTH else reads.take_apart.__wrapped__
         return take_apart(answer, self._shape, ask["parts"], refers=reference is not None)
 
     def documents(self, kind: str, aggregate_ids: Sequence[str]) -> list[Document | None]:

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from confluent_kafka import KafkaError, KafkaException, TopicCollection, TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec
 
-from servicekit import kafka_config
-from servicekit.project import kafka_options
+from servicekit.runtime import kafka_config
+from servicekit.runtime.project import kafka_options
 
 TIMEOUT_SECONDS = 3.0
 

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from django.db import DatabaseError
 
 from servicekit.ids import EPOCH, SEQUENCE_BITS, WORKER_BITS, leases
-from servicekit.problems import Unavailable
+from servicekit.rest.problems import Unavailable
 
 EPOCH_MS = int(EPOCH.timestamp() * 1000)
 SEQUENCE_MAX = (1 << SEQUENCE_BITS) - 1

@@ -20,21 +20,21 @@ from servicekit.consuming.positions import Step
 from servicekit.consuming.retries import RetryLater as RetryLater  # noqa: PLC0414 - handlers import it from here
 from servicekit.consuming.retries import RetryPolicy
 from servicekit.consuming.runner import GroupConsumer
-from servicekit.correlation import correlated
+from servicekit.db.sqlite_lock import turn
 from servicekit.envelope import Envelope, topic_of
 from servicekit.inbox import deduplication
 from servicekit.inbox.calling import SAVEPOINT_ADVICE, HandlerFailed, call, check_handler
 from servicekit.inbox.models import database
 from servicekit.inbox.outages import close_broken_connections, guarded
 from servicekit.inbox.positions import TablePositions
-from servicekit.project import (
+from servicekit.runtime.correlation import correlated
+from servicekit.runtime.project import (
     bootstrap_servers,
     inbox_group,
     inbox_retry_delays,
     inbox_retry_later_seconds,
     outbox_creates_topics,
 )
-from servicekit.sqlite_turns import turn
 
 log = logging.getLogger(__name__)
 Handler = Callable[[Envelope], Any]

@@ -7,10 +7,10 @@ from django.db import connections
 from django.dispatch import Signal
 
 from servicekit.consuming.positions import Partition, PositionMoved, Progress, Step
+from servicekit.db.pruning import Pruning
 from servicekit.inbox import outages
 from servicekit.inbox.models import ConsumedEvent, ConsumedPosition, database
 from servicekit.inbox.outages import guarded as guarded  # noqa: PLC0414 - a public alias
-from servicekit.pruning import Pruning
 
 # An event that arrives again later takes effect again, which can happen if no relay ran for this long.
 KEEP = timedelta(days=30)

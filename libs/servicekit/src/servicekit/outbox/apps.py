@@ -10,5 +10,5 @@ class OutboxConfig(AppConfig):
     worker_components = (
         "servicekit.outbox.relay.make_relay",
         "servicekit.outbox.relays.make_other_relays",
-        "servicekit.republishing.watch.make_log_watch",
+        "servicekit.upkeep.republishing.watch.make_log_watch",
     )

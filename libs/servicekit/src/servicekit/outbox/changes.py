@@ -11,7 +11,7 @@ from functools import cache
 from redis import Redis, RedisError
 
 from servicekit.outbox.waking import QUIET_SECONDS, TIMEOUT_SECONDS
-from servicekit.project import valkey_url
+from servicekit.runtime.project import valkey_url
 
 log = logging.getLogger(__name__)
 NOTED_SECONDS = 2

@@ -14,7 +14,7 @@ from rest_framework.request import Request
 
 from servicekit.outbox import databases
 from servicekit.outbox.models import IdempotencyKey
-from servicekit.problems import IDEMPOTENCY_HEADER, BadInput, FieldConflict
+from servicekit.rest.problems import IDEMPOTENCY_HEADER, BadInput, FieldConflict
 
 T = TypeVar("T")
 _SHAPE = re.compile(r"[\x21-\x7e]{1,255}")

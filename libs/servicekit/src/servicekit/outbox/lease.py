@@ -6,9 +6,9 @@ import uuid
 
 from django.db import Error, IntegrityError, connections, transaction
 
+from servicekit.db.sqlite_lock import turn
 from servicekit.outbox import databases
 from servicekit.outbox.models import RelayLease
-from servicekit.sqlite_turns import turn
 
 log = logging.getLogger(__name__)
 NAME = "relay"

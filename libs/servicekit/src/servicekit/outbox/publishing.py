@@ -13,16 +13,16 @@ from typing import Any
 from django.conf import settings
 from django.db import transaction
 
-from servicekit import crash_points
-from servicekit.correlation import require_id
+from servicekit.db.sqlite_lock import turn
 from servicekit.envelope import BadEvent, Envelope, encode, topic_of
-from servicekit.kafka_config import for_producer
 from servicekit.outbox import databases, keys
 from servicekit.outbox.changes import changes
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.waking import wake_relay
-from servicekit.project import kafka_options, service_name
-from servicekit.sqlite_turns import turn
+from servicekit.runtime import crash_points
+from servicekit.runtime.correlation import require_id
+from servicekit.runtime.kafka_config import for_producer
+from servicekit.runtime.project import kafka_options, service_name
 
 log = logging.getLogger(__name__)
 # librdkafka's default of message.max.bytes, and what a record needs of it besides its key and value.

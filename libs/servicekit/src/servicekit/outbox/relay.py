@@ -23,17 +23,18 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import Error, connections, transaction
 from django.utils import timezone
 
-from servicekit import crash_points, kafka_config, plain_sql
-from servicekit.gathering import Gathering
-from servicekit.outbox import databases, ledger, refusals, tasks
+from servicekit.db import plain_sql
+from servicekit.db.pruning import Pruning
+from servicekit.db.sqlite_lock import turn
+from servicekit.outbox import databases, position_table, refusals, tasks
 from servicekit.outbox.delivery import Delivery
 from servicekit.outbox.lease import RENEW_AFTER_MS, hold, release
 from servicekit.outbox.models import IdempotencyKey, OutboxEvent
 from servicekit.outbox.task_sender import TaskSender
 from servicekit.outbox.waking import RelayBell, wake_relay
-from servicekit.project import bootstrap_servers, kafka_options, outbox_creates_topics, service_name
-from servicekit.pruning import Pruning
-from servicekit.sqlite_turns import turn
+from servicekit.runtime import crash_points, kafka_config
+from servicekit.runtime.linger import Gathering
+from servicekit.runtime.project import bootstrap_servers, kafka_options, outbox_creates_topics, service_name
 
 log = logging.getLogger(__name__)
 BATCH_ROWS = 500
@@ -214,7 +215,7 @@ class Relay:
             self._refused = refusals.summary(self._alias)
             return 0
         crash_points.reach("outbox.before-send")
-        sending = ledger.Sending() if ledger.is_kept() else None
+        sending = position_table.Sending() if position_table.is_kept() else None
         if enqueued:
             self._sender.start(enqueued)
         delivery = self._send(events, sending)
@@ -235,7 +236,7 @@ class Relay:
         rows = refusals.sendable(BATCH_ROWS, self._alias)
         return [row for row in rows if row.topic != tasks.QUEUE], [row for row in rows if row.topic == tasks.QUEUE]
 
-    def _mark(self, delivery: Delivery, sending: ledger.Sending | None) -> None:
+    def _mark(self, delivery: Delivery, sending: position_table.Sending | None) -> None:
         if delivery.acknowledged:
             crash_points.reach("outbox.after-send-before-mark")
         if delivery.acknowledged or delivery.refused:
@@ -248,7 +249,7 @@ class Relay:
         if delivery.refused or self._refused:
             self._refused = refusals.summary(self._alias)
 
-    def _send(self, rows: Sequence[OutboxEvent], sending: ledger.Sending | None) -> Delivery:
+    def _send(self, rows: Sequence[OutboxEvent], sending: position_table.Sending | None) -> Delivery:
         """Until each row is acknowledged, has failed, or is behind one that has."""
         delivery = Delivery(None, [])
         try:

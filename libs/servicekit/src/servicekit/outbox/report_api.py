@@ -8,9 +8,9 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from servicekit.fields import IdField, TimeField
-from servicekit.outbox import faults, ledger, looking, refusals
-from servicekit.parsing import query_of
+from servicekit.outbox import backlog, faults, position_table, refusals
+from servicekit.rest.fields import IdField, TimeField
+from servicekit.rest.parsing import query_of
 
 
 class OutboxQuery(serializers.Serializer[Any]):
@@ -42,7 +42,7 @@ class OutboxView(APIView):
 
     @extend_schema(parameters=[OutboxQuery], responses=OutboxOutput)
     def get(self, request: Request) -> Response:
-        query, waiting = query_of(request, OutboxQuery), looking.waiting()
-        events = looking.events_of(str(query["key"])) if "key" in query else []
+        query, waiting = query_of(request, OutboxQuery), backlog.waiting()
+        events = backlog.events_of(str(query["key"])) if "key" in query else []
         found = {"unsent": waiting.unsent, "oldest_at": waiting.oldest_at, "refused": refusals.summary(), "events": events}
-        return Response(OutboxOutput(found | {"log": ledger.state()}).data)
+        return Response(OutboxOutput(found | {"log": position_table.state()}).data)

@@ -92,7 +92,7 @@ def _resolve(task: Any, app: Any, *, is_service: bool) -> tuple[str, Any, Any]:
         app = task.app if celery_apps.is_real(task.app) else app
     else:
         raise TypeError(f"enqueue() takes a Celery task, its signature or its name, found {task!r}")
-    # The app of `servicekit.jobs` is in no module's variable.
+    # The app of `servicekit.tasks.jobs` is in no module's variable.
     if is_service and (registered is None or app is None or celery_apps.path_of(app) is None):
         return name, None, registered
     if app is None:
@@ -150,7 +150,7 @@ def send(value: bytes, task_id: str, *, is_service: bool) -> None:
     message = json.loads(value)  # type: ignore[no-untyped-call]
     try:
         if is_service and "app" not in message:
-            from servicekit import jobs  # noqa: PLC0415 - it makes its app the default one
+            from servicekit.tasks import jobs  # noqa: PLC0415 - it makes its app the default one
 
             more = {name: message[name] for name in ("keywords", "options") if name in message}
             jobs.send(message["task"], message["arguments"], task_id, **more)

@@ -54,7 +54,7 @@ def enqueue(task: Any, *arguments: Any, using: str | None = None, **keywords: An
 
 
 def _is_service() -> bool:
-    """Whether the settings are those of `servicekit.settings`, from which `servicekit.jobs` makes a Celery app."""
+    """Whether the settings are those of `servicekit.settings`, from which `servicekit.tasks.jobs` makes a Celery app."""
     return bool(getattr(settings, "SERVICE", "")) and isinstance(getattr(settings, "JOBS", None), dict)
 
 

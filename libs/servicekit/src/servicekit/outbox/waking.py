@@ -9,7 +9,7 @@ import time
 from redis import Redis, RedisError
 from redis.client import PubSub
 
-from servicekit.project import service_name, valkey_url
+from servicekit.runtime.project import service_name, valkey_url
 
 log = logging.getLogger(__name__)
 TIMEOUT_SECONDS = 0.2

@@ -13,7 +13,7 @@ from typing import Any
 from django.conf import settings
 from django.db.models import QuerySet
 from servicekit.outbox.publishing import now, unit_of_work
-from servicekit.problems import BadInput, FieldForbidden
+from servicekit.rest.problems import BadInput, FieldForbidden
 
 from board_web.accounts.models import NOTE_MAX, Invitation, SignUpMode, User
 

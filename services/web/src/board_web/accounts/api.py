@@ -11,10 +11,10 @@ from rest_framework.permissions import AllowAny
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
-from servicekit.fields import IdField, StringField, TimeField
-from servicekit.identity import KEYWORD
 from servicekit.outbox.publishing import now
-from servicekit.problems import FieldForbidden
+from servicekit.rest.fields import IdField, StringField, TimeField
+from servicekit.rest.identity import KEYWORD
+from servicekit.rest.problems import FieldForbidden
 
 from board_web.accounts import keys, limits, services
 from board_web.accounts.models import User

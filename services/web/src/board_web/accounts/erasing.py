@@ -2,7 +2,7 @@
 
 from datetime import datetime
 
-from servicekit.erasing.waiting import wait_until
+from servicekit.upkeep.erasing.waiting import wait_until
 
 from board_web.accounts.models import Departure
 

@@ -18,8 +18,8 @@ from cryptography.hazmat.primitives.serialization import (
     PublicFormat,
     load_pem_private_key,
 )
-from servicekit import environment
-from servicekit.identity import KEY_VARIABLE, Caller, sign
+from servicekit.rest.identity import KEY_VARIABLE, Caller, sign
+from servicekit.runtime import environment
 
 from board_web import deployment
 from board_web.accounts.models import User

@@ -2,11 +2,11 @@
 
 from typing import ClassVar
 
+from board_rules.decisions.models import REASON_MAX
 from django.contrib.auth.base_user import AbstractBaseUser, BaseUserManager
 from django.db import models
 from django.utils import timezone
 from django.utils.crypto import salted_hmac
-from servicekit.decisions.models import REASON_MAX
 from servicekit.envelope import format_time
 
 from board_web.accounts.names import NAME_MAX, fold

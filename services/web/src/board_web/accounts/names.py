@@ -7,7 +7,7 @@ width alone are one name: `fold` gives what has to be unique. So has `skeleton`,
 import re
 import unicodedata
 
-from servicekit.problems import BadInput
+from servicekit.rest.problems import BadInput
 
 NAME_MIN = 2
 NAME_MAX = 20

@@ -11,9 +11,10 @@ from datetime import timedelta
 from django.db import DatabaseError, InterfaceError, connection, transaction
 from django.db.models import F
 from redis import RedisError
-from servicekit import plain_sql, revocations
-from servicekit.identity import CLOCK_SKEW
+from servicekit.db import plain_sql
 from servicekit.outbox.publishing import now, unit_of_work
+from servicekit.rest import revocations
+from servicekit.rest.identity import CLOCK_SKEW
 
 from board_web.accounts.models import Revocation, User
 

@@ -10,7 +10,7 @@ from django.core.exceptions import ValidationError
 from django.db import IntegrityError
 from servicekit.ids.generator import next_id
 from servicekit.outbox.publishing import now, publish, unit_of_work
-from servicekit.problems import FieldConflict, FieldForbidden
+from servicekit.rest.problems import FieldConflict, FieldForbidden
 
 from board_web.accounts import admission, events, limits, standing
 from board_web.accounts.models import FirstStaff, Invitation, User

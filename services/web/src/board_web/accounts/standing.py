@@ -8,12 +8,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import datetime
 
+from board_rules.decisions import log
+from board_rules.decisions.models import REASON_MAX, Decision
 from django.core.exceptions import PermissionDenied
 from django.db.models import Q
-from servicekit.decisions import log
-from servicekit.decisions.models import REASON_MAX, Decision
 from servicekit.outbox.publishing import now, publish, unit_of_work
-from servicekit.problems import BadInput, FieldConflict, NotFound
+from servicekit.rest.problems import BadInput, FieldConflict, NotFound
 
 from board_web.accounts import events
 from board_web.accounts.models import FirstStaff, Invitation, User

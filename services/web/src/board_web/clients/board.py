@@ -14,7 +14,7 @@ from http import HTTPStatus
 from typing import Any
 
 from django.conf import settings
-from servicekit.problems import IDEMPOTENCY_HEADER, Unavailable
+from servicekit.rest.problems import IDEMPOTENCY_HEADER, Unavailable
 
 from board_web.accounts.models import User
 from board_web.clients import comment_cache, like_cache

@@ -9,7 +9,7 @@ import logging
 from collections.abc import Awaitable, Iterable
 from typing import TypeVar
 
-from servicekit.kafka_config import client_file
+from servicekit.runtime.kafka_config import client_file
 from tinykraft_cluster.conversation import NoAnswer, Question, ask_once
 from tinykraft_cluster.values import Cluster, Partition
 from tinykraft_wire.client.client_file import ClientFileError

@@ -15,7 +15,7 @@ from typing import Any
 from board_events import article as article_types
 from board_events import comment as comment_types
 from servicekit.envelope import KINDS, BadEvent, Envelope, NewerVersion, UnknownType, decode, format_time
-from servicekit.fields import parse_id
+from servicekit.rest.fields import parse_id
 from tinykraft_cluster.records import Marker, Outcome, Unreadable
 from tinykraft_wire.record.records import Record
 

@@ -2,8 +2,8 @@
 
 from datetime import datetime
 
-from servicekit.erasing.batches import batches
-from servicekit.sqlite_turns import turn
+from servicekit.db.sqlite_lock import turn
+from servicekit.upkeep.erasing.batches import batches
 
 from board_web.console.models import Decision
 

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
-from servicekit.problems import Unavailable
+from servicekit.rest.problems import Unavailable
 from tinykraft_cluster.values import SHARE, Group, total_lag
 
 from board_web.console import descriptions, letters, snapshots

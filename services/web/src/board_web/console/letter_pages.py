@@ -5,9 +5,9 @@ from http import HTTPStatus
 from django.conf import settings
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
-from servicekit.outbox import ledger, looking
+from servicekit.outbox import backlog, position_table
 from servicekit.outbox.faults import Fault
-from servicekit.problems import Unavailable
+from servicekit.rest.problems import Unavailable
 
 from board_web.accounts.models import User
 from board_web.clients import board
@@ -71,10 +71,10 @@ def show_outbox(request: HttpRequest) -> HttpResponse:
         "article": part(lambda: board.outbox(settings.ARTICLE_URL)),
         "comment": part(lambda: board.outbox(settings.COMMENT_URL)),
     }
-    own = looking.waiting()
+    own = backlog.waiting()
     found = {name: part_or_none(one) for name, one in asked.items()}
     found["web"] = {"unsent": own.unsent, "oldest_at": None if own.oldest_at is None else own.oldest_at.isoformat()}
-    states = {name: one.get("log") for name, one in found.items() if one is not None} | {"web": ledger.state()}
+    states = {name: one.get("log") for name, one in found.items() if one is not None} | {"web": position_table.state()}
     faulty = [name for name, state in states.items() if state in list(Fault)]
     is_empty = all(one is not None and one["unsent"] == 0 for one in found.values())
     return render(request, "console/outbox.html", {"outboxes": found, "is_empty": is_empty, "faulty": faulty})

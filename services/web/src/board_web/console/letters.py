@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
 
 from django.conf import settings
-from servicekit.problems import Unavailable
+from servicekit.rest.problems import Unavailable
 from tinykraft_cluster.connection import Connection
 from tinykraft_cluster.records import Excerpt, before
 from tinykraft_cluster.values import Cluster, Partition

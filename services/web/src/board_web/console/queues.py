@@ -12,8 +12,8 @@ from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass
 
 from board_lessons.drill import PLAYGROUND
-from servicekit.kafka_config import client_file
-from servicekit.queues import NAMESPACE
+from servicekit.runtime.kafka_config import client_file
+from servicekit.tasks.queues import NAMESPACE
 from tinykraft_celery.admin import Counts, Queue
 from tinykraft_celery.cluster import Cluster as Brokers
 from tinykraft_celery.errors import TransportError

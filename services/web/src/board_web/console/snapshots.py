@@ -14,7 +14,7 @@ from django.conf import settings
 from django.core.exceptions import BadRequest
 from django.http import HttpRequest
 from redis import Redis, RedisError
-from servicekit.problems import Unavailable
+from servicekit.rest.problems import Unavailable
 from tinykraft_cluster.changes import Change
 from tinykraft_cluster.encoding import change_of, cluster_of, plain
 from tinykraft_cluster.values import Cluster, Quorum

@@ -7,8 +7,8 @@ from collections.abc import Iterable
 from typing import Any
 
 from rest_framework import serializers
-from servicekit.fields import IdField
 from servicekit.outbox.publishing import publish, unit_of_work
+from servicekit.rest.fields import IdField
 
 from board_web.counting import events
 from board_web.counting.models import Views

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from servicekit.plain_sql import places, rows
+from servicekit.db.plain_sql import places, rows
 
 
 def views_of(article_ids: Iterable[int]) -> dict[int, int]:

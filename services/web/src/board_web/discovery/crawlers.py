@@ -5,8 +5,8 @@ from xml.etree.ElementTree import Element
 
 from django.http import HttpRequest, HttpResponse
 from django.views.decorators.http import require_safe
-from servicekit.pagination import PAGE_SIZE_MAX
-from servicekit.problems import Unavailable
+from servicekit.rest.pagination import PAGE_SIZE_MAX
+from servicekit.rest.problems import Unavailable
 
 from board_web.clients import board
 from board_web.discovery.documents import add, document, xml_response

@@ -5,7 +5,7 @@ from http import HTTPStatus
 from typing import Any
 
 from django.conf import settings
-from servicekit.problems import Unavailable
+from servicekit.rest.problems import Unavailable
 
 from board_web.clients.http import Refused, ask
 from board_web.deployment import Control

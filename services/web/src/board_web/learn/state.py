@@ -7,7 +7,7 @@ from enum import StrEnum
 from django.http import HttpRequest
 from django.utils.translation import gettext as _
 from django.utils.translation import ngettext
-from servicekit.problems import Unavailable
+from servicekit.rest.problems import Unavailable
 from tinykraft_cluster.values import Cluster
 
 from board_web.console import access, snapshots

@@ -18,7 +18,7 @@ from django.shortcuts import render
 from django.utils.translation import get_language
 from django.utils.translation import gettext as _
 from django.views.decorators.http import require_http_methods, require_safe
-from servicekit.problems import Unavailable
+from servicekit.rest.problems import Unavailable
 
 from board_web.console import access
 from board_web.learn import control, state

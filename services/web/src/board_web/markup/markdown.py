@@ -8,10 +8,10 @@ from functools import cache
 from html import escape, unescape
 
 import nh3
+from board_rules import excerpts, masks
 from django.conf import settings
 from django.utils import translation
 from django.utils.safestring import SafeString, mark_safe
-from servicekit import excerpts, masks
 
 from board_web.markup import direction, parser
 from board_web.markup.budget import Budget, TooExpensive

@@ -1,9 +1,9 @@
 """markdown-it with the board's rules. Its environment needs `budget` and `top_heading`, its text `masks.mask`."""
 
+from board_rules.masks import unmask
 from markdown_it import MarkdownIt
 from markdown_it.parser_inline import ParserInline
 from markdown_it.rules_inline import StateInline
-from servicekit.masks import unmask
 
 from board_web.markup import blocks, emphasis, links, tokens
 from board_web.markup.budget import spend

@@ -4,11 +4,11 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
+from board_rules.masks import unmask
+from board_rules.mentions import MENTION, is_address
 from markdown_it import MarkdownIt
 from markdown_it.rules_core import StateCore
 from markdown_it.token import Token
-from servicekit.masks import unmask
-from servicekit.mentions import MENTION, is_address
 
 from board_web.accounts.names import NAME_MIN
 from board_web.markup import links

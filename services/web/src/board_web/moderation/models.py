@@ -2,9 +2,9 @@
 
 from datetime import timedelta
 
+from board_rules.decisions.models import REASON_MAX
 from django.db import models
 from django.utils.translation import gettext_lazy as _
-from servicekit.decisions.models import REASON_MAX
 
 from board_web.accounts.models import User
 from board_web.markup.picture_addresses import ID_LENGTH

@@ -14,8 +14,8 @@ from django.db import DatabaseError, InterfaceError, connection
 from django.db.models import F, Q
 from django.utils import timezone
 from redis import RedisError
-from servicekit import plain_sql
-from servicekit.problems import Unavailable
+from servicekit.db import plain_sql
+from servicekit.rest.problems import Unavailable
 
 from board_web.accounts import revoking
 from board_web.accounts.models import User

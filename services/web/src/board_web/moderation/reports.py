@@ -6,11 +6,11 @@ from datetime import timedelta
 from typing import Any
 
 from board_events import user as types
+from board_rules.decisions import log
 from django.db import transaction
 from django.db.models import Count, F, Max, Min, Q, QuerySet, Window
 from django.db.models.functions import RowNumber
 from django.utils import timezone
-from servicekit.decisions import log
 from servicekit.outbox.publishing import NewEvent, publish, unit_of_work
 
 from board_web.accounts.limits import TooMany

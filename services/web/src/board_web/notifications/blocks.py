@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from django.db import Error, connection, transaction
-from servicekit.problems import Unavailable
+from servicekit.rest.problems import Unavailable
 
 from board_web.accounts.models import User
 from board_web.clients.http import Refused

@@ -6,14 +6,14 @@ from functools import wraps
 from http import HTTPStatus
 from typing import Any
 
+from board_rules.decisions import log
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.utils.translation import gettext as _
 from django.utils.translation import ngettext
 from django.views.decorators.http import require_GET, require_http_methods, require_safe
-from servicekit.decisions import log
-from servicekit.fields import parse_id
-from servicekit.problems import Unavailable
+from servicekit.rest.fields import parse_id
+from servicekit.rest.problems import Unavailable
 
 from board_web.accounts.models import User
 from board_web.clients.board import Json

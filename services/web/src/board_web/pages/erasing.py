@@ -5,8 +5,8 @@ from typing import Any
 
 from django.contrib.sessions.backends.db import SessionStore
 from django.contrib.sessions.models import Session
-from servicekit.erasing.batches import batches
-from servicekit.sqlite_turns import turn
+from servicekit.db.sqlite_lock import turn
+from servicekit.upkeep.erasing.batches import batches
 
 from board_web.accounts.expiry import sweep
 from board_web.ui import own_writes

@@ -3,15 +3,15 @@
 import uuid
 from typing import Any
 
+from board_rules.text_limits import COMMENT_MAX, CONTENT_MAX, TITLE_MAX
 from django import forms
 from django.conf import settings
 from django.utils.translation import gettext_lazy as _
-from servicekit.problems import BadInput
+from servicekit.rest.problems import BadInput
 
 from board_web.accounts import services
 from board_web.accounts.models import User
 from board_web.accounts.names import TYPED_MAX
-from board_web.text_limits import COMMENT_MAX, CONTENT_MAX, TITLE_MAX
 from board_web.ui.forms import EmailField, Form, TextField, WholeField, explain
 
 

@@ -6,8 +6,8 @@ from django.db import InterfaceError, OperationalError
 from django.http import HttpRequest, HttpResponse, HttpResponseBase
 from django.middleware.gzip import GZipMiddleware
 from django.utils.translation import override
-from servicekit.headers import FORMS
-from servicekit.problems import Unavailable
+from servicekit.rest.headers import FORMS
+from servicekit.rest.problems import Unavailable
 
 from board_web.clients.http import Refused
 from board_web.ui import errors

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from servicekit.plain_sql import places, rows
+from servicekit.db.plain_sql import places, rows
 
 from board_web.accounts.models import User
 from board_web.counting import selectors

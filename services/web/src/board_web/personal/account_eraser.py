@@ -15,9 +15,9 @@ from django.conf import settings
 from django.contrib.auth import SESSION_KEY
 from django.contrib.sessions.models import Session
 from django.db import DatabaseError, InterfaceError, connection
-from servicekit import plain_sql
+from servicekit.db import plain_sql
 from servicekit.outbox.publishing import now
-from servicekit.problems import Unavailable
+from servicekit.rest.problems import Unavailable
 
 from board_web.accounts import revoking
 from board_web.accounts.models import Departure, User

@@ -7,8 +7,8 @@ from rest_framework.exceptions import Throttled
 from rest_framework.permissions import IsAuthenticated
 from rest_framework.request import Request
 from rest_framework.views import APIView
-from servicekit.identity import caller_of
-from servicekit.problems import NotFound
+from servicekit.rest.identity import caller_of
+from servicekit.rest.problems import NotFound
 
 from board_web.accounts import limits
 from board_web.accounts.models import User

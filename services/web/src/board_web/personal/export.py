@@ -19,7 +19,7 @@ from django.http import FileResponse
 from django.utils import timezone
 from servicekit.envelope import format_time
 from servicekit.outbox.publishing import now
-from servicekit.problems import Unavailable
+from servicekit.rest.problems import Unavailable
 
 from board_web.accounts import limits
 from board_web.accounts.models import User

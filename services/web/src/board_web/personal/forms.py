@@ -1,9 +1,9 @@
 """The forms of these pages."""
 
+from board_rules.decisions.models import REASON_MAX
 from django import forms
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
-from servicekit.decisions.models import REASON_MAX
 
 from board_web.accounts import limits, services
 from board_web.accounts.models import EMAIL_MAX, User

@@ -4,7 +4,7 @@ Only the id stays, in a `Departure`. The name is free again, because keeping it 
 """
 
 from servicekit.outbox.publishing import now, publish
-from servicekit.problems import FieldForbidden
+from servicekit.rest.problems import FieldForbidden
 
 from board_web.accounts import events, limits, selectors, standing
 from board_web.accounts.models import Departure, FirstStaff, User

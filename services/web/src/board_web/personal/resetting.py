@@ -5,8 +5,8 @@ The key is in the query, because the paths of requests are logged.
 
 from django.contrib.auth.tokens import PasswordResetTokenGenerator
 from django.core.exceptions import PermissionDenied
-from servicekit.fields import parse_id
 from servicekit.outbox.publishing import unit_of_work
+from servicekit.rest.fields import parse_id
 
 from board_web import deployment
 from board_web.accounts import limits, services, standing

@@ -12,9 +12,9 @@ from datetime import datetime, timedelta
 from typing import Generic, TypeVar
 
 from django.db import DatabaseError, InterfaceError
+from servicekit.db.sqlite_lock import turn
 from servicekit.outbox.publishing import now, unit_of_work
 from servicekit.outbox.tasks import enqueue
-from servicekit.sqlite_turns import turn
 
 from board_web.personal.models import TaskRow
 

@@ -15,7 +15,7 @@ from django.db import transaction
 from django.db.models import Sum
 from django.utils.crypto import salted_hmac
 from servicekit.outbox.publishing import now
-from servicekit.problems import Unavailable
+from servicekit.rest.problems import Unavailable
 
 from board_web import picture_sizes
 from board_web.accounts import limits

@@ -10,11 +10,11 @@ from rest_framework.permissions import IsAuthenticated
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
-from servicekit.fields import StringField, TimeField
-from servicekit.identity import caller_of
-from servicekit.pagination import CursorField, PageQuery, listed, page
-from servicekit.parsing import body_of, query_of
-from servicekit.problems import IDEMPOTENCY_HEADER, NotFound
+from servicekit.rest.fields import StringField, TimeField
+from servicekit.rest.identity import caller_of
+from servicekit.rest.pagination import CursorField, PageQuery, listed, page
+from servicekit.rest.parsing import body_of, query_of
+from servicekit.rest.problems import IDEMPOTENCY_HEADER, NotFound
 
 from board_web import picture_sizes
 from board_web.accounts.models import User

@@ -20,7 +20,7 @@ from django.db import Error, close_old_connections
 from django.http import HttpRequest
 from rest_framework.exceptions import AuthenticationFailed
 from rest_framework.request import Request
-from servicekit.identity import TokenAuthentication
+from servicekit.rest.identity import TokenAuthentication
 
 from board_web import picture_sizes
 from board_web.asgi import Message, Receive, Scope, Send, refuse

@@ -4,7 +4,7 @@ from http import HTTPStatus
 
 from django.conf import settings
 from django.utils.translation import gettext as _
-from servicekit.problems import BadInput
+from servicekit.rest.problems import BadInput
 
 from board_web import picture_sizes
 

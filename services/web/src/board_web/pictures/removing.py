@@ -12,10 +12,10 @@ from datetime import datetime, timedelta
 from django.core.files.storage import default_storage
 from django.db import DatabaseError, InterfaceError, connection, transaction
 from django.db.models import Q
-from servicekit.erasing.waiting import NotErased
 from servicekit.outbox.faults import NOT_EXAMINED, Fault
 from servicekit.outbox.publishing import now
-from servicekit.problems import Unavailable
+from servicekit.rest.problems import Unavailable
+from servicekit.upkeep.erasing.waiting import NotErased
 
 from board_web.accounts.models import Departure, User
 from board_web.clients import board

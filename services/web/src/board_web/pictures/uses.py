@@ -10,9 +10,9 @@ from datetime import timedelta
 from cachetools import LRUCache
 from django.conf import settings
 from django.db.models import Q
+from servicekit.db.sqlite_lock import turn
 from servicekit.outbox.publishing import now
-from servicekit.problems import Unavailable
-from servicekit.sqlite_turns import turn
+from servicekit.rest.problems import Unavailable
 
 from board_web.accounts.models import User
 from board_web.clients import board

@@ -8,7 +8,7 @@ from django.utils.cache import get_conditional_response
 from django.views.decorators.http import require_POST, require_safe
 from rest_framework.exceptions import AuthenticationFailed
 from rest_framework.request import Request
-from servicekit.identity import TokenAuthentication
+from servicekit.rest.identity import TokenAuthentication
 
 from board_web.accounts.models import User
 from board_web.markup import picture_addresses

@@ -2,7 +2,7 @@
 
 from django.db import transaction
 from django.utils import timezone
-from servicekit.plain_sql import rows
+from servicekit.db.plain_sql import rows
 
 from board_web.accounts.models import User
 from board_web.saved.models import SavedPost

@@ -5,7 +5,7 @@ from http import HTTPStatus
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.views.decorators.http import require_http_methods, require_safe
-from servicekit.fields import parse_id
+from servicekit.rest.fields import parse_id
 
 from board_web.accounts.models import User
 from board_web.clients import board

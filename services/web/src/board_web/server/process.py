@@ -17,8 +17,8 @@ from django.conf import settings
 from django.core.management import call_command
 from django.core.wsgi import get_wsgi_application
 from servestatic import ServeStaticASGI
-from servicekit import headers
-from servicekit.processes import bound
+from servicekit.rest import headers
+from servicekit.runtime.processes import bound
 
 from board_web.live.feed import Feed
 from board_web.live.pages import Pages

@@ -4,6 +4,7 @@ import logging
 from http import HTTPStatus
 from typing import Any
 
+from board_rules.text_limits import COMMENT_MAX, CONTENT_MAX
 from django.conf import settings
 from django.core.exceptions import DisallowedHost, RequestDataTooBig, TooManyFieldsSent
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
@@ -12,10 +13,9 @@ from django.template.loader import render_to_string
 from django.urls import is_valid_path
 from django.utils.translation import get_language
 from django.utils.translation import gettext as _
-from servicekit import problems
+from servicekit.rest import problems
 
 from board_web.clients.http import Refused
-from board_web.text_limits import COMMENT_MAX, CONTENT_MAX
 from board_web.ui.forms import Form
 from board_web.ui.senders import Sender, sender_of
 

@@ -2,13 +2,13 @@
 
 from typing import Any
 
+from board_rules.decisions.models import REASON_MAX
 from django import forms
 from django.utils.timezone import localtime
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
-from servicekit.decisions.models import REASON_MAX
-from servicekit.normalizing import MARKS_MAX, TooManyMarks, nfc
-from servicekit.problems import Unavailable
+from servicekit.rest.normalizing import MARKS_MAX, TooManyMarks, nfc
+from servicekit.rest.problems import Unavailable
 
 from board_web.accounts import services
 from board_web.accounts.limits import TooMany

@@ -11,8 +11,8 @@ from typing import NamedTuple
 
 from django.db import Error, connection, transaction
 from django.utils import timezone
-from servicekit.pruning import Pruning
-from servicekit.sqlite_turns import turn
+from servicekit.db.pruning import Pruning
+from servicekit.db.sqlite_lock import turn
 
 from board_web.accounts.models import User
 from board_web.visits.models import Visit

@@ -3,7 +3,7 @@ It begins with `ready`, or with `empty` if its database was never migrated.
 
 hold       holds the writers and takes a snapshot; answers `held`, or `busy`
 release    answers `released` if they were held until now, or `late`
-dump       writes the rows of the last snapshot (`servicekit.dumps`), and ends
+dump       writes the rows of the last snapshot (`servicekit.upkeep.dumps`), and ends
 """
 
 import select
@@ -14,7 +14,7 @@ from django.core.management.base import BaseCommand, CommandError
 from django.db import DatabaseError, OperationalError, connection
 from django.db.migrations.recorder import MigrationRecorder
 
-from servicekit import dumps, snapshots
+from servicekit.upkeep import dumps, snapshots
 
 # Writers are held no longer than this, whatever happens to the other services or to the one who gives the orders.
 HOLD_SECONDS_MAX = 1.0

@@ -8,7 +8,7 @@ from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
-from servicekit.processes import CannotListen, port_number
+from servicekit.runtime.processes import CannotListen, port_number
 
 
 class Command(BaseCommand):
@@ -27,7 +27,7 @@ class Command(BaseCommand):
         # Celery is loaded where it is used.
         from kombu.exceptions import OperationalError  # noqa: PLC0415
 
-        from servicekit import jobs, queues  # noqa: PLC0415
+        from servicekit.tasks import jobs, queues  # noqa: PLC0415
 
         try:
             if options["now"]:

@@ -1,4 +1,4 @@
-"""`manage.py load_rows`: one service's part of `./board restore`; standard input has the lines of `servicekit.dumps`.
+"""`manage.py load_rows`: one service's part of `./board restore`; standard input has the lines of `servicekit.upkeep.dumps`.
 
 After the first line it answers `ready`, or ends because it cannot load such rows. It changes nothing before the second line.
 """
@@ -12,7 +12,7 @@ from django.core.exceptions import ValidationError
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import DatabaseError, connection
 
-from servicekit import dumps
+from servicekit.upkeep import dumps
 
 
 class Command(BaseCommand):

@@ -5,9 +5,11 @@ from typing import Any
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
-from servicekit import kafka_config, revocations
-from servicekit.identity import public_key
-from servicekit.processes import CannotListen, port_number, serve_web
+from servicekit.rest import revocations
+from servicekit.rest.identity import public_key
+from servicekit.rest.server import serve_web
+from servicekit.runtime import kafka_config
+from servicekit.runtime.processes import CannotListen, port_number
 
 
 class Command(BaseCommand):

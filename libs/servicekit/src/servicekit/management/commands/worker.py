@@ -8,7 +8,7 @@ from typing import Any
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
-from servicekit.processes import CannotListen, make_worker, port_number
+from servicekit.runtime.processes import CannotListen, make_worker, port_number
 
 
 class Command(BaseCommand):

@@ -1,6 +1,6 @@
-"""`manage.py import_articles`: see `servicekit.importing`."""
+"""`manage.py import_articles`: see `servicekit.upkeep.importing`."""
 
-from servicekit.importing import ImportCommand
+from servicekit.upkeep.importing import ImportCommand
 
 from article.importing import articles_import
 

@@ -1,6 +1,6 @@
-"""`manage.py import_comments`: see `servicekit.importing`."""
+"""`manage.py import_comments`: see `servicekit.upkeep.importing`."""
 
-from servicekit.importing import ImportCommand
+from servicekit.upkeep.importing import ImportCommand
 
 from comment.importing import comments_import
 

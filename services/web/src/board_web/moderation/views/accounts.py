@@ -6,7 +6,7 @@ from django.shortcuts import render
 from django.utils import timezone
 from django.utils.translation import gettext as _
 from django.views.decorators.http import require_http_methods, require_safe
-from servicekit.problems import NotFound
+from servicekit.rest.problems import NotFound
 
 from board_web.accounts import standing
 from board_web.accounts.models import User

@@ -7,7 +7,7 @@ from django.http import Http404, HttpRequest, HttpResponse
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 from django.views.decorators.http import require_http_methods, require_POST
-from servicekit.problems import Unavailable
+from servicekit.rest.problems import Unavailable
 
 from board_web.accounts.models import User
 from board_web.clients import board

@@ -6,14 +6,14 @@ decision has ids alone: names are joined here, and no title or text is shown, si
 
 from functools import partial
 
+from board_rules.decisions import log
+from board_rules.decisions.api import DecisionOutput
 from django.conf import settings
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.utils.translation import gettext_lazy as _
 from django.views.decorators.http import require_safe
-from servicekit.decisions import log
-from servicekit.decisions.api import DecisionOutput
-from servicekit.fields import parse_id
+from servicekit.rest.fields import parse_id
 
 from board_web.clients.board import Json
 from board_web.clients.http import ask, part, part_or_none

@@ -6,8 +6,8 @@ from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.utils.translation import gettext as _
 from django.views.decorators.http import require_http_methods, require_POST, require_safe
-from servicekit.fields import parse_id
-from servicekit.problems import Unavailable
+from servicekit.rest.fields import parse_id
+from servicekit.rest.problems import Unavailable
 
 from board_web.accounts.models import User
 from board_web.clients import board

@@ -15,7 +15,7 @@ from django.utils.translation import gettext as _
 from django.utils.translation import gettext_lazy
 from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_http_methods
-from servicekit.problems import BadInput, Unavailable
+from servicekit.rest.problems import BadInput, Unavailable
 
 from board_web.accounts import admission, limits, services
 from board_web.accounts.models import User

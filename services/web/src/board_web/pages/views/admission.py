@@ -7,7 +7,7 @@ from django.http import HttpRequest, HttpResponse
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 from django.views.decorators.http import require_http_methods, require_POST
-from servicekit.problems import BadInput
+from servicekit.rest.problems import BadInput
 
 from board_web.accounts import admission
 from board_web.accounts.models import NOTE_MAX, User

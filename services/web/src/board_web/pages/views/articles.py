@@ -8,7 +8,7 @@ from django.core.exceptions import PermissionDenied
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.views.decorators.http import require_http_methods, require_safe
-from servicekit.problems import Unavailable
+from servicekit.rest.problems import Unavailable
 
 from board_web.accounts.models import User
 from board_web.caching import hot_posts

@@ -10,7 +10,7 @@ from django.core.exceptions import PermissionDenied
 from django.http import Http404, HttpRequest, HttpResponse
 from django.utils.translation import gettext as _
 from django.views.decorators.http import require_http_methods, require_safe
-from servicekit.problems import Unavailable
+from servicekit.rest.problems import Unavailable
 
 from board_web.accounts.models import User
 from board_web.clients import board

@@ -10,7 +10,7 @@ from django.shortcuts import render
 from django.utils import timezone
 from django.utils.translation import gettext_lazy as _
 from django.views.decorators.http import require_safe
-from servicekit.fields import ID_MAX, parse_id
+from servicekit.rest.fields import ID_MAX, parse_id
 
 from board_web.accounts.models import User
 from board_web.accounts.selectors import user_by_name

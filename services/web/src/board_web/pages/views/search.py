@@ -12,7 +12,7 @@ from django.utils import timezone
 from django.utils.translation import gettext as _
 from django.utils.translation import gettext_lazy
 from django.views.decorators.http import require_safe
-from servicekit.problems import Unavailable
+from servicekit.rest.problems import Unavailable
 
 from board_web.accounts import selectors
 from board_web.clients import board

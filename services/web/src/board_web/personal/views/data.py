@@ -8,7 +8,7 @@ from django.http import HttpRequest, HttpResponse
 from django.utils.translation import gettext as _
 from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_http_methods, require_safe
-from servicekit.problems import NotFound, Unavailable
+from servicekit.rest.problems import NotFound, Unavailable
 
 from board_web.accounts import limits, services, standing
 from board_web.accounts.models import User

@@ -11,7 +11,7 @@ from servicekit.consuming.positions import DependencyDown
 from servicekit.consuming.replaying import NoRecord, StillFails
 from servicekit.inbox.handling import make_inbox
 from servicekit.inbox.letters import Letter, Letters
-from servicekit.project import bootstrap_servers, inbox_group
+from servicekit.runtime.project import bootstrap_servers, inbox_group
 
 ALL = "all"
 

@@ -8,10 +8,10 @@ from django.db import Error
 from django.db.models.functions import Length
 from django.utils import timezone
 
+from servicekit.db.sqlite_lock import turn
 from servicekit.outbox import databases
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.refusals import reason_of, refused
-from servicekit.sqlite_turns import turn
 
 LISTED_MAX = 100
 

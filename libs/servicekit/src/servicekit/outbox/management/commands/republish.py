@@ -11,11 +11,11 @@ from django.core.management.base import BaseCommand, CommandError
 from servicekit.consuming.log_ends import TopicMissing
 from servicekit.envelope import format_time
 from servicekit.management.progress import ProgressLines
-from servicekit.outbox import ledger, tasks
-from servicekit.project import service_name
-from servicekit.republishing.examining import Examiner
-from servicekit.republishing.run import RepublishFailed, Result, republish
-from servicekit.republishing.tables import configured_publisher
+from servicekit.outbox import position_table, tasks
+from servicekit.runtime.project import service_name
+from servicekit.upkeep.republishing.examining import Examiner
+from servicekit.upkeep.republishing.run import RepublishFailed, Result, republish
+from servicekit.upkeep.republishing.tables import configured_publisher
 
 
 class Command(BaseCommand):
@@ -54,7 +54,7 @@ class Command(BaseCommand):
                 examiner.examine_patiently()
         except (KafkaException, TopicMissing) as error:
             raise CommandError(f"the log cannot be read: {error}") from error
-        if fault := ledger.describe(ledger.standing()):
+        if fault := position_table.describe(position_table.standing()):
             raise CommandError(fault)
 
 

@@ -3,7 +3,7 @@
 from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
-from servicekit.problems import BadInput
+from servicekit.rest.problems import BadInput
 
 from board_web.accounts import admission
 from board_web.deployment import absolute

@@ -5,7 +5,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from servicekit.outbox.publishing import now
-from servicekit.problems import BadInput
+from servicekit.rest.problems import BadInput
 
 from board_web.accounts import selectors, standing
 

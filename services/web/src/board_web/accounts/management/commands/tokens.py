@@ -8,9 +8,9 @@ from datetime import timedelta
 from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
-from servicekit.fields import parse_id
-from servicekit.identity import Caller, sign
-from servicekit.problems import BadInput
+from servicekit.rest.fields import parse_id
+from servicekit.rest.identity import Caller, sign
+from servicekit.rest.problems import BadInput
 
 from board_web.accounts import keys, revoking, services
 from board_web.accounts.models import Departure

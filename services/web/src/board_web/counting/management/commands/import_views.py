@@ -1,6 +1,6 @@
-"""`manage.py import_views`: see `servicekit.importing`."""
+"""`manage.py import_views`: see `servicekit.upkeep.importing`."""
 
-from servicekit.importing import ImportCommand
+from servicekit.upkeep.importing import ImportCommand
 
 from board_web.counting.importing import views_import
 

@@ -5,8 +5,8 @@ from typing import Any
 from django.apps import apps
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.utils.module_loading import import_string
-from servicekit import revocations
-from servicekit.processes import CannotListen, port_number
+from servicekit.rest import revocations
+from servicekit.runtime.processes import CannotListen, port_number
 
 from board_web.accounts import keys
 from board_web.server.process import serve

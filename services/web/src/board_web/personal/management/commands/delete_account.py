@@ -4,7 +4,7 @@ import time
 from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
-from servicekit.problems import BadInput, NotFound
+from servicekit.rest.problems import BadInput, NotFound
 
 from board_web.accounts import selectors
 from board_web.accounts.models import Departure, User

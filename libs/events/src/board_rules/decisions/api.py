@@ -1,0 +1,60 @@
+"""`GET /v1/decisions`, and the shapes that requests for a decision have in common."""
+
+from typing import Any
+
+from drf_spectacular.utils import extend_schema
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.response import Response
+from rest_framework.views import APIView
+from servicekit.rest.fields import ID, IdField, TextField, TimeField
+from servicekit.rest.pagination import CursorField, PageQuery, listed, page
+from servicekit.rest.parsing import query_of
+
+from board_rules.decisions import log
+from board_rules.decisions.models import REASON_MAX, Decision
+
+
+class HideInput(serializers.Serializer[Any]):
+    reason = TextField(max_length=REASON_MAX)
+
+
+class ReasonInput(serializers.Serializer[Any]):
+    reason = TextField(max_length=REASON_MAX, allow_blank=True, default="", help_text="For the public log of decisions.")
+
+
+class RemovalOutput(serializers.Serializer[Any]):
+    removed = serializers.IntegerField()
+    remaining = serializers.IntegerField(help_text="Send the request again until this is 0.")
+
+
+class DecisionOutput(serializers.Serializer[Decision]):
+    id = IdField()
+    action = serializers.CharField()
+    kind = serializers.CharField(help_text="What `subject_id` names: `article`, `comment` or `user`.")
+    subject_id = IdField()
+    article_id = IdField(allow_null=True, help_text="The article on whose page the subject is.")
+    staff_id = IdField(allow_null=True, help_text="Null for the operator.")
+    reason = serializers.CharField()
+    created_at = TimeField()
+
+
+class DecisionListOutput(serializers.Serializer[Any]):
+    items = DecisionOutput(many=True)
+    next_cursor = serializers.CharField(allow_null=True)
+
+
+class DecisionQuery(PageQuery):
+    cursor = CursorField(ID, int)
+
+
+class DecisionsView(APIView):
+    """What staff have decided about the data of this service."""
+
+    @extend_schema(operation_id="decisions_list", parameters=[DecisionQuery], responses=DecisionListOutput)
+    def get(self, request: Request) -> Response:
+        """The decisions of staff, newest first. For everybody."""
+        query = query_of(request, DecisionQuery)
+        size = query["page_size"]
+        items, next_cursor = page(log.newest(before_id=query["cursor"], limit=size + 1), size, lambda one: str(one.id))
+        return Response(DecisionListOutput(listed(items, next_cursor)).data)

@@ -1,0 +1,40 @@
+"""Writing and reading the log of decisions."""
+
+from datetime import timedelta
+
+from servicekit.ids import made_at
+from servicekit.ids.generator import next_id
+
+from board_rules.decisions.models import Decision
+
+ARTICLE, COMMENT, USER = "article", "comment", "user"
+REPEATED_WITHIN = timedelta(minutes=15)
+
+
+def draft(
+    action: str, kind: str, subject_id: int, *, staff_id: int | None, reason: str = "", article_id: int | None = None
+) -> Decision:
+    """A decision that is not stored yet. Make it before the transaction, like every id, and `save()` it with what it changes."""
+    decision_id = next_id()
+    return Decision(
+        id=decision_id,
+        action=action,
+        kind=kind,
+        subject_id=subject_id,
+        article_id=article_id,
+        staff_id=staff_id,
+        reason=reason,
+        created_at=made_at(decision_id),
+    )
+
+
+def is_repeated(decision: Decision) -> bool:
+    """Whether the same decision was logged a moment ago: one that takes several requests is logged once."""
+    same = {name: getattr(decision, name) for name in ("action", "kind", "subject_id", "staff_id", "reason")}
+    return Decision.objects.filter(**same, created_at__gte=decision.created_at - REPEATED_WITHIN).exists()
+
+
+def newest(*, before_id: int | None, limit: int) -> list[Decision]:
+    """Newest first, those with an id below `before_id`."""
+    found = Decision.objects.all() if before_id is None else Decision.objects.filter(id__lt=before_id)
+    return list(found.order_by("-id")[:limit])

@@ -1,0 +1,42 @@
+"""The table of decisions. A row has ids, and never a title or a name: it outlives what it is about."""
+
+from typing import Any
+
+from django.db import models
+from servicekit.envelope import format_time
+
+REASON_MAX = 200
+WORD_MAX = 30
+
+
+class Decision(models.Model):
+    """One decision. The id is a snowflake id, so the logs of several services merge by it."""
+
+    id = models.BigIntegerField(primary_key=True)
+    # What was done, such as "hide", and to which kind of subject: "article", "comment" or "user".
+    action = models.CharField(max_length=WORD_MAX)
+    kind = models.CharField(max_length=WORD_MAX)
+    subject_id = models.BigIntegerField()
+    # The article on whose page the subject is.
+    article_id = models.BigIntegerField(null=True)
+    # Null for the operator, who decides on the command line.
+    staff_id = models.BigIntegerField(null=True)
+    reason = models.CharField(max_length=REASON_MAX)
+    created_at = models.DateTimeField()
+
+    class Meta:
+        db_table = "decision"
+        indexes = [models.Index(fields=["subject_id"], name="decision_subject")]  # noqa: RUF012 - Django's own shape
+
+    def as_data(self) -> dict[str, Any]:
+        """The data of its event."""
+        return {
+            "decision_id": str(self.id),
+            "action": self.action,
+            "kind": self.kind,
+            "subject_id": str(self.subject_id),
+            "article_id": None if self.article_id is None else str(self.article_id),
+            "staff_id": None if self.staff_id is None else str(self.staff_id),
+            "reason": self.reason,
+            "created_at": format_time(self.created_at),
+        }

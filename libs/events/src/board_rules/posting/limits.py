@@ -1,0 +1,56 @@
+"""Counting what a member posts, and refusing what is too much: a sliding window over the times of their recent posts."""
+
+import math
+from time import time
+from typing import Any, Literal
+
+from drf_spectacular.utils import OpenApiParameter, OpenApiResponse
+from rest_framework.exceptions import Throttled
+from servicekit.ids import made_at
+from servicekit.rest.identity import Caller
+from servicekit.rest.problems import CONTENT_TYPE
+
+from board_rules.posting import rates
+from board_rules.posting.models import RecentPosts
+
+CODE = "posting_limit"
+# For the OpenAPI document of a request that is counted.
+RESPONSES: dict[Any, Any] = {
+    (429, CONTENT_TYPE): OpenApiResponse(
+        {"$ref": "#/components/schemas/Problem"},
+        f"The caller has posted too much lately (code `{CODE}`). Accounts have lower limits on their first day; staff have none.",
+    )
+}
+RETRY_AFTER = OpenApiParameter(
+    "Retry-After", int, OpenApiParameter.HEADER, description="Seconds until the same request is accepted.", response=[429]
+)
+
+
+def count(caller: Caller, kind: Literal["posts", "comments"]) -> None:
+    """Count one more, or raise Throttled.
+
+    Call it inside the unit of work that creates the post: one that is rolled back does not count, and the caller's other
+    requests wait here until it has ended.
+    """
+    configured = rates.configured()
+    usual, at_first = configured[kind], configured[f"new-{kind}"]
+    if caller.is_staff or not caller.is_limited or not (usual or at_first):
+        return
+    RecentPosts.objects.bulk_create([RecentPosts(user_id=caller.id)], ignore_conflicts=True)
+    recent = RecentPosts.objects.select_for_update().get(user_id=caller.id)
+    now = time()
+    # Without times in the future: a clock that was set back must not stop anybody for long.
+    times = [one for one in recent.times if now - rates.WINDOW_MAX.total_seconds() < one <= now]
+    new_until = (made_at(caller.id) + rates.NEW_FOR).timestamp()
+    free_at = max(now, _free_at(at_first, times))
+    if free_at >= new_until:
+        free_at = max(now, new_until, _free_at(usual, times))
+    if free_at > now:
+        who = "a new account" if now < new_until else "an account"
+        raise Throttled(math.ceil(free_at - now), f"Too many {kind} for {who}.", CODE)
+    recent.times = [*times, now][-rates.COUNT_MAX :]
+    recent.save(update_fields=["times"])
+
+
+def _free_at(limits: list[rates.Rate], times: list[float]) -> float:
+    return max((rate.free_at(times) for rate in limits), default=0.0)

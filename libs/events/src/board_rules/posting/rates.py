@@ -1,0 +1,67 @@
+"""The limits on posting, and the variable that changes them: `off`, or such as `new-posts=3/1h,10/1d comments=off`."""
+
+import os
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import timedelta
+
+from servicekit.runtime import environment
+
+VARIABLE = "BOARD_POSTING_LIMITS"
+DEFAULTS = "new-posts=6/10m,15/1d new-comments=30/10m,200/1d posts=15/10m,100/1d comments=60/10m,600/1d"
+OFF = "off"
+# For so long the limits with `new-` apply to an account.
+NEW_FOR = timedelta(days=1)
+WINDOW_MAX = timedelta(days=1)
+COUNT_MAX = 10_000
+_UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
+_RATE = re.compile(r"([0-9]{1,5})/([0-9]{0,5})([smhd])")
+_ALLOWED = f"{OFF}, or some of {DEFAULTS}; each is {OFF} or COUNT/TIME, with 1 to {COUNT_MAX} in 1s to 1d"
+
+
+@dataclass(frozen=True)
+class Rate:
+    """At most `count` in any `seconds`."""
+
+    count: int
+    seconds: int
+
+    def free_at(self, times: Sequence[float]) -> float:
+        """From when one more is allowed after those at `times`, which are in order."""
+        return times[-self.count] + self.seconds if len(times) >= self.count else 0.0
+
+
+def configured() -> dict[str, list[Rate]]:
+    """The rates by their names, as in DEFAULTS. A bad variable ends the process."""
+    value = os.environ.get(VARIABLE, "")
+    rates = _parse(DEFAULTS)
+    if value.strip().lower() == OFF:
+        return {name: [] for name in rates}
+    try:
+        changes = _parse(value)
+    except ValueError:
+        environment.refuse(VARIABLE, value, _ALLOWED)
+    if not changes.keys() <= rates.keys():
+        environment.refuse(VARIABLE, value, _ALLOWED)
+    return rates | changes
+
+
+def _parse(text: str) -> dict[str, list[Rate]]:
+    """ValueError."""
+    before, *parts = re.split(r"([a-z-]+)\s*=", text.lower())
+    if before.strip():
+        raise ValueError(text)
+    return {name: _rates(re.findall(r"[^\s,;]+", rates)) for name, rates in zip(parts[::2], parts[1::2], strict=True)}
+
+
+def _rates(words: list[str]) -> list[Rate]:
+    """ValueError."""
+    if words == [OFF]:
+        return []
+    matches = [_RATE.fullmatch(word) for word in words]
+    rates = [Rate(int(found[1]), int(found[2] or 1) * _UNITS[found[3]]) for found in matches if found is not None]
+    usable = [rate for rate in rates if 1 <= rate.count <= COUNT_MAX and 1 <= rate.seconds <= WINDOW_MAX.total_seconds()]
+    if not words or len(usable) != len(words):
+        raise ValueError(words)
+    return rates

@@ -1,0 +1,1 @@
+"""Database helpers: the write lock for SQLite, raw SQL, and pruning of old rows."""

@@ -1,0 +1,189 @@
+"""The sender of a request: short-lived tokens (JWT, RFC 7519) that services/web signs and every service verifies offline.
+
+Owns the shape of a token and DRF's authentication by it. A token is valid until it expires or is revoked (`revocations`).
+Not here: accounts, passwords, and what a caller may do, which each service decides.
+"""
+
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from functools import cache, lru_cache
+from pathlib import Path
+from typing import Any, ClassVar
+
+import jwt
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
+from cryptography.hazmat.primitives.serialization import load_pem_public_key
+from drf_spectacular.extensions import OpenApiAuthenticationExtension
+from rest_framework.authentication import BaseAuthentication, get_authorization_header
+from rest_framework.exceptions import AuthenticationFailed
+from rest_framework.request import Request
+from rest_framework.serializers import Serializer
+
+from servicekit.rest import revocations
+from servicekit.rest.fields import IdInputField, parse_id
+from servicekit.rest.problems import FieldForbidden
+from servicekit.runtime import environment
+
+ALGORITHM = "EdDSA"
+ISSUER = "board"
+KEYWORD = "Bearer"
+KEY_VARIABLE = "TOKEN_PUBLIC_KEY_FILE"
+# How far the clocks of two machines may be apart.
+CLOCK_SKEW = timedelta(seconds=30)
+# One page sends a token several times, and a signature costs more to check than most answers to find.
+VERIFIED_MAX = 512
+
+
+@dataclass(frozen=True)
+class Caller:
+    """`request.user` of a request with a valid token. There is no table behind it."""
+
+    id: int
+    name: str
+    is_staff: bool = False
+    # Whether the limits on posting apply: to members, and not to tokens that the operator made.
+    is_limited: bool = False
+    # How often the account's tokens had been revoked when this one was signed.
+    generation: int = 0
+    # Read by DRF's permission classes.
+    is_authenticated: ClassVar[bool] = True
+
+
+def sign(caller: Caller, private_key: Ed25519PrivateKey, lifetime: timedelta) -> str:
+    """A token for `caller` that expires after `lifetime`."""
+    now = datetime.now(UTC)
+    claims = {
+        "iss": ISSUER,
+        "sub": str(caller.id),
+        "name": caller.name,
+        "staff": caller.is_staff,
+        "limited": caller.is_limited,
+        "generation": caller.generation,
+        "iat": now,
+        "exp": now + lifetime,
+    }
+    return jwt.encode(claims, private_key, ALGORITHM)
+
+
+def verify(token: str | bytes, key: Ed25519PublicKey) -> Caller:
+    """The caller in a valid token. AuthenticationFailed with the code `token_expired` or `token_invalid`."""
+    return _read(token, key)[0]
+
+
+def _read(token: str | bytes, key: Ed25519PublicKey) -> tuple[Caller, int]:
+    """As `verify`, and when the token expires."""
+    try:
+        claims = jwt.decode(
+            token,
+            key,
+            [ALGORITHM],
+            issuer=ISSUER,
+            leeway=CLOCK_SKEW,
+            # A service whose clock is behind must not refuse every token; `exp` bounds them.
+            options={"require": ["iss", "sub", "iat", "exp"], "verify_iat": False},
+        )
+    except jwt.ExpiredSignatureError as error:
+        raise AuthenticationFailed("the token has expired; log in again", "token_expired") from error
+    except jwt.InvalidTokenError as error:
+        raise AuthenticationFailed(f"the token is not valid: {error}", "token_invalid") from error
+    user_id, name, is_staff = parse_id(claims["sub"]), claims.get("name"), claims.get("staff")
+    if user_id is None or not isinstance(name, str) or not isinstance(is_staff, bool):
+        raise AuthenticationFailed("the token is not valid: sub, name or staff has another type", "token_invalid")
+    # Tokens of earlier releases have neither.
+    is_limited, generation = claims.get("limited", False), claims.get("generation", 0)
+    if not isinstance(is_limited, bool) or not isinstance(generation, int):
+        raise AuthenticationFailed("the token is not valid: limited or generation has another type", "token_invalid")
+    return Caller(user_id, name, is_staff, is_limited, generation), int(claims["exp"])
+
+
+@lru_cache(VERIFIED_MAX)
+def _read_once(token: bytes) -> tuple[Caller, int]:
+    return _read(token, public_key())
+
+
+def _caller_in(token: bytes) -> Caller:
+    """As `verify`. A token that was valid stays so until it expires."""
+    caller, expires = _read_once(token)
+    return caller if datetime.now(UTC).timestamp() < expires else verify(token, public_key())
+
+
+@cache
+def public_key() -> Ed25519PublicKey:
+    """The key in TOKEN_PUBLIC_KEY_FILE, read once. Without a usable one the process ends."""
+    path = environment.text(KEY_VARIABLE)
+    allowed = "the path of a PEM file with an Ed25519 public key"
+    try:
+        key = load_pem_public_key(Path(path).read_bytes())
+    except OSError as error:
+        environment.refuse(KEY_VARIABLE, path, f"{allowed}; {error.strerror}")
+    except ValueError:
+        key = None
+    if not isinstance(key, Ed25519PublicKey):
+        environment.refuse(KEY_VARIABLE, path, f"{allowed}; the file holds something else")
+    return key
+
+
+class TokenAuthentication(BaseAuthentication):
+    """`Authorization: Bearer TOKEN`. A request without the header is anonymous; one with a bad or revoked token is refused."""
+
+    def authenticate(self, request: Request) -> tuple[Caller, None] | None:
+        keyword, _, token = get_authorization_header(request).partition(b" ")
+        if not keyword:
+            return None
+        if keyword.lower() != KEYWORD.lower().encode() or not token.strip():
+            raise AuthenticationFailed(f"the Authorization header must be: {KEYWORD} TOKEN", "token_malformed")
+        caller = _caller_in(token.strip())
+        if revocations.known.is_revoked(caller.id, caller.generation):
+            raise AuthenticationFailed("the token has been revoked; log in again", "token_revoked")
+        return caller, None
+
+    def authenticate_header(self, request: Request) -> str:
+        """WWW-Authenticate of a 401."""
+        return KEYWORD
+
+
+class TokenScheme(OpenApiAuthenticationExtension):  # type: ignore[no-untyped-call]
+    """How OpenAPI documents describe the above; drf-spectacular finds it by its base class."""
+
+    target_class = TokenAuthentication
+    name = "token"
+
+    def get_security_definition(self, auto_schema: Any) -> dict[str, Any]:
+        return {"type": "http", "scheme": "bearer", "bearerFormat": "JWT"}
+
+
+def caller_of(request: Request) -> Caller:
+    """The caller, in a view whose permission classes refuse anonymous requests."""
+    caller = reader_of(request)
+    assert caller is not None, "the view lets anonymous requests in"
+    return caller
+
+
+def reader_of(request: Request) -> Caller | None:
+    """The caller; None when the request is anonymous."""
+    caller: Any = request.user
+    return caller if isinstance(caller, Caller) else None
+
+
+def require_own_id(request: Request, field: str, user_id: int) -> None:
+    """FieldForbidden unless the id in `field` is the caller's: nobody acts for somebody else, not even staff."""
+    caller = caller_of(request)
+    if user_id != caller.id:
+        problem = f"the token belongs to user {caller.id}, not {user_id}; send the token of the user who acts"
+        raise FieldForbidden(field, problem, "not_caller")
+
+
+class WriterInput(Serializer[Any]):
+    """A body that may name its writer. The writer is always the caller, so any other id is refused."""
+
+    writer_id = IdInputField(required=False, allow_null=True, help_text="Optional. 403 unless it is the id of the token's user.")
+
+    @classmethod
+    def read(cls, request: Request) -> dict[str, Any]:
+        """The valid fields of the request's body, without `writer_id`. ValidationError, FieldForbidden."""
+        given = cls(data=request.data)
+        given.is_valid(raise_exception=True)
+        fields = dict(given.validated_data)
+        if (writer_id := fields.pop("writer_id", None)) is not None:
+            require_own_id(request, "writer_id", writer_id)
+        return fields

@@ -1,0 +1,39 @@
+"""HTTP requests to other services: with a time-out and the correlation id, without the environment's proxies."""
+
+from typing import Any
+from urllib.parse import urlencode
+
+import urllib3
+
+from servicekit.rest.problems import Unavailable
+from servicekit.runtime.correlation import HEADER, require_id
+
+# The time-out of a connection attempt, or of one read.
+TIMEOUT_SECONDS = 2.0
+OK, NOT_FOUND = 200, 404
+
+
+class Neighbours:
+    """A few open connections, shared by all threads."""
+
+    # Proxies in the environment are for other programs; urllib3 does not read them.
+    trust_env = False
+
+    def __init__(self, connections: int, timeout_seconds: float | None = None) -> None:
+        self._timeout_seconds = timeout_seconds
+        self._http = urllib3.PoolManager(maxsize=connections, retries=False)
+
+    def get(self, url: str, *, authorization: str | None = None, **query: str | int) -> dict[str, Any] | None:
+        """The body of a response; None for 404. `authorization`: the caller's header, passed on. Unavailable."""
+        headers = {HEADER: require_id()} | ({"Authorization": authorization} if authorization is not None else {})
+        address, timeout = f"{url}?{urlencode(query)}" if query else url, self._timeout_seconds or TIMEOUT_SECONDS
+        try:
+            answer = self._http.urlopen("GET", address, headers=headers, timeout=timeout, redirect=False)
+            if answer.status == NOT_FOUND:
+                return None
+            if answer.status != OK:
+                raise Unavailable(f"the origin does not answer: {answer.status} at {url}")
+            found: dict[str, Any] = answer.json()
+        except (urllib3.exceptions.HTTPError, ValueError) as error:
+            raise Unavailable(f"the origin does not answer: {type(error).__name__} at {url}") from error
+        return found

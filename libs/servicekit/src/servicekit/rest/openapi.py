@@ -1,0 +1,55 @@
+"""What every service's OpenAPI document has in common: its title, and errors as problem+json."""
+
+from typing import Any
+
+from django.conf import settings
+
+from servicekit.rest.problems import CONTENT_TYPE
+
+PROBLEM: dict[str, Any] = {
+    "type": "object",
+    "description": "RFC 9457. `code` is for programs; `errors` names the invalid fields of a request.",
+    "properties": {
+        "type": {"type": "string"},
+        "title": {"type": "string"},
+        "status": {"type": "integer"},
+        "code": {"type": "string"},
+        "errors": {
+            "type": "array",
+            "items": {
+                "type": "object",
+                "properties": {"field": {"type": "string"}, "problem": {"type": "string"}, "code": {"type": "string"}},
+                "required": ["field", "problem", "code"],
+            },
+        },
+    },
+    "required": ["type", "title", "status", "code"],
+}
+
+
+def add_title(result: dict[str, Any], generator: Any, request: Any, public: bool) -> dict[str, Any]:
+    """A postprocessing hook of drf-spectacular: the document is called as the service is."""
+    result["info"]["title"] = f"board: {settings.SERVICE}"
+    return result
+
+
+def require_bodies(result: dict[str, Any], generator: Any, request: Any, public: bool) -> dict[str, Any]:
+    """A postprocessing hook of drf-spectacular, which takes a body for optional when all of its fields are."""
+    for operations in result["paths"].values():
+        for operation in operations.values():
+            if "requestBody" in operation:
+                operation["requestBody"]["required"] = True
+    return result
+
+
+def add_problems(result: dict[str, Any], generator: Any, request: Any, public: bool) -> dict[str, Any]:
+    """A postprocessing hook of drf-spectacular: every operation may answer with a problem."""
+    result.setdefault("components", {}).setdefault("schemas", {})["Problem"] = PROBLEM
+    reference = {"$ref": "#/components/schemas/Problem"}
+    for operations in result["paths"].values():
+        for operation in operations.values():
+            operation["responses"]["default"] = {
+                "description": "What went wrong.",
+                "content": {CONTENT_TYPE: {"schema": reference}},
+            }
+    return result

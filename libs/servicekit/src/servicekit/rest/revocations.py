@@ -1,0 +1,90 @@
+"""Revoked tokens: a short list that services/web keeps in Valkey, and every service's web process in its memory (ADR 0051).
+
+A token carries its account's generation, a number that grows whenever the account's tokens are revoked. The list has the lowest
+generation that is still valid for each such account. No request waits for Valkey: while it is down or has no list, the last
+one read stays in force.
+"""
+
+import json
+import logging
+import threading
+import time
+from collections.abc import Mapping
+from contextlib import suppress
+from functools import cache
+
+from redis import Redis, RedisError
+
+from servicekit.runtime.project import valkey_url
+
+log = logging.getLogger("servicekit.revocations")
+KEY = "board_web:revoked-tokens"
+# Between two checks of the list by services/web, and between two attempts of a service to reach Valkey.
+INTERVAL_SECONDS = 3.0
+# A change is published on the channel of the key's name. A service that hears nothing for so long reads the list all the same.
+SILENCE_SECONDS = 6.0
+TIMEOUT_SECONDS = 1.0
+# At maxmemory Valkey refuses a plain SET, and revoked tokens would stay valid. A script with the flag allow-oom may still write.
+# The list takes about 25 bytes for each account that had a revocation within the last week.
+_ANNOUNCE = """#!lua flags=allow-oom
+redis.call('SET', KEYS[1], ARGV[1])
+redis.call('PUBLISH', KEYS[1], '')
+"""
+
+
+@cache
+def _client(url: str | None) -> Redis:
+    return Redis.from_url(url or "", socket_timeout=TIMEOUT_SECONDS, socket_connect_timeout=TIMEOUT_SECONDS)
+
+
+def announce(generations: Mapping[int, int]) -> None:
+    """Make this the list: user id -> lowest valid generation. It also works while Valkey is full. RedisError."""
+    value = json.dumps(generations, sort_keys=True).encode()
+    valkey = _client(valkey_url())
+    # Valkey appends every write to its file, also one that changes nothing.
+    if valkey.get(KEY) != value:
+        valkey.eval(_ANNOUNCE, 1, KEY, value)
+
+
+class Revocations:
+    """The list as this process last read it."""
+
+    def __init__(self) -> None:
+        self._generations: dict[int, int] = {}
+        self._is_failing = False
+
+    def is_revoked(self, user_id: int, generation: int) -> bool:
+        return generation < self._generations.get(user_id, 0)
+
+    def refresh(self) -> None:
+        """Read the list. A failure is logged once."""
+        try:
+            value = _client(valkey_url()).get(KEY)
+            if isinstance(value, bytes):
+                self._generations = {int(user_id): int(lowest) for user_id, lowest in json.loads(value).items()}
+        except (RedisError, ValueError, TypeError, AttributeError) as error:
+            if not self._is_failing:
+                log.warning("failed to read the revoked tokens, the last list stays in force: %s", error)
+            self._is_failing = True
+        else:
+            self._is_failing = False
+
+    def follow(self) -> None:
+        """Read the list now, before the first request, and after each change until the process ends."""
+        self.refresh()
+        threading.Thread(target=self._keep_reading, name="revocations", daemon=True).start()
+
+    def _keep_reading(self) -> None:
+        while True:
+            # `refresh` logs that Valkey is away.
+            with suppress(RedisError), _client(valkey_url()).pubsub() as changes:  # type: ignore[no-untyped-call]
+                changes.subscribe(KEY)
+                while True:
+                    # The first message confirms the subscription: what changed before it is read then.
+                    changes.get_message(timeout=SILENCE_SECONDS)
+                    self.refresh()
+            time.sleep(INTERVAL_SECONDS)
+            self.refresh()
+
+
+known = Revocations()

@@ -1,0 +1,1 @@
+"""What every process needs: settings, logging, health checks, and the worker that runs components in threads."""

@@ -1,0 +1,68 @@
+"""The correlation id: from the caller or generated, and included in every log line, event and response."""
+
+import logging
+import re
+import time
+import uuid
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+
+from django.http import HttpRequest, HttpResponse
+
+log = logging.getLogger("servicekit.correlation")
+HEADER = "X-Correlation-Id"
+# Allowed ids; any other is replaced, so that callers cannot write into our logs.
+_SHAPE = re.compile(r"[A-Za-z0-9._-]{1,64}")
+# Requests that change nothing are many; they are logged at DEBUG level.
+_READING = frozenset({"GET", "HEAD", "OPTIONS"})
+_PARAMETER = re.compile(r"<(?:\w+:)?(\w+)>")
+_current: ContextVar[str | None] = ContextVar("correlation_id", default=None)
+
+
+def current_id() -> str | None:
+    """The id of the current request or event; None outside."""
+    return _current.get()
+
+
+def require_id() -> str:
+    """The id of the current request or event; a new one outside."""
+    return _current.get() or str(uuid.uuid4())
+
+
+@contextmanager
+def correlated(correlation_id: str) -> Iterator[None]:
+    """Use this id for everything inside the block."""
+    token = _current.set(correlation_id)
+    try:
+        yield
+    finally:
+        _current.reset(token)
+
+
+def logged_path(request: HttpRequest) -> str:
+    """The path with its ids, and without its words: they may be somebody's name, or a secret."""
+    match = request.resolver_match
+    if match is None:
+        return "/<unknown>"
+    ids = {name: str(value) for name, value in match.kwargs.items() if isinstance(value, int)}
+    return "/" + _PARAMETER.sub(lambda found: ids.get(found[1], f"<{found[1]}>"), match.route)
+
+
+class CorrelationMiddleware:
+    """Takes the id from the request, or generates one, and returns it in the response; logs request and status."""
+
+    def __init__(self, get_response: Callable[[HttpRequest], HttpResponse]) -> None:
+        self._get_response = get_response
+
+    def __call__(self, request: HttpRequest) -> HttpResponse:
+        given = request.headers.get(HEADER, "")
+        correlation_id = given if _SHAPE.fullmatch(given) else str(uuid.uuid4())
+        started = time.monotonic()
+        with correlated(correlation_id):
+            response = self._get_response(request)
+            level = logging.DEBUG if request.method in _READING else logging.INFO
+            took_ms = (time.monotonic() - started) * 1000
+            log.log(level, "%s %s answered %d in %.1f ms", request.method, logged_path(request), response.status_code, took_ms)
+        response[HEADER] = correlation_id
+        return response

@@ -1,0 +1,33 @@
+"""Structured logs: one JSON object a line, with the correlation id of the request or event that is being handled."""
+
+import json
+import logging
+from datetime import UTC, datetime
+
+from django.http import HttpRequest
+
+from servicekit.runtime.correlation import current_id, logged_path
+
+
+class JsonFormatter(logging.Formatter):
+    """time, level, logger, message, correlation id, and the trace of an exception."""
+
+    def format(self, record: logging.LogRecord) -> str:
+        fields = {
+            "time": datetime.fromtimestamp(record.created, UTC).isoformat(timespec="milliseconds"),
+            "level": record.levelname,
+            "logger": record.name,
+            "message": _message(record),
+            "correlation_id": current_id(),
+        }
+        if record.exc_info:
+            fields["exception"] = self.formatException(record.exc_info)
+        return json.dumps(fields, ensure_ascii=False)
+
+
+def _message(record: logging.LogRecord) -> str:
+    """Django's own lines about a request end with its path, escaped."""
+    message, request = record.getMessage(), getattr(record, "request", None)
+    if isinstance(request, HttpRequest) and message.endswith(path := request.path.encode("unicode_escape").decode()):
+        return message.removesuffix(path) + logged_path(request)
+    return message

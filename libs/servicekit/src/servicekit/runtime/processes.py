@@ -1,0 +1,159 @@
+"""The worker process of a service, and its graceful shutdown.
+
+A worker runs components, each in its own thread. SIGTERM and SIGINT stop all of them; a component that does not stop within
+STOP_TIMEOUT_SECONDS is abandoned, which loses nothing, because all its work can be repeated. A component that fails ends the
+whole worker, and its supervisor restarts it.
+"""
+
+import logging
+import signal
+import threading
+from argparse import ArgumentTypeError
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from types import FrameType
+from typing import Protocol, runtime_checkable
+
+from django.apps import apps
+from django.core.exceptions import ImproperlyConfigured
+from django.db import connections
+from django.utils.module_loading import import_string
+
+from servicekit.runtime.environment import PORT_MAX
+from servicekit.runtime.health import HealthServer, Problems, check_database
+from servicekit.runtime.kafka_config import client_file
+from servicekit.runtime.project import service_name
+
+log = logging.getLogger("servicekit.processes")
+STOP_TIMEOUT_SECONDS = 6.0
+
+
+class Component(Protocol):
+    """One part of a worker: a relay, a consumer."""
+
+    name: str
+
+    def run(self, stop: threading.Event) -> None:
+        """Work until `stop` is set."""
+
+    def problem(self) -> str | None:
+        """The reason why it cannot work right now; None when it can."""
+
+
+@runtime_checkable
+class Warns(Protocol):
+    """A component that can work although something needs an operator."""
+
+    def warning(self) -> str | None:
+        """What needs an operator; None when nothing does."""
+
+
+@runtime_checkable
+class Subscribes(Protocol):
+    """A component that consumes."""
+
+    def subscription(self) -> tuple[str, Sequence[str]]:
+        """Its group and its topics."""
+
+
+class CannotListen(Exception):
+    """The address is in use, or does not belong to this machine."""
+
+
+def port_number(text: str) -> int:
+    """A port on a command line; 0 is any free one."""
+    if not (text.isascii() and text.isdigit()) or int(text[:6]) > PORT_MAX:
+        raise ArgumentTypeError(f"a port from 0 to {PORT_MAX} is needed, found {text!r}")
+    return int(text)
+
+
+@contextmanager
+def bound(host: str, port: int) -> Iterator[None]:
+    """Turn a failure to listen on this address into CannotListen."""
+    try:
+        yield
+    except (OSError, ValueError) as error:
+        raise CannotListen(f"cannot listen on {host}:{port}: {error}") from error
+
+
+class Worker:
+    """All components of a service's worker."""
+
+    def __init__(self, components: Sequence[Component]) -> None:
+        self._components = components
+        self._stop = threading.Event()
+        self._failed = False
+        self._threads = [
+            threading.Thread(target=self._run, args=(component,), name=component.name, daemon=True) for component in components
+        ]
+
+    def run(self, host: str, port: int | None) -> int:
+        """Run until SIGTERM, SIGINT, or the failure of a component; returns the exit status. Without a port, no health server."""
+        signal.signal(signal.SIGTERM, self._on_signal)
+        signal.signal(signal.SIGINT, self._on_signal)
+        health = None
+        if port is not None:
+            with bound(host, port):
+                health = HealthServer(host, port, self.problems, self.warnings)
+            health.start()
+        for thread in self._threads:
+            thread.start()
+        log.info("the worker of %s runs %s", service_name(), ", ".join(c.name for c in self._components))
+        self._stop.wait()
+        for thread in self._threads:
+            thread.join(STOP_TIMEOUT_SECONDS)
+            if thread.is_alive():
+                log.warning("%s did not stop within %s s and was abandoned", thread.name, STOP_TIMEOUT_SECONDS)
+        if health is not None:
+            health.stop()
+        return 1 if self._failed else 0
+
+    def has_abandoned(self) -> bool:
+        """After `run`: whether a component is still running."""
+        return any(thread.is_alive() for thread in self._threads)
+
+    def _on_signal(self, number: int, frame: FrameType | None) -> None:
+        self._stop.set()
+
+    def _run(self, component: Component) -> None:
+        try:
+            component.run(self._stop)
+        except BaseException:  # SystemExit too, which would end only this thread, and without a word.
+            log.exception("%s failed; the worker ends", component.name)
+            self._failed = True
+        finally:
+            # They belong to this thread.
+            connections.close_all()
+            self._stop.set()
+
+    def problems(self) -> Problems:
+        """The problems of the worker, by component."""
+        found = {component.name: component.problem() for component in self._components}
+        return {name: text for name, text in found.items() if text is not None} | check_database()
+
+    def warnings(self) -> Problems:
+        """What needs an operator while the worker is ready, by component."""
+        return {one.name: text for one in self._components if isinstance(one, Warns) and (text := one.warning()) is not None}
+
+
+def make_worker() -> Worker:
+    """The worker of this service: what the functions make that its installed apps name in `worker_components`.
+
+    ImproperlyConfigured.
+    """
+    paths = [path for app in apps.get_app_configs() for path in getattr(app, "worker_components", ())]
+    components = [component for path in paths if (component := import_string(path)()) is not None]
+    if not components:
+        raise ImproperlyConfigured("a worker has nothing to do: add servicekit.outbox to INSTALLED_APPS")
+    access = access_to([one.subscription() for one in components if isinstance(one, Subscribes)])
+    return Worker([*components, access] if access is not None else components)
+
+
+def access_to(subscriptions: Sequence[tuple[str, Sequence[str]]], written: Sequence[str] = ()) -> Component | None:
+    """What checks the login, and the rights to consume and to write these topics; None without BOARD_KAFKA_CONFIG."""
+    if (file := client_file()) is None:
+        return None
+    from servicekit.runtime.kafka_access import KafkaAccess, to_consume, to_produce  # noqa: PLC0415 - it imports Kafka's protocol
+
+    reads = [right for group, topics in subscriptions for right in to_consume(group, topics)]
+    return KafkaAccess(file, [*reads, *(right for topic in written for right in to_produce(topic))])

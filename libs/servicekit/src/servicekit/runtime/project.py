@@ -1,0 +1,100 @@
+"""The settings that the outbox, the inbox and the worker need of any Django project, and their defaults.
+
+The board's services have all of them from `servicekit.settings`; a project that `django-admin startproject` made adds one.
+"""
+
+import os
+from typing import Any
+
+from django.conf import ENVIRONMENT_VARIABLE, settings
+from django.core.exceptions import ImproperlyConfigured
+
+from servicekit.runtime.kafka_config import client_file
+
+# The bound of every setting that is a time: one day.
+SECONDS_MAX = 86_400
+
+
+def service_name() -> str:
+    """SERVICE; without it, the package that the settings are in. Others see it: the source of events, the consumer group.
+
+    ImproperlyConfigured when there is neither.
+    """
+    found = getattr(settings, "SERVICE", "") or os.environ.get(ENVIRONMENT_VARIABLE, "").partition(".")[0]
+    return _needed("SERVICE", found, "a name that is unique among the projects on this Kafka cluster")
+
+
+def inbox_group() -> str:
+    """INBOX_GROUP: the consumer group of the inbox; without it, SERVICE-inbox. ImproperlyConfigured."""
+    return getattr(settings, "INBOX_GROUP", "") or f"{service_name()}-inbox"
+
+
+def inbox_retry_delays() -> tuple[float, ...]:
+    """INBOX_RETRY_DELAYS: the seconds before each retry of an event whose handler has failed. ImproperlyConfigured."""
+    found = getattr(settings, "INBOX_RETRY_DELAYS", (1, 2, 4, 8, 16, 32))
+    if not isinstance(found, list | tuple):
+        raise ImproperlyConfigured(f"the setting INBOX_RETRY_DELAYS must be a list of seconds, as [1, 2, 4], found {found!r}")
+    return tuple(_seconds("INBOX_RETRY_DELAYS", delay) for delay in found)
+
+
+def inbox_retry_later_seconds() -> float:
+    """INBOX_RETRY_LATER_SECONDS: how long a handler may postpone one event in all, with `RetryLater`. ImproperlyConfigured."""
+    return _seconds("INBOX_RETRY_LATER_SECONDS", getattr(settings, "INBOX_RETRY_LATER_SECONDS", 3600))
+
+
+def consumer_stall_seconds() -> float:
+    """CONSUMER_STALL_SECONDS: after so long without progress, a consumer that has lag is not ready. ImproperlyConfigured."""
+    # An idle consumer reports only once a second that it is well.
+    return _seconds("CONSUMER_STALL_SECONDS", getattr(settings, "CONSUMER_STALL_SECONDS", 20), smallest=2)
+
+
+def _seconds(name: str, found: object, smallest: int = 0) -> float:
+    if isinstance(found, bool) or not isinstance(found, int | float) or not smallest <= found <= SECONDS_MAX:
+        raise ImproperlyConfigured(f"the setting {name} takes seconds from {smallest} to {SECONDS_MAX}, found {found!r}")
+    return float(found)
+
+
+def bootstrap_servers() -> str:
+    """KAFKA_BOOTSTRAP_SERVERS (or a list); without it, `bootstrap.servers` of BOARD_KAFKA_CONFIG. ImproperlyConfigured."""
+    found = getattr(settings, "KAFKA_BOOTSTRAP_SERVERS", "") or ""
+    if isinstance(found, list | tuple) and all(isinstance(address, str) for address in found):
+        found = ",".join(found)
+    if not isinstance(found, str):
+        raise ImproperlyConfigured(f'the setting KAFKA_BOOTSTRAP_SERVERS must be "host:port" or a list of them, found {found!r}')
+    if not found and (file := client_file()):
+        found = file.bootstrap_servers
+    return _needed("KAFKA_BOOTSTRAP_SERVERS", found, "host:port, several with commas")
+
+
+def _needed(name: str, found: str, what: str) -> str:
+    if not found:
+        raise ImproperlyConfigured(f"the setting {name} is missing: {what}")
+    return found
+
+
+def kafka_options() -> dict[str, Any]:
+    """KAFKA_OPTIONS: what librdkafka needs besides for this Kafka, in each client, such as TLS and the name of a user."""
+    return dict(getattr(settings, "KAFKA_OPTIONS", {}))
+
+
+def fetch_wait_ms() -> int:
+    """KAFKA_FETCH_WAIT_MS: `fetch.wait.max.ms` of consumers. More saves idle CPU time, and may delay reading after a failover."""
+    return int(getattr(settings, "KAFKA_FETCH_WAIT_MS", 500))
+
+
+def prefers_consumer_protocol() -> bool:
+    """KAFKA_PREFERS_CONSUMER_PROTOCOL: whether consumers use KIP-848 where the cluster offers it.
+
+    Not by default: the brokers then decide how long a killed worker keeps its partitions, and Kafka's default is 45 s.
+    """
+    return bool(getattr(settings, "KAFKA_PREFERS_CONSUMER_PROTOCOL", False))
+
+
+def outbox_creates_topics() -> bool:
+    """OUTBOX_CREATES_TOPICS: whether relay and inbox let the broker create a missing topic, with its default settings."""
+    return bool(getattr(settings, "OUTBOX_CREATES_TOPICS", True))
+
+
+def valkey_url() -> str | None:
+    """VALKEY_URL. Without it the relay polls the outbox every half second."""
+    return getattr(settings, "VALKEY_URL", None)

@@ -1,0 +1,251 @@
+"""Celery for a service's tasks, on the share groups of the Kafka cluster that carries its events (ADR 0068).
+
+Owns the configuration of Celery; a service defines its tasks (`tasks.py`) and the schedule of the periodic ones (`JOBS`). A task
+is acknowledged when it has ended, so running it twice must be harmless. Without share groups, periodic jobs go through a
+topic with a classic group (`job_transport`), and the tasks of a service without any through the memory of its worker. Events
+never use this path.
+"""
+
+import logging
+import os
+import signal
+import threading
+from collections.abc import Mapping, Sequence
+from datetime import timedelta
+from functools import cache
+from typing import Any
+
+import tinykraft_celery  # noqa: F401 - it registers the scheme tinykraft://
+from celery import Celery, signals
+from celery.beat import EmbeddedService, Scheduler
+from celery.exceptions import WorkerShutdown
+from confluent_kafka import KafkaException
+from django.conf import settings
+from kombu.exceptions import OperationalError
+from tinykraft_celery.errors import TransportError
+
+from servicekit.runtime import kafka_config
+from servicekit.runtime.health import HealthServer, Problems, check_valkey
+from servicekit.runtime.processes import Component, access_to, bound
+from servicekit.runtime.project import bootstrap_servers, fetch_wait_ms, kafka_options
+from servicekit.tasks import queues
+from servicekit.tasks.queues import queue
+
+log = logging.getLogger("servicekit.jobs")
+# After SIGTERM. A client may wait longer for a broker that is gone; a task that is cut off is delivered again.
+STOP_TIMEOUT_SECONDS = 3.0
+# Between two questions to a cluster that does not answer.
+RETRY_SECONDS = 1.0
+NOT_SENT = (OperationalError, TransportError, KafkaException)
+NO_BROKER = "it has not reached a broker yet"
+NO_SHARE_GROUPS = (
+    "tasks run without share groups. For those, the cluster needs Kafka 4.2 with share.version=1, and the board the ACLs "
+    "in docs/security.md; then restart the board"
+)
+IN_MEMORY = "memory://"
+# A worker that exchanges no messages with other workers.
+ALONE = {"without_gossip": True, "without_mingle": True, "without_heartbeat": True}
+# Without share groups: how long the worker waits for a message at a time, and for the answer of a broker when it connects.
+WAIT_SECONDS = 2.0
+SESSION_TIMEOUT_MS = 6000
+# And how long the client keeps a job while there is no broker for it.
+DELIVERY_TIMEOUT_MS = 60_000
+_fitting = threading.Lock()
+
+
+def make_app() -> Celery:
+    """The service's Celery application. See `fit_to_cluster`."""
+    # Django's system checks would load the whole web side.
+    os.environ["CELERY_SKIP_CHECKS"] = "true"
+    app = Celery(settings.SERVICE, include=[f"{settings.SERVICE}.tasks"])
+    app.conf.update(
+        broker_url=queues.url(),
+        broker_transport_options=queues.options(),
+        broker_connection_retry_on_startup=True,
+        broker_connection_max_retries=None,
+        task_default_queue=queue(),
+        task_acks_late=True,
+        task_reject_on_worker_lost=True,
+        # Results are rows. Remote control would cost every idle worker another connection.
+        task_ignore_result=True,
+        worker_enable_remote_control=False,
+        worker_prefetch_multiplier=1,
+        worker_hijack_root_logger=False,
+        worker_redirect_stdouts=False,
+        beat_schedule={name: _entry(name, seconds) for name, seconds in settings.JOBS.items()},
+    )
+    app.set_default()
+    return app
+
+
+def fit_to_cluster(app: Celery) -> None:
+    """Before its first connection: choose another transport without share groups. OperationalError when no broker answers."""
+    has_share_groups = queues.has_share_groups()
+    if has_share_groups is None:
+        raise OperationalError(f"no broker answers at {bootstrap_servers()}")
+    if not has_share_groups:
+        app.conf.update(_classic_settings() if settings.JOBS else {"broker_url": IN_MEMORY, "broker_transport_options": {}})
+
+
+def uses_share_groups(app: Celery) -> bool:
+    return bool(app.conf.broker_url == queues.url())
+
+
+def _classic_settings() -> dict[str, Any]:
+    return {
+        # The addresses are those below: the transport would take one alone from here, and that broker may be down.
+        "broker_url": "confluentkafka://cluster:9092",
+        "broker_transport": "servicekit.tasks.job_transport:Transport",
+        "broker_transport_options": {
+            "wait_time_seconds": WAIT_SECONDS,
+            # The wait is in the client; kombu would sleep in addition.
+            "polling_interval": 0,
+            # Of a topic that nobody has made beforehand: the broker's default.
+            "replication_factor": -1,
+            "kafka_common_config": {
+                "bootstrap.servers": settings.KAFKA_BOOTSTRAP_SERVERS,
+                "reconnect.backoff.max.ms": 1000,
+                **kafka_options(),
+            },
+            "kafka_producer_config": {"message.timeout.ms": DELIVERY_TIMEOUT_MS, **kafka_config.for_producer()},
+            "kafka_admin_config": kafka_config.for_producer(),
+            "kafka_consumer_config": {
+                "group.id": queue(),
+                "fetch.wait.max.ms": fetch_wait_ms(),
+                "session.timeout.ms": SESSION_TIMEOUT_MS,
+                "heartbeat.interval.ms": SESSION_TIMEOUT_MS // 3,
+                **kafka_config.for_consumer(),
+            },
+        },
+        # Nothing counts deliveries: a task that kills its worker would do so for ever.
+        "task_acks_late": False,
+    }
+
+
+def _entry(task: str, seconds: int) -> dict[str, Any]:
+    """A schedule entry. A run that still waits for a worker when the next one is due is dropped."""
+    return {"task": task, "schedule": timedelta(seconds=seconds), "options": {"expires": seconds}}
+
+
+def send_all() -> list[str]:
+    """Queue all jobs of the service now; returns their names. kombu's OperationalError when no broker answers."""
+    for name, seconds in settings.JOBS.items():
+        _fitted_app().send_task(name, expires=seconds)
+    return list(settings.JOBS)
+
+
+def send(
+    task: str,
+    arguments: Sequence[object],
+    task_id: str,
+    keywords: Mapping[str, object] | None = None,
+    options: Mapping[str, object] | None = None,
+) -> None:
+    """For the relay, which tries again itself; services call `outbox.tasks.enqueue`. One of NOT_SENT."""
+    _fitted_app().send_task(task, arguments, keywords, task_id=task_id, retry=False, **options or {})
+
+
+def _fitted_app() -> Celery:
+    """One for the whole process, so that the relay and the `task_runner` agree on the transport. OperationalError."""
+    with _fitting:
+        return _fit_once()
+
+
+@cache
+def _fit_once() -> Celery:
+    app = make_app()
+    fit_to_cluster(app)
+    return app
+
+
+def wait_for_cluster(stop: threading.Event) -> Celery | None:
+    """None when it is stopped before a broker answers."""
+    while not stop.is_set():
+        try:
+            app = _fitted_app()
+        except OperationalError:
+            stop.wait(RETRY_SECONDS)
+        else:
+            if not uses_share_groups(app):
+                log.warning(NO_SHARE_GROUPS)
+            return app
+    return None
+
+
+def _keep_logging(**_: Any) -> None:
+    """Celery sets up no logging of its own when there is a receiver for this."""
+
+
+def _end_now(**_: Any) -> None:
+    """Leave the loop, or the job, where it is. Celery would wait for the job, and then twice for another message."""
+    timer = threading.Timer(STOP_TIMEOUT_SECONDS, os._exit, [0])
+    timer.daemon = True
+    timer.start()
+    raise WorkerShutdown(0)
+
+
+class _Scheduler(Scheduler):  # type: ignore[misc]
+    """Sleeps until the next job is due. In a thread Celery would wake it every second to see whether it must stop."""
+
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        super().__init__(*arguments, **options | {"max_interval": None})
+
+
+class JobWorker:
+    """Celery's worker with its beat, and the health of both."""
+
+    def __init__(self) -> None:
+        self._app = make_app()
+        self._is_ready = False
+        self._beat: threading.Thread | None = None
+        self._access: Component | None = None
+
+    def run(self, host: str, port: int) -> int:
+        """Until SIGTERM or SIGINT; the exit status. CannotListen."""
+        # Until Celery takes the signals over there is nothing to end in order.
+        for number in (signal.SIGTERM, signal.SIGINT):
+            signal.signal(number, lambda *_: os._exit(0))
+        with bound(host, port):
+            health = HealthServer(host, port, self.problems)
+        health.start()
+        # Only the login at first: which rights are needed depends on the cluster.
+        end_check = self._check_access(access_to([]))
+        self._app = wait_for_cluster(threading.Event())
+        end_check.set()
+        group, topics = (queues.group(), queues.topics()) if uses_share_groups(self._app) else (queue(), [queue()])
+        self._check_access(access_to([(group, topics)], topics))
+        signals.setup_logging.connect(_keep_logging)
+        signals.worker_ready.connect(self._ready)
+        signals.worker_shutting_down.connect(_end_now)
+        self.start_beat()
+        # One job at a time in this very process: nothing is forked, so no Kafka client is either.
+        worker = self._app.Worker(pool="solo", quiet=True, loglevel=None, **ALONE)
+        worker.start()
+        health.stop()
+        return int(worker.exitcode or 0)
+
+    def _check_access(self, access: Component | None) -> threading.Event:
+        """Until the event is set."""
+        self._access, end = access, threading.Event()
+        if access is not None:
+            threading.Thread(target=access.run, args=(end,), daemon=True).start()
+        return end
+
+    def start_beat(self) -> None:
+        """A thread, not a process of its own as with `celery worker --beat`: it cannot outlive a worker that is killed."""
+        # Beat's default scheduler would keep a file in the working directory.
+        beat = EmbeddedService(self._app, thread=True, scheduler_cls=_Scheduler)
+        beat.start()
+        self._beat = beat
+
+    def _ready(self, **_: Any) -> None:
+        self._is_ready = True
+
+    def problems(self) -> Problems:
+        """The reasons why jobs cannot run, by component."""
+        problems = {} if self._is_ready else {"celery": NO_BROKER}
+        if self._beat is not None and not self._beat.is_alive():
+            problems["beat"] = "it has stopped and sends no jobs; see the log, and restart this process"
+        if self._access is not None and (refusal := self._access.problem()):
+            problems[self._access.name] = refusal
+        return problems | check_valkey()

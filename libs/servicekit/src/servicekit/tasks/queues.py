@@ -1,0 +1,71 @@
+"""Where a service's Celery queue is on Kafka, and how the transport reaches it."""
+
+from typing import Any
+
+from django.conf import settings
+from tinykraft_celery.admin import can_create
+from tinykraft_celery.errors import Unavailable
+from tinykraft_celery.options import Options
+from tinykraft_celery.topics import QueueTopics
+from tinykraft_wire.client.client_file import ClientFileError
+from tinykraft_wire.client.exchange import ConnectionFailed
+from tinykraft_wire.client.offers import offers_share_groups
+from tinykraft_wire.client.rights import missing_rights
+from tinykraft_wire.client.security import PLAINTEXT
+
+from servicekit.runtime.kafka_access import to_consume, to_produce
+from servicekit.runtime.kafka_config import client_file
+from servicekit.runtime.project import bootstrap_servers, fetch_wait_ms, kafka_options
+
+# The first part of the names of the transport's topics and share groups.
+NAMESPACE = "board"
+ASK_SECONDS = 3.0
+# Shorter than the lease of the relay, which waits for it.
+SEND_SECONDS = 5
+
+
+def queue() -> str:
+    """The name of the service's queue: QUEUE, or SERVICE-jobs. Without share groups also of its topic and its consumer group."""
+    return getattr(settings, "QUEUE", "") or f"{settings.SERVICE.replace('_', '-')}-jobs"
+
+
+def group() -> str:
+    """The share group of the queue."""
+    return topics()[0]
+
+
+def topics() -> list[str]:
+    """Those of the queue: what waits, what waits for its time, and dead letters."""
+    return [topic.name for topic in QueueTopics.of(Options((), NAMESPACE), queue()).always]
+
+
+def url() -> str:
+    return f"tinykraft://{bootstrap_servers()}/{NAMESPACE}"
+
+
+def options() -> dict[str, Any]:
+    """Celery's `broker_transport_options`. ImproperlyConfigured."""
+    idle_wait = max(fetch_wait_ms() / 1000, Options.idle_wait)
+    # Priorities and stored bindings need more topics than the three that the service's ACLs name.
+    only_three_topics = {"priorities": False, "bindings": False}
+    return {"idle_wait": idle_wait, "send_timeout": SEND_SECONDS, **only_three_topics, "client_file": client_file()}
+
+
+def has_share_groups() -> bool | None:
+    """Whether the cluster offers them, and lets this client use its queue; None when no broker answers. ImproperlyConfigured."""
+    file = client_file()
+    try:
+        security = file.security if file else PLAINTEXT
+    except ClientFileError:
+        return False  # a mechanism that only librdkafka has
+    if file is None and "security.protocol" in kafka_options():
+        return False  # only librdkafka reads these
+    is_offered = offers_share_groups(bootstrap_servers(), security, ASK_SECONDS)
+    if not is_offered or file is None:
+        return is_offered
+    rights = [*to_consume(group(), topics()), *(right for topic in topics() for right in to_produce(topic))]
+    try:
+        is_set_up = can_create(Options.parse(url(), {"client_file": file}), queue())
+        return is_set_up and not missing_rights(bootstrap_servers(), security, rights)
+    except (ConnectionFailed, Unavailable):
+        return None

@@ -1,0 +1,170 @@
+"""The rows of a service's database as JSON lines, the same for SQLite and PostgreSQL (ADR 0047).
+
+    {"migrations": [["article", "0001_initial"], …], "rows": 2}
+    {"table": "board", "columns": ["id", "slug"]}
+    [1, "free"]
+    [2, "questions"]
+
+Tables are those of the migrations that the dump names, not of today's models: a dump of an earlier release loads as it was
+written, and `migrate` brings it up to date. Neither direction holds more than BATCH_ROWS in memory.
+"""
+
+import base64
+import json
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from itertools import islice
+from typing import Any
+
+from django.core.management.color import no_style
+from django.db import DEFAULT_DB_ALIAS, connection, connections, transaction
+from django.db.migrations.executor import MigrationExecutor
+from django.db.migrations.loader import MigrationLoader
+from django.db.migrations.recorder import MigrationRecorder
+from django.db.models import Field, Model, QuerySet
+
+from servicekit.outbox.faults import Fault
+
+BATCH_ROWS = 200
+# Whose app it is, and its name.
+Migration = tuple[str, str]
+
+
+class BadDump(Exception):
+    """The rows cannot be written or loaded; the message says why."""
+
+
+@dataclass(frozen=True)
+class Header:
+    """The first line."""
+
+    migrations: list[Migration]
+    rows: int
+
+    @classmethod
+    def parse(cls, line: bytes) -> "Header":
+        """BadDump."""
+        try:
+            found = json.loads(line)
+            return cls([(str(app), str(name)) for app, name in found["migrations"]], int(found["rows"]))
+        except (ValueError, KeyError, TypeError) as error:
+            raise BadDump("the rows do not begin with the list of their migrations") from error
+
+
+def dump() -> Iterator[bytes]:
+    """The lines. Call it in a snapshot (`servicekit.upkeep.snapshots`). BadDump."""
+    migrations = sorted(MigrationRecorder(connection).applied_migrations())
+    if not migrations:
+        raise BadDump("the database is empty: it was never migrated")
+    tables = {name: _kept(model) for name, model in _tables(migrations).items()}
+    # A nightly job would go on until it had replaced every backup that has the lost rows.
+    if "log_standing" in tables and tables["log_standing"].filter(fault=Fault.LOST_DATABASE.value).exists():
+        raise BadDump("it was lost, so a backup would be incomplete; restore an earlier backup, or republish with --accept-loss")
+    yield _line({"migrations": migrations, "rows": sum(rows.count() for rows in tables.values())})
+    if not tables:
+        # A load begins with the second line.
+        yield _line({"table": None, "columns": []})
+    for name, rows in tables.items():
+        fields = _fields(rows.model)
+        yield _line({"table": name, "columns": list(fields)})
+        yield from map(_line, rows.values_list(*(field.attname for field in fields.values())).iterator(BATCH_ROWS))
+
+
+def _kept(model: type[Model]) -> QuerySet[Any]:
+    rows = model._base_manager.order_by("pk")
+    match model._meta.db_table:
+        case "outbox_event":  # a sent event may have a text that was deleted since
+            return rows.filter(sent_at__isnull=True)
+        case "relay_lease":  # the new relay would wait for one that never ran there
+            return rows.none()
+    return rows
+
+
+def _text(value: object) -> str:
+    """What JSON has no type for, in the form that the `to_python` of its field reads."""
+    return base64.b64encode(value).decode() if isinstance(value, bytes | memoryview) else str(value)
+
+
+_encoder = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), default=_text)
+
+
+def _line(content: object) -> bytes:
+    return _encoder.encode(content).encode() + b"\n"
+
+
+def known(migrations: list[Migration]) -> list[Migration]:
+    """These migrations, without those that a squashed one stands for. BadDump when one is of a newer release."""
+    loader = MigrationLoader(None)
+    replaced = {old for squashed in loader.replacements.values() for old in squashed.replaces}
+    for app, name in migrations:
+        if (app, name) not in loader.graph.nodes and (app, name) not in replaced:
+            raise BadDump(f"a newer release has written the data (migration {app}.{name}); install that release or a later one")
+    return [one for one in migrations if one in loader.graph.nodes]
+
+
+def _tables(migrations: list[Migration]) -> dict[str, type[Model]]:
+    """The models as they were after these migrations, by their tables."""
+    models = MigrationLoader(None).graph.make_state(known(migrations)).apps.get_models(include_auto_created=True)
+    return {model._meta.db_table: model for model in models if model._meta.managed and not model._meta.proxy}
+
+
+def _fields(model: type[Model]) -> "dict[str, Field[Any, Any]]":
+    return {str(field.column): field for field in model._meta.local_concrete_fields if not getattr(field, "generated", False)}
+
+
+def load(header: Header, lines: Iterable[bytes]) -> None:
+    """Make the tables in an empty database, and fill them. After a failure the database is of no use. BadDump, DatabaseError."""
+    with connection.cursor() as cursor:
+        # Through a write-ahead log, every page would be on the disk twice. The next connection turns it on again.
+        cursor.execute("PRAGMA journal_mode = MEMORY" if connection.vendor == "sqlite" else "SET statement_timeout = 0")
+    _migrate(known(header.migrations))
+    tables = _tables(header.migrations)
+    with connection.constraint_checks_disabled(), transaction.atomic():
+        # Migrations make rows too, such as the first boards.
+        connection.ops.execute_sql_flush(connection.ops.sql_flush(no_style(), list(tables)))
+        count = sum(_insert(tables[table], columns, rows) for table, columns, rows in _batches(iter(lines)))
+        if count != header.rows:
+            raise BadDump(f"there are {count:,} of {header.rows:,} rows")
+        connection.check_constraints()
+        with connection.cursor() as cursor:
+            for statement in connection.ops.sequence_reset_sql(no_style(), list(tables.values())):
+                cursor.execute(statement)
+
+
+def _migrate(migrations: list[Migration]) -> None:
+    """With a plan of its own: the executor would go back to a target that it has passed on its way to another."""
+    executor = MigrationExecutor(connection)
+    graph = executor.loader.graph
+    order = dict.fromkeys(step for target in migrations for step in graph.forwards_plan(target))
+    executor.migrate(None, plan=[(graph.nodes[step], False) for step in order])
+
+
+def _batches(lines: Iterator[bytes]) -> Iterator[tuple[str, list[str], list[list[Any]]]]:
+    """Rows, with their table and its columns."""
+    table, columns = "", list[str]()
+    while contents := [json.loads(line) for line in islice(lines, BATCH_ROWS)]:
+        rows: list[list[Any]] = []
+        for content in contents:
+            if isinstance(content, list):
+                rows.append(content)
+                continue
+            if rows:
+                yield table, columns, rows
+            table, columns, rows = content["table"], content["columns"], []
+        if rows:
+            yield table, columns, rows
+
+
+def _insert(model: type[Model], columns: list[str], rows: list[list[Any]]) -> int:
+    """Not by `bulk_create`, which would give the present time to fields with `auto_now_add`."""
+    database = connections[DEFAULT_DB_ALIAS]
+    quote, by_column = database.ops.quote_name, _fields(model)
+    fields = [by_column[column] for column in columns]
+    values = [
+        [field.get_db_prep_save(field.to_python(value), database) for field, value in zip(fields, row, strict=True)]
+        for row in rows
+    ]
+    names, places = ", ".join(map(quote, columns)), ", ".join(["%s"] * len(columns))
+    with database.cursor() as cursor:
+        cursor.executemany(f"INSERT INTO {quote(model._meta.db_table)} ({names}) VALUES ({places})", values)
+    return len(rows)

@@ -1,0 +1,71 @@
+"""`manage.py purge before|after --began TIME`: this service's part of `./board purge`, before and after the log is cut.
+
+Each runs the functions that the installed apps name in `before_purge` or `after_purge`, with the time at which the purge began.
+`before` completes deletions that are under way. `after` removes rows that are copies, then what the database keeps of deleted
+rows. The output is lines of JSON: the progress, and at last what `remains`.
+
+`manage.py purge needed` changes nothing. It prints `is_needed`: whether a function that an app names in `needs_purge` knows of
+something to erase that no event shows, so that the periodic purge has to run.
+"""
+
+import json
+import sqlite3
+from datetime import datetime
+from pathlib import Path
+from typing import Any
+
+from django.apps import apps
+from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.db import Error, connection
+from django.utils.module_loading import import_string
+
+from servicekit.upkeep.erasing import postgresql, sqlite
+from servicekit.upkeep.erasing.waiting import NotErased
+
+# They come last, because the others may publish.
+OF_OUTBOX = {"before": "servicekit.upkeep.erasing.outbox.wait_until_sent", "after": "servicekit.upkeep.erasing.outbox.forget"}
+
+
+def moment(text: str) -> datetime:
+    """argparse type: ISO 8601; without a zone it is local time."""
+    return datetime.fromisoformat(text).astimezone()
+
+
+def _named_by_apps(attribute: str) -> list[str]:
+    return [path for app in apps.get_app_configs() for path in getattr(app, attribute, ())]
+
+
+class Command(BaseCommand):
+    help = "This service's part of a purge. `./board purge` runs it."
+    requires_system_checks: list[str] = []  # noqa: RUF012 - Django's own shape
+
+    def add_arguments(self, parser: CommandParser) -> None:
+        parser.add_argument("step", choices=("before", "after", "needed"), help="before or after the log is cut; or only ask")
+        parser.add_argument("--began", type=moment, required=True, metavar="TIME", help="when the purge began, in ISO 8601")
+
+    def handle(self, *args: Any, **options: Any) -> None:
+        if options["step"] == "needed":
+            self._say(is_needed=any(import_string(path)() for path in _named_by_apps("needs_purge")))
+            return
+        paths = _named_by_apps(f"{options['step']}_purge")
+        if apps.is_installed("servicekit.outbox"):
+            paths.append(OF_OUTBOX[options["step"]])
+        try:
+            for path in paths:
+                import_string(path)(options["began"])
+            remains = self._scrub() if options["step"] == "after" else []
+        except (NotErased, Error, sqlite3.Error, OSError) as error:
+            raise CommandError(" ".join(str(error).split())) from error
+        self._say(remains=remains)
+
+    def _scrub(self) -> list[str]:
+        if connection.vendor == "postgresql":
+            return postgresql.scrub()
+        if connection.vendor == "sqlite":
+            connection.close()
+            sqlite.scrub(Path(connection.settings_dict["NAME"]), lambda done, total: self._say(done=done, total=total))
+        return []
+
+    def _say(self, **fields: object) -> None:
+        self.stdout.write(json.dumps(fields))
+        self.stdout.flush()

@@ -1,0 +1,43 @@
+"""The outbox in a purge: its rows are copies of events, and its idempotency keys have hashes of texts."""
+
+from datetime import datetime
+
+from django.utils import timezone
+
+from servicekit.db.sqlite_lock import turn
+from servicekit.outbox import databases, refusals
+from servicekit.outbox.models import IdempotencyKey, OutboxEvent
+from servicekit.upkeep.erasing.batches import batches
+from servicekit.upkeep.erasing.waiting import NotErased, wait_until
+
+# For each further batch of the relay.
+SEND_SECONDS = 60.0
+
+
+def wait_until_sent(began: datetime) -> None:
+    """An event that reached the log after the cut would bring its text back. NotErased."""
+    for alias in databases.migrated():
+        _wait_until_sent(alias)
+
+
+def _wait_until_sent(alias: str) -> None:
+    unsent = OutboxEvent.objects.using(alias).filter(sent_at__isnull=True, created_at__lte=timezone.now())
+    while count := unsent.count():
+        if refused := refusals.summary(alias):
+            raise NotErased(f"events wait in the outbox, {refused[0]}; see `manage.py outbox`")
+        wait_until(
+            lambda: unsent.count() < count,
+            SEND_SECONDS,
+            f"{count} events wait in the outbox, and none was sent for {SEND_SECONDS:.0f} s; does the worker run?",
+        )
+
+
+def forget(began: datetime) -> None:
+    """The keys stay, so that a repeated request still creates nothing. A short text could be guessed from its hash."""
+    for alias in databases.migrated():
+        for events in batches(OutboxEvent.objects.using(alias).filter(sent_at__isnull=False, created_at__lt=began)):
+            with turn(alias):
+                events.delete()
+        for keys in batches(IdempotencyKey.objects.using(alias).filter(created_at__lt=began).exclude(digest="")):
+            with turn(alias):
+                keys.update(digest="")

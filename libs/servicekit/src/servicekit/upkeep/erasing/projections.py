@@ -1,0 +1,26 @@
+"""After a purge has cut the log: removes generations that a killed rebuild has left, which no deletion reaches."""
+
+from datetime import datetime
+
+from servicekit.consuming.positions import DependencyDown
+from servicekit.consuming.projecting import live_store
+from servicekit.consuming.rebuild import LOCK_SECONDS
+from servicekit.upkeep.erasing.waiting import NotErased, wait_until
+
+REBUILD_SECONDS = 600.0
+
+
+def clear_generations(began: datetime) -> None:
+    """NotErased."""
+    store = live_store()
+
+    def is_cleared() -> bool:
+        with store.rebuild_lock(LOCK_SECONDS) as lock:
+            if lock is not None:
+                store.clear_others()
+            return lock is not None
+
+    try:
+        wait_until(is_cleared, REBUILD_SECONDS, "the projection is being rebuilt; purge when that has ended")
+    except DependencyDown as error:
+        raise NotErased(str(error)) from error

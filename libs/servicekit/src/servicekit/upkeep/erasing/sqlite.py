@@ -1,0 +1,85 @@
+"""Removes what an SQLite database still has of deleted rows, while others write: the write-ahead log, and gaps in pages.
+
+`PRAGMA secure_delete` overwrites a row where it is deleted, but not the copies that rebalancing has left in the unused middle of
+pages: of a thousand deleted rows about one stays readable. VACUUM removes those, and stops all writers for as long as it takes
+to copy the database. Here the gaps are zeroed in place, a few megabytes at a time, as SQLite's scrub.c does in a copy.
+
+Invariants: the file is written only under SQLite's write lock and with an empty log, so it has the newest pages and nobody else
+writes it. Only bytes that mean nothing are changed, so readers and a crash at any moment see the same database.
+Source: https://www.sqlite.org/fileformat2.html#b_tree_pages
+"""
+
+import os
+import sqlite3
+import struct
+from collections.abc import Callable
+from contextlib import closing
+from functools import partial
+from pathlib import Path
+
+from servicekit.db.sqlite_lock import turn
+from servicekit.upkeep.erasing.waiting import READERS, READERS_SECONDS, NotErased, wait_until
+
+BATCH_PAGES = 1000
+# Writers wait as long as a checkpoint waits for readers.
+BUSY_SECONDS = 0.1
+# The first byte of a b-tree page -> the size of its header.
+HEADER_BYTES = {2: 12, 5: 12, 10: 8, 13: 8}
+# All other pages begin with a page number, whose first byte is 0 or 1 below this.
+PAGES_MAX = 1 << 25
+
+
+def scrub(path: Path, progress: Callable[[int, int], None] = lambda done, total: None) -> None:
+    """`progress` is told pages. NotErased.
+
+    No other connection of this process may be open: closing any descriptor of the file ends all their locks.
+    """
+    with path.open("r+b") as file, closing(sqlite3.connect(path, timeout=BUSY_SECONDS, isolation_level=None)) as database:
+        # With auto_vacuum there are pointer maps, which look like b-tree pages.
+        if _pragma(database, "journal_mode") != "wal" or _pragma(database, "auto_vacuum") != "0":
+            raise NotErased(f"{path} needs journal_mode=WAL and auto_vacuum=NONE")
+        first = 1  # behind the schema, whose page has another header
+        while first < (count := int(_pragma(database, "page_count"))):
+            progress(first, count)
+            wait_until(partial(_scrub_batch, database, path, file.fileno(), first), READERS_SECONDS, READERS)
+            first += BATCH_PAGES
+
+
+def _pragma(database: sqlite3.Connection, name: str) -> str:
+    return str(database.execute(f"PRAGMA {name}").fetchone()[0])
+
+
+def _scrub_batch(database: sqlite3.Connection, path: Path, descriptor: int, first: int) -> bool:
+    """False when a reader or a writer is in the way."""
+    try:
+        _pragma(database, "wal_checkpoint(PASSIVE)")  # most of the work, and it holds up nobody
+        with turn(), database:
+            _pragma(database, "wal_checkpoint(TRUNCATE)")
+            database.execute("BEGIN IMMEDIATE")
+            if path.with_name(f"{path.name}-wal").stat().st_size:
+                return False
+            size, count = int(_pragma(database, "page_size")), int(_pragma(database, "page_count"))
+            if count >= PAGES_MAX:
+                raise NotErased(f"{path} has {count} pages, and at most {PAGES_MAX} can be purged")
+            for number in range(first, min(first + BATCH_PAGES, count)):
+                _zero_gap(descriptor, number * size, size)
+            os.fsync(descriptor)
+            # Any commit makes other connections drop the pages that they have cached, and would write again.
+            database.execute(f"PRAGMA user_version = {_pragma(database, 'user_version')}")
+    except sqlite3.OperationalError as error:
+        if error.sqlite_errorcode & 0xFF != sqlite3.SQLITE_BUSY:
+            raise
+        return False
+    return True
+
+
+def _zero_gap(descriptor: int, position: int, size: int) -> None:
+    """Between the pointers to a page's cells, and the first of the cells."""
+    page = os.pread(descriptor, size, position)
+    if not page or page[0] not in HEADER_BYTES:
+        return
+    cells, content = struct.unpack_from(">HH", page, 3)
+    begin = HEADER_BYTES[page[0]] + 2 * cells
+    gap = page[begin : content or 1 << 16]
+    if gap.count(0) != len(gap):
+        os.pwrite(descriptor, bytes(len(gap)), position + begin)

@@ -1,0 +1,194 @@
+"""Compares the log with the outbox's position table (`servicekit.outbox.position_table`), and records the fault that it finds.
+
+Invariant: a fault needs proof. A broker that is silent or behind proves nothing, so outages raise no alarm.
+"""
+
+import time
+from collections.abc import Mapping, Sequence
+from contextlib import closing, suppress
+from itertools import islice
+
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
+
+from servicekit.consuming.log_ends import TIMEOUT_SECONDS, TopicMissing, reader
+from servicekit.consuming.positions import Partition
+from servicekit.consuming.records import headers_of
+from servicekit.consuming.topics import Topics
+from servicekit.envelope import BadEvent, parse_object
+from servicekit.outbox import position_table
+from servicekit.outbox.faults import Fault
+from servicekit.outbox.models import LogPosition, LogStanding, OutboxEvent
+from servicekit.runtime.project import bootstrap_servers, service_name
+from servicekit.upkeep.republishing.reading import Records, records
+from servicekit.upkeep.republishing.tables import Publisher
+
+BATCH = 200
+# How long a command tries again: longer than the election of a leader.
+PATIENCE_SECONDS = 20.0
+RETRY_SECONDS = 0.5
+
+
+class Found(Exception):
+    """A fault, with its evidence."""
+
+    def __init__(self, fault: Fault, evidence: str) -> None:
+        super().__init__(evidence)
+        self.fault = fault
+
+
+class Examiner:
+    """Keeps its connections between two examinations."""
+
+    def __init__(self, publisher: Publisher) -> None:
+        self._publisher = publisher
+        self._topics = Topics(bootstrap_servers(), f"{service_name()}-log-watch")
+        self._consumer: Consumer = reader(bootstrap_servers(), f"{service_name()}-log-watch", tells_end=True, is_quiet=True)
+        # The end of each partition and the relay's position when the last event was found in its place.
+        self._confirmed: dict[Partition, tuple[int, int]] = {}
+        # The id of each partition's topic at the last examination.
+        self.topic_ids: dict[Partition, str] = {}
+        # And its offsets.
+        self.ranges: dict[Partition, range] = {}
+
+    def close(self) -> None:
+        self._consumer.close()
+
+    def examine(self, seconds: float | None = None) -> bool:
+        """Whether it came to an end within `seconds`; the next call continues. TopicMissing, KafkaException, DatabaseError."""
+        # Read before the log, which then has all that the positions say.
+        standing, positions = position_table.standing(), position_table.positions()
+        try:
+            self.ranges = ranges = self._ranges()
+            for partition in ranges:
+                known = positions.setdefault(partition, LogPosition(topic=partition[0], partition=partition[1]))
+                self._check_topic(standing, known, self.topic_ids[partition])
+            for partition, offsets in ranges.items():
+                self._check_last_event(positions[partition], offsets)
+            if not self._check_new_records(standing, positions, ranges, seconds):
+                return False
+            # Read again: a republish may have ended, and the log been cut, since the positions were read.
+            if any(offsets.start > positions[partition].covered for partition, offsets in ranges.items()):
+                positions |= position_table.positions()
+            for (topic, number), offsets in ranges.items():
+                if offsets.start > positions[topic, number].covered:
+                    raise Found(Fault.CUT_LOG, f"{topic}-{number} begins at offset {offsets.start}")
+        except Found as found:
+            position_table.notice(standing, found.fault, str(found))
+        position_table.note_examined(standing)
+        return True
+
+    def examine_patiently(self) -> None:
+        """To the end, also while a broker fails. TopicMissing, KafkaException, DatabaseError."""
+        deadline = time.monotonic() + PATIENCE_SECONDS
+        while time.monotonic() < deadline:
+            with suppress(KafkaException):
+                self.examine()
+                return
+            time.sleep(RETRY_SECONDS)
+        self.examine()
+
+    def has_same_topic(self) -> bool:
+        """Whether the last examination found any topic that the database has known."""
+        return any(self.topic_ids.get(partition) == known.topic_id for partition, known in position_table.positions().items())
+
+    def _ranges(self) -> dict[Partition, range]:
+        topics = self._topics.describe(self._publisher.topics)
+        if missing := sorted(set(self._publisher.topics) - topics.keys()):
+            raise TopicMissing(f"there is no topic {missing[0]}")
+        self.topic_ids = {(name, number): topic.id for name, topic in topics.items() for number in range(topic.partitions)}
+        return {partition: self._offsets(partition) for partition in self.topic_ids}
+
+    def _offsets(self, partition: Partition) -> range:
+        found = self._consumer.get_watermark_offsets(TopicPartition(*partition), timeout=TIMEOUT_SECONDS)
+        if found is None:
+            raise KafkaException(KafkaError(KafkaError._TIMED_OUT))
+        return range(*found)
+
+    def _check_topic(self, standing: LogStanding, known: LogPosition, topic_id: str) -> None:
+        if not known.topic_id:
+            position_table.move(standing, (known.topic, known.partition), topic_id=topic_id)
+        elif known.topic_id != topic_id:
+            raise Found(Fault.LOST_LOG, f"{known.topic} had the id {known.topic_id} and has {topic_id}")
+
+    def _check_last_event(self, known: LogPosition, offsets: range) -> None:
+        """The last event that the relay has sent must be where the broker has put it."""
+        partition, name = (known.topic, known.partition), f"{known.topic}-{known.partition}"
+        if known.sent <= offsets.start or self._confirmed.get(partition) == (offsets.stop, known.sent):
+            return
+        if known.sent > offsets.stop:
+            if self._is_out_of_range(partition, known.sent):
+                raise Found(Fault.OLDER_LOG, f"{name} ends at offset {offsets.stop}, and had reached {known.sent}")
+            return
+        found = [position_table.digest(one.value()) for _, one in self._read({partition: range(known.sent - 1, known.sent)})]
+        if found != [known.digest]:
+            raise Found(Fault.OLDER_LOG, f"{name} has another record at offset {known.sent - 1} than was sent")
+        self._confirmed[partition] = (offsets.stop, known.sent)
+
+    def _is_out_of_range(self, partition: Partition, offset: int) -> bool:
+        """A new leader may tell a high watermark below what was acknowledged. It refuses a Fetch only beyond its log's end."""
+        self._consumer.assign([TopicPartition(*partition, offset)])
+        message = self._consumer.poll(TIMEOUT_SECONDS)
+        self._consumer.unassign()
+        error = message.error() if message is not None else None
+        return error is not None and error.code() == KafkaError._AUTO_OFFSET_RESET
+
+    def _read(self, ranges: Mapping[Partition, range]) -> Records:
+        return records(self._consumer, ranges, TIMEOUT_SECONDS)
+
+    def _check_new_records(
+        self,
+        standing: LogStanding,
+        positions: Mapping[Partition, LogPosition],
+        ranges: Mapping[Partition, range],
+        seconds: float | None,
+    ) -> bool:
+        """Every event of this source must come from this database. Whether all records were read in time."""
+        began = time.monotonic()
+        new = {one: range(max(offsets.start, positions[one].examined), offsets.stop) for one, offsets in ranges.items()}
+        reached: dict[Partition, int] = {}
+        is_done = True
+        with closing(self._read(new)) as found:
+            while batch := list(islice(found, BATCH)):
+                self._check_origins(standing, [message for _, message in batch])
+                reached |= {partition: int(message.offset() or 0) + 1 for partition, message in batch}
+                if seconds is not None and time.monotonic() - began > seconds:
+                    is_done = False
+                    break
+        for partition, offset in reached.items():
+            position_table.move(standing, partition, examined=offset)
+        return is_done
+
+    def _check_origins(self, standing: LogStanding, messages: Sequence[Message]) -> None:
+        own: list[tuple[int, Message]] = []
+        for message in messages:
+            origin = position_table.Origin.of(headers_of(message))
+            if origin is not None and origin.service != service_name():
+                continue
+            if origin is not None and origin.database == standing.database.hex:
+                own.append((origin.row_id, message))
+            elif _is_before(message, standing) and (origin is not None or self._is_of_source(message)):
+                raise Found(Fault.LOST_DATABASE, f"the event at {_address(message)} is older than the database")
+            elif origin is not None:
+                raise Found(Fault.OLDER_DATABASE, f"the event at {_address(message)} is from another database")
+        if not own:
+            return
+        rows = dict(OutboxEvent.objects.filter(id__in=[row_id for row_id, _ in own]).values_list("id", "value"))
+        # Read after the rows: one that is deleted by now was sent before.
+        highest = position_table.standing().highest_sent
+        for row_id, message in own:
+            if bytes(rows[row_id]) != message.value() if row_id in rows else row_id > highest:
+                raise Found(Fault.OLDER_DATABASE, f"it knows nothing of its event at {_address(message)}")
+
+    def _is_of_source(self, message: Message) -> bool:
+        """For records of releases that wrote no origin."""
+        with suppress(BadEvent):
+            return parse_object(message.value()).get("source") == self._publisher.source
+        return False
+
+
+def _is_before(message: Message, standing: LogStanding) -> bool:
+    return standing.created_at is not None and 0 < message.timestamp()[1] < standing.created_at.timestamp() * 1000
+
+
+def _address(message: Message) -> str:
+    return f"{message.topic()}-{message.partition()} offset {message.offset()}"

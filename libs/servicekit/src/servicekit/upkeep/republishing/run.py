@@ -1,0 +1,203 @@
+"""One republish: the present state of a service's database goes to the log, between two marks.
+
+Invariants: the first mark is written before any row is read, so every change is either in the rows or behind the mark. Rows are
+read under their locks and published through the outbox, so each key keeps its order while people write. Nothing needs undoing
+after a kill: a beginning without an end means nothing, and the next run does all again.
+"""
+
+import sqlite3
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing, suppress
+from dataclasses import dataclass, field
+from datetime import datetime
+
+from confluent_kafka import KafkaException
+from django.db import Error, OperationalError
+from django.db.models import Max
+
+from servicekit.consuming import marks
+from servicekit.consuming.log_ends import TopicMissing, log_ranges, reader
+from servicekit.consuming.positions import Partition
+from servicekit.consuming.records import open_record
+from servicekit.db.sqlite_lock import turn
+from servicekit.envelope import BadEvent, NewerVersion, UnknownType, format_time
+from servicekit.outbox import position_table
+from servicekit.outbox.faults import Fault
+from servicekit.outbox.models import LogStanding, OutboxEvent
+from servicekit.outbox.publishing import now, outbox_row, unit_of_work
+from servicekit.outbox.relay import make_producer
+from servicekit.outbox.waking import wake_relay
+from servicekit.runtime.correlation import correlated, require_id
+from servicekit.runtime.project import bootstrap_servers, service_name
+from servicekit.upkeep.republishing.examining import Examiner
+from servicekit.upkeep.republishing.reading import TIMEOUT_SECONDS, records
+from servicekit.upkeep.republishing.summary import Summary
+from servicekit.upkeep.republishing.tables import Publisher, Table, configured_publisher
+
+# Rows of one transaction. People who write wait for one of them at most.
+BATCH_ROWS = 50
+# A transaction may lose a deadlock, or wait too long for a lock.
+TRIES_MAX = 3
+# How long the relay may send nothing; longer than the election of a leader and the lease of a killed relay.
+RELAY_SECONDS = 60.0
+POLL_SECONDS = 0.02
+# Is told how many records and rows are done, and how many there are.
+Progress = Callable[[int, int], None]
+
+
+class RepublishFailed(Exception):
+    """The republish has not ended; the message says why. It can be run again."""
+
+
+@dataclass
+class Result:
+    """`begins`: the offsets of the first mark. `fault`: what was repaired, if anything.
+
+    `raised`: rows that differed in the log. `deleted`: those that only the log had.
+    """
+
+    source: str
+    run: datetime
+    begins: dict[Partition, int] = field(default_factory=dict)
+    fault: str = ""
+    events: int = 0
+    raised: int = 0
+    deleted: int = 0
+
+
+def republish(*, routine: bool = False, accept_loss: bool = False, progress: Progress = lambda done, total: None) -> Result:
+    """Republish this service. RepublishFailed. An exception of `progress` ends it.
+
+    `routine`: only if log and database agree. `accept_loss`: even if the log is all that is left of a lost database.
+    """
+    publisher = configured_publisher()
+    if publisher is None:
+        raise RepublishFailed(f"{service_name()} has no setting REPUBLISH")
+    try:
+        with correlated(require_id()), closing(Examiner(publisher)) as examiner, closing(Summary(publisher.tables)) as summary:
+            examiner.examine_patiently()
+            standing = position_table.standing()
+            is_only_copy = standing.fault == Fault.LOST_DATABASE and examiner.has_same_topic()
+            if (standing.fault and routine) or (is_only_copy and not accept_loss):
+                raise RepublishFailed(f"nothing was published: {position_table.describe(standing)}")
+            return _Run(publisher, examiner, summary, progress).run(standing)
+    except KafkaException as error:
+        raise RepublishFailed(f"the brokers at {bootstrap_servers()}: {error.args[0].str()}") from error
+    except sqlite3.Error as error:
+        raise RepublishFailed(f"the summary of the log in the directory for temporary files (TMPDIR): {error}") from error
+    except (TopicMissing, NewerVersion, BadEvent, Error) as error:
+        raise RepublishFailed(str(error)) from error
+
+
+class _Run:
+    def __init__(self, publisher: Publisher, examiner: Examiner, summary: Summary, progress: Progress) -> None:
+        self._publisher, self._examiner, self._summary, self._progress = publisher, examiner, summary, progress
+        self._result = Result(publisher.source, now())
+        self._producer = make_producer()
+        self._done = self._total = 0
+
+    def run(self, standing: LogStanding) -> Result:
+        # What waits in the outbox belongs before the mark: it may have a text that was deleted since.
+        self._wait_until_sent(OutboxEvent.objects.aggregate(last=Max("id"))["last"] or 0)
+        self._result.run, self._result.fault = now(), standing.fault
+        self._result.begins = self._mark(marks.BEGAN)
+        if standing.fault:
+            standing = position_table.start_over(self._examiner.topic_ids, self._result.begins)
+        self._read_log()
+        for table in self._publisher.tables:
+            self._publish_table(table)
+        position_table.cover(self._result.begins)
+        self._examiner.examine_patiently()
+        if position_table.standing().revision != standing.revision:
+            raise RepublishFailed("the log or the database was replaced meanwhile; run it again")
+        self._mark(marks.ENDED)
+        position_table.clear(standing)
+        self._progress(self._total, self._total)
+        return self._result
+
+    def _mark(self, mark_type: str) -> dict[Partition, int]:
+        repaired = {"fault": self._result.fault} if self._result.fault else {}
+        mark = marks.make(mark_type, self._publisher.source, now(), run=format_time(self._result.run), **repaired)
+        return marks.write(self._producer, self._examiner.topic_ids, mark)
+
+    def _advance(self, count: int) -> None:
+        self._done += count
+        self._progress(min(self._done, self._total), self._total)
+
+    def _read_log(self) -> None:
+        with closing(reader(bootstrap_servers(), "republish", tells_end=True, is_quiet=True)) as consumer:
+            ranges = log_ranges(consumer, self._publisher.topics, TIMEOUT_SECONDS)
+            # A new leader may tell an end before the mark.
+            ranges = {one: range(ranges[one].start, max(ranges[one].stop, begin)) for one, begin in self._result.begins.items()}
+            rows = sum(model._default_manager.count() for table in self._publisher.tables for model in table.models)
+            self._total = rows + sum(map(len, ranges.values()))
+            with closing(records(consumer, ranges)) as found:
+                for _, message in found:
+                    with suppress(UnknownType, BadEvent):
+                        self._summary.take(open_record(message, self._summary))
+                    self._advance(1)
+
+    def _publish_table(self, table: Table) -> None:
+        """The relay sends one batch while the next is made; so events of people never wait behind more than two."""
+        waiting: list[int] = []
+        for ids in self._batches(table):
+            written = self._publish_batch(table, ids)
+            self._remove_when_sent(waiting)
+            waiting = written
+            self._advance(len(ids))
+        self._remove_when_sent(waiting)
+
+    def _batches(self, table: Table) -> Iterator[list[int]]:
+        """All ids of the database and of the log, in their order."""
+        after = 0
+        while True:
+            found = set(self._summary.ids(table, after, BATCH_ROWS))
+            for model in table.models:
+                found.update(model._default_manager.filter(pk__gt=after).order_by("pk").values_list("pk", flat=True)[:BATCH_ROWS])
+            ids = sorted(found)[:BATCH_ROWS]
+            if ids:
+                yield ids
+            if len(ids) < BATCH_ROWS:
+                return
+            after = ids[-1]
+
+    def _publish_batch(self, table: Table, ids: Sequence[int]) -> list[int]:
+        """Returns the ids of the outbox's rows."""
+        for _ in range(TRIES_MAX - 1):
+            with suppress(OperationalError):
+                return self._try_batch(table, ids)
+        return self._try_batch(table, ids)
+
+    def _try_batch(self, table: Table, ids: Sequence[int]) -> list[int]:
+        logged = self._summary.logged(table, ids)
+        with unit_of_work():
+            run = self._result.run
+            rows = [outbox_row(event, time or max(now(), run), republished=run) for event, time in table.restate(logged)]
+            OutboxEvent.objects.bulk_create(rows)
+        wake_relay()
+        self._result.events += len(rows)
+        self._result.deleted += sum(one.is_gone for one in logged.values())
+        self._result.raised += sum(one.is_corrected and not one.is_gone for one in logged.values())
+        return [row.id for row in rows]
+
+    def _remove_when_sent(self, row_ids: Sequence[int]) -> None:
+        """Otherwise the outbox would hold a second copy of the database for a day."""
+        if row_ids:
+            self._wait_until_sent(max(row_ids))
+            with turn():
+                OutboxEvent.objects.filter(id__in=row_ids).delete()
+
+    def _wait_until_sent(self, last_id: int) -> None:
+        unsent = OutboxEvent.objects.filter(sent_at__isnull=True, id__lte=last_id)
+        before, moved_at = None, time.monotonic()
+        while count := unsent.count():
+            if count != before:
+                before, moved_at = count, time.monotonic()
+            elif time.monotonic() - moved_at > RELAY_SECONDS:
+                raise RepublishFailed(
+                    f"{count} events were not sent within {RELAY_SECONDS:g} s. "
+                    f"The worker of {service_name()} must run, and `manage.py outbox` shows what Kafka refuses"
+                )
+            self._advance(0)
+            time.sleep(POLL_SECONDS)

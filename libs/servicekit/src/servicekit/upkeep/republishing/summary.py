@@ -1,0 +1,78 @@
+"""A summary of the log in a temporary database: for each part of each row its newest version, and a digest of what that says.
+
+SQLite keeps it in a file that has no name, so memory stays flat and a killed process leaves nothing behind.
+"""
+
+import json
+import sqlite3
+from collections.abc import Sequence
+from datetime import datetime
+
+from servicekit.envelope import Envelope
+from servicekit.upkeep.republishing.tables import CONFLICT, Count, Logged, Said, Table, day_of
+
+# No column of a service holds more, so no service has published it.
+NUMBER_MAX = 2**63 - 2
+_SCHEMA = """
+    CREATE TABLE said (tbl, id, part, version, digest, keep, PRIMARY KEY (tbl, id, part)) WITHOUT ROWID;
+    CREATE TABLE first (tbl, id, part, day, time, version, number, PRIMARY KEY (tbl, id, part)) WITHOUT ROWID;
+"""
+_SAY = f"""
+    INSERT INTO said VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT (tbl, id, part) DO UPDATE SET
+        digest = CASE WHEN excluded.version > version OR excluded.digest = digest THEN excluded.digest ELSE '{CONFLICT}' END,
+        version = excluded.version, keep = excluded.keep
+    WHERE excluded.version >= version
+"""
+_COUNT = """
+    INSERT INTO first VALUES (?, ?, ?, ?, ?, ?, ?) ON CONFLICT (tbl, id, part) DO UPDATE SET
+        day = excluded.day, time = excluded.time, version = excluded.version, number = excluded.number
+    WHERE excluded.day < day OR (excluded.day = day AND excluded.version > version)
+"""
+_READ = """
+    SELECT id, part, said.version, digest, keep, time, first.version, number FROM said LEFT JOIN first USING (tbl, id, part)
+    WHERE tbl = ? AND id BETWEEN ? AND ?
+"""
+
+
+class Summary:
+    """See the module. sqlite3.Error when there is no room for it."""
+
+    def __init__(self, tables: Sequence[Table]) -> None:
+        self._tables = tables
+        self._database = sqlite3.connect("")
+        self._database.executescript(_SCHEMA)
+
+    def close(self) -> None:
+        self._database.close()
+
+    def __contains__(self, event_type: object) -> bool:
+        """Whether events of this type say something about a table."""
+        return any(event_type in table.types for table in self._tables)
+
+    def take(self, event: Envelope) -> None:
+        version = event.aggregateversion or 0
+        for number, table in enumerate(self._tables):
+            if event.type not in table.types:
+                continue
+            fact = table.fact(event.type, event.data)
+            if max(fact.row_id, version, fact.value if fact.is_count else 0) > NUMBER_MAX:
+                continue
+            key = (number, fact.row_id, fact.part)
+            self._database.execute(_SAY, (*key, version, fact.digest, json.dumps(fact.keep)))
+            # The present state of an earlier republish does not say that anything was counted on that day.
+            if fact.is_count and (event.republished is None or event.time < event.republished):
+                self._database.execute(_COUNT, (*key, str(day_of(event.time)), event.time.isoformat(), version, fact.value))
+
+    def ids(self, table: Table, after: int, limit: int) -> list[int]:
+        """The next ids that the log has, in their order."""
+        query = "SELECT DISTINCT id FROM said WHERE tbl = ? AND id > ? ORDER BY id LIMIT ?"
+        return [found for (found,) in self._database.execute(query, (self._tables.index(table), after, limit))]
+
+    def logged(self, table: Table, ids: Sequence[int]) -> dict[int, Logged]:
+        """`ids`: in their order, and with every one that the log has between them."""
+        parts: dict[int, dict[str, Said]] = {one: {} for one in ids}
+        rows = self._database.execute(_READ, (self._tables.index(table), ids[0], ids[-1]))
+        for row_id, part, version, digest, keep, time, *count in rows:
+            first = Count(datetime.fromisoformat(time), *count) if time is not None else None
+            parts[row_id][part] = Said(version, digest, json.loads(keep), first)
+        return {one: Logged(table, found) for one, found in parts.items()}

@@ -1,0 +1,95 @@
+"""The component of a worker that notices a lost, older or cut log, and a lost or older database.
+
+A fault is a warning: the worker stays ready, and writes go on. It is logged, and marked in the log so that no rebuild trusts it.
+"""
+
+import logging
+import threading
+import time
+from contextlib import closing
+
+from confluent_kafka import KafkaException
+from django.db import Error, close_old_connections
+
+from servicekit.consuming import marks
+from servicekit.consuming.log_ends import TopicMissing
+from servicekit.outbox import position_table
+from servicekit.outbox.faults import Fault
+from servicekit.outbox.relay import make_producer
+from servicekit.upkeep.republishing.examining import Examiner
+from servicekit.upkeep.republishing.tables import Publisher, configured_publisher
+
+log = logging.getLogger("servicekit.republishing.watch")
+INTERVAL_SECONDS = 5.0
+# While the log stays as it is and nobody asks for the worker's health. An examination costs two requests for each partition.
+IDLE_INTERVAL_SECONDS = 30.0
+# Of one examination, so that a worker stops in time.
+READING_SECONDS = 1.0
+
+
+class LogWatch:
+    """See the module."""
+
+    name = "log watch"
+
+    def __init__(self, publisher: Publisher) -> None:
+        self._publisher = publisher
+        self._warning: str | None = None
+        # The fault and the topics that this process has written marks for.
+        self._marked: object = None
+        self._is_asked = False
+
+    def problem(self) -> str | None:
+        """Always None: the relay reports outages."""
+        return None
+
+    def warning(self) -> str | None:
+        self._is_asked = True
+        return self._warning
+
+    def run(self, stop: threading.Event) -> None:
+        while not stop.is_set():
+            try:
+                # After an error the clients are new ones: they may remember leaders and epochs of another log.
+                with closing(Examiner(self._publisher)) as examiner:
+                    while not stop.is_set():
+                        close_old_connections()
+                        before = examiner.ranges
+                        if self.check(examiner):
+                            self._rest(stop, is_idle=examiner.ranges == before and self._warning is None)
+            except (KafkaException, TopicMissing, Error) as error:
+                log.debug("the log was not compared with the database: %s", error)
+                stop.wait(INTERVAL_SECONDS)
+
+    def _rest(self, stop: threading.Event, *, is_idle: bool) -> None:
+        until = time.monotonic() + IDLE_INTERVAL_SECONDS
+        while not stop.wait(INTERVAL_SECONDS) and is_idle and not self._is_asked and time.monotonic() < until:
+            pass
+        self._is_asked = False
+
+    def check(self, examiner: Examiner) -> bool:
+        """Whether the whole log is examined. TopicMissing, KafkaException, DatabaseError."""
+        try:
+            is_done = examiner.examine(READING_SECONDS)
+        finally:
+            standing = position_table.standing()
+            warning = position_table.describe(standing)
+            if warning is not None and warning != self._warning:
+                log.error("%s", warning)
+            self._warning = warning
+        # Without the database the log is the only copy, and a rebuild from it is welcome.
+        if standing.noticed_at is not None and standing.fault != Fault.LOST_DATABASE:
+            to_mark = (standing.noticed_at, examiner.topic_ids)
+            if to_mark != self._marked:
+                mark = marks.make(
+                    marks.INCOMPLETE, self._publisher.source, standing.noticed_at, reason=position_table.cause(standing)
+                )
+                marks.write(make_producer(), examiner.topic_ids, mark)
+                self._marked = to_mark
+        return is_done
+
+
+def make_log_watch() -> LogWatch | None:
+    """For the worker of a service that has the setting REPUBLISH."""
+    publisher = configured_publisher()
+    return LogWatch(publisher) if publisher is not None else None

@@ -1,0 +1,42 @@
+"""A snapshot of a service's database that is of the same moment as those of other services (ADR 0047).
+
+Each service holds its writers and begins to read; when all of them hold, all let go. Nothing has changed in any database since
+its reader began, so the readers see one moment, however long they read.
+"""
+
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+
+from django.db import DEFAULT_DB_ALIAS, connection, connections
+
+from servicekit.db.sqlite_lock import turn
+
+# For a lock of PostgreSQL, behind which writers queue. Shorter than its deadlock_timeout, so that no writer is ever aborted.
+LOCK_WAIT_MS = 500
+OUTBOX = "outbox_event"
+
+
+@contextmanager
+def writers_held() -> Iterator[None]:
+    """In this block nothing is committed that another service could depend on. OperationalError when writers keep it busy."""
+    with turn(), closing(connections.create_connection(DEFAULT_DB_ALIAS)) as gate, gate.cursor() as cursor:
+        if gate.vendor == "sqlite":
+            cursor.execute("BEGIN IMMEDIATE")
+        elif OUTBOX in gate.introspection.table_names(cursor):
+            # Every such change writes an event. Locks on all tables would deadlock with writers, which take them in any order.
+            cursor.execute(f"BEGIN; SET LOCAL lock_timeout = {LOCK_WAIT_MS}; LOCK TABLE {OUTBOX} IN SHARE MODE")
+        yield
+
+
+def begin() -> None:
+    """From now on this thread's queries see the database as it is now. An earlier snapshot ends."""
+    connection.close()
+    with connection.cursor() as cursor:
+        if connection.vendor == "sqlite":
+            cursor.execute("BEGIN")
+            cursor.execute("SELECT count(*) FROM sqlite_master")
+        else:
+            # The reader waits while the other databases are read, and for whoever takes its output.
+            cursor.execute("SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0")
+            cursor.execute("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
+            cursor.execute("SELECT 1")

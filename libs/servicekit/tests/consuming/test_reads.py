@@ -1,0 +1,110 @@
+"""One round trip for one answer: documents by id or by place, what they refer to, and how current they are."""
+
+from threading import Thread
+
+import pytest
+from servicekit.consuming.positions import Step
+from servicekit.consuming.reads import Ranking, Reference
+from servicekit.consuming.store import Change, Document, ProjectionStore, connect
+from waiting import wait_until
+
+WRITER = Reference("writer_id", "user")
+
+
+@pytest.fixture
+def store(valkey_server, name: str) -> ProjectionStore:
+    """With three articles, two of them by one person, and texts that are apart."""
+    found = ProjectionStore(connect(valkey_server.url), name, apart=("text",))
+    found.begin([("article-topic", 0)])
+    for offset, (article_id, writer_id) in enumerate((("7", "70"), ("8", "71"), ("9", "70"))):
+        document: Document = {
+            "content": {"title": f'"writer_id":"{article_id}"', "writer_id": writer_id},
+            "text": {"content": "글"},
+        }
+        change = Change(document, {"all": 0})
+        found.apply(Step("article-topic", 0, offset, offset + 1), "article", article_id, lambda _, change=change: change, 1000)
+    found.merge("user", "70", lambda _: Change({"name": "민지"}))
+    return found
+
+
+def test_documents_come_with_what_they_refer_to(store: ProjectionStore) -> None:
+    """Also when a text looks like a reference; and without what is apart."""
+    look = store.look("article", Ranking("all", 2), reference=WRITER)
+    assert [(one.id, one.other, one.event) for one in look.found] == [
+        ("9", {"name": "민지"}, ("article-topic", 0, 2)),
+        ("8", None, ("article-topic", 0, 1)),
+    ]
+    assert look.total == 3
+    assert not any("text" in (one.document or {}) for one in look.found)
+
+
+def test_documents_by_id_come_in_the_order_asked_for(store: ProjectionStore) -> None:
+    look = store.look("article", ["8", "99", "7"], whole=True)
+    assert [(one.id, (one.document or {}).get("text")) for one in look.found] == [
+        ("8", {"content": "글"}),
+        ("99", None),
+        ("7", {"content": "글"}),
+    ]
+    assert store.look("article", []).found == []
+
+
+def test_a_page_is_found_by_its_number_or_by_what_is_before_it(store: ProjectionStore) -> None:
+    assert [one.id for one in store.look("article", Ranking("all", 2, skip=2)).found] == ["7"]
+    assert [one.id for one in store.look("article", Ranking("all", 2, before="9")).found] == ["8", "7"]
+
+
+@pytest.mark.parametrize("size", [1, 2, 3, 7])
+def test_pages_of_an_index_with_scores_neither_lose_nor_repeat(store: ProjectionStore, size: int) -> None:
+    scores = {one: 1_772_334_060_000 + one % 3 for one in range(8, 20)}
+    for one, score in scores.items():
+        store.merge("article", str(one), lambda _, score=score: Change({"value": 1}, {"active": score}))
+    found, ranking = [], Ranking("active", size)
+    while page := store.look("article", ranking).found:
+        found += page
+        ranking = Ranking("active", size, before=page[-1].id, score=page[-1].score)
+    assert [(one.score, int(one.id)) for one in found] == sorted(((score, one) for one, score in scores.items()), reverse=True)
+
+
+def test_a_page_is_found_behind_one_that_has_left(store: ProjectionStore) -> None:
+    for one, score in ((10, 5), (11, 5), (12, 4)):
+        store.merge("article", str(one), lambda _, score=score: Change({"value": 1}, {"liked": score}))
+    store.merge("article", "11", lambda _: Change({"value": 1}, {"liked": 6}))
+    assert [one.id for one in store.look("article", Ranking("liked", 5, before="11", score=5)).found] == ["10", "12"]
+
+
+def test_an_answer_is_one_round_trip_and_the_script_is_sent_once(store: ProjectionStore, valkey_server) -> None:
+    def calls() -> dict[str, int]:
+        found = client.info("commandstats")
+        return {name: found.get(f"cmdstat_{name}", {}).get("calls", 0) for name in ("eval", "evalsha", "get")}
+
+    with valkey_server.client() as client:
+        client.script_flush()
+        store.look("article", ["7"])
+        before = calls()
+        for _ in range(5):
+            store.look("article", Ranking("all", 2), reference=WRITER)
+        after = calls()
+    assert (after["eval"] - before["eval"], after["evalsha"] - before["evalsha"]) == (0, 5)
+
+
+def test_without_a_mark_for_each_partition_there_is_no_lag(store: ProjectionStore) -> None:
+    both = [("article-topic", 0), ("article-topic", 1)]
+    store.mark_ends(both[:1])
+    look = store.look("article", [])
+    assert (look.lag_ms(both), look.has_seen_end(both)) == (None, False)
+    store.mark_ends(both[1:])
+    lag = store.look("article", []).lag_ms(both)
+    assert lag is not None
+    assert lag >= 0
+
+
+def test_a_thread_that_ends_leaves_no_connection_behind(own_valkey, name: str) -> None:
+    store, watcher = ProjectionStore(connect(own_valkey.url), name), connect(own_valkey.url)
+    store.look("article", ["1"])
+    thread = Thread(target=store.look, args=("article", ["1"]))
+    thread.start()
+    thread.join()
+    wait_until(lambda: len(watcher.client_list()) == 2, "only this thread and who watches are connected")
+    del store
+    wait_until(lambda: len(watcher.client_list()) == 1, "who watches is alone")
+    watcher.close()

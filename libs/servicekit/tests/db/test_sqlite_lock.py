@@ -1,0 +1,79 @@
+"""Writers of an SQLite database come one after the other."""
+
+import fcntl
+import threading
+import time
+from pathlib import Path
+
+import pytest
+from django.db import OperationalError, connection, transaction
+from servicekit.db import sqlite_lock
+from servicekit.db.sqlite_lock import turn
+from waiting import wait_until
+
+
+@pytest.fixture
+def queue(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """The file in which writers of this database wait."""
+    monkeypatch.setitem(connection.settings_dict, "NAME", str(tmp_path / "db.sqlite3"))
+    return tmp_path / "db.sqlite3-turn"
+
+
+def is_taken(queue: Path) -> bool:
+    with queue.open("a") as file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return True
+    return False
+
+
+def test_a_turn_lasts_as_long_as_its_transaction(queue: Path) -> None:
+    with turn():
+        assert is_taken(queue)
+    assert not is_taken(queue)
+    with pytest.raises(ValueError, match="rolled back"), turn():
+        raise ValueError("rolled back")
+    assert not is_taken(queue)
+
+
+def test_where_nobody_can_queue_the_database_decides(queue: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(connection.settings_dict, "NAME", str(queue.parent / "missing" / "db.sqlite3"))
+    with turn():
+        assert list(queue.parent.iterdir()) == []
+
+
+@pytest.mark.django_db
+def test_a_transaction_within_another_waits_for_nobody(queue: Path) -> None:
+    with transaction.atomic(), turn():
+        assert not queue.exists()
+
+
+def test_a_writer_waits_for_its_turn_and_then_has_it(queue: Path) -> None:
+    with queue.open("a") as other:
+        fcntl.flock(other, fcntl.LOCK_EX)
+        threading.Timer(0.05, fcntl.flock, (other, fcntl.LOCK_UN)).start()
+        with turn(), pytest.raises(BlockingIOError):
+            fcntl.flock(other, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    assert not is_taken(queue)
+
+
+@pytest.mark.full
+def test_the_wait_has_a_bound_and_nobody_joins_a_queue_that_is_stuck(queue: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sqlite_lock, "WAIT_SECONDS", 0.2)
+
+    def waiters() -> int:
+        return sum(thread.name == "sqlite turn" for thread in threading.enumerate())
+
+    with queue.open("a") as suspended:
+        fcntl.flock(suspended, fcntl.LOCK_EX)
+        began = time.monotonic()
+        for _ in range(100):
+            with pytest.raises(OperationalError, match=r"locked: other writers have held .*-turn for 0.2 s"), turn():
+                pass
+        assert 0.2 <= time.monotonic() - began < 100 * 0.2 / 2
+        assert waiters() == 1
+    wait_until(lambda: waiters() == 0, "the turn that came too late to be given up")
+    assert not is_taken(queue)
+    with turn():
+        assert is_taken(queue)

@@ -1,0 +1,39 @@
+"""Headers that would be expensive to read never reach Django."""
+
+import json
+from typing import Any
+
+import pytest
+from servicekit.rest.headers import bounded
+
+
+def ask(**environ: str) -> tuple[str, Any]:
+    """The status, and the problem or what the application was given."""
+    statuses = []
+
+    def application(given: dict[str, Any], start_response: Any) -> list[bytes]:
+        start_response("200 OK", [])
+        return [json.dumps(given).encode()]
+
+    body = b"".join(bounded(application)(environ, lambda status, _: statuses.append(status)))
+    return statuses[0][:3], json.loads(body)
+
+
+@pytest.mark.parametrize(("key", "limit"), [("CONTENT_TYPE", 512), ("HTTP_ACCEPT", 1024), ("HTTP_AUTHORIZATION", 8192)])
+def test_a_long_header_is_refused_with_its_limit(key: str, limit: int) -> None:
+    assert ask(**{key: ";" * limit})[0] == "200"
+    status, problem = ask(**{key: ";" * (limit + 1)})
+    assert status == "431" and f"may have {limit} characters" in problem["title"]
+
+
+@pytest.mark.parametrize("charset", ["punycode", "ISO-8859-1", "utf-8"])
+def test_the_charset_of_json_chooses_no_codec(charset: str) -> None:
+    assert ask(CONTENT_TYPE=f"application/json; charset={charset}") == ("200", {"CONTENT_TYPE": "application/json"})
+
+
+@pytest.mark.parametrize(
+    ("parameters", "status"),
+    [("charset=UTF-8", "200"), ('charset="utf-8"', "200"), ("charset=punycode", "415"), ("charset=utf-8; charset=idna", "415")],
+)
+def test_a_form_is_in_utf8(parameters: str, status: str) -> None:
+    assert ask(CONTENT_TYPE=f"multipart/form-data; boundary=a; {parameters}")[0] == status

@@ -1,0 +1,145 @@
+"""Tokens: only those that services/web has signed open anything, and a refusal says what is wrong."""
+
+import base64
+import json
+import time
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+import jwt
+import pytest
+from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, generate_private_key
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
+from django.http import HttpResponse
+from django.test import Client
+from service_suite import client_of, private_key, token
+from servicekit.rest.fields import ID_MAX
+from servicekit.rest.identity import Caller, public_key, sign
+
+KIM = Caller(ID_MAX, "김철수", is_staff=True)
+HOUR = timedelta(hours=1)
+
+
+def me(authorization: str | None) -> HttpResponse:
+    headers = {"Authorization": authorization} if authorization is not None else {}
+    return Client(raise_request_exception=False).get("/v1/me", headers=headers)
+
+
+def refused(authorization: str | None) -> str:
+    """The code of the 401."""
+    answer = me(authorization)
+    assert answer.status_code == 401, answer.content
+    assert answer["Content-Type"] == "application/problem+json"
+    assert answer["WWW-Authenticate"] == "Bearer"
+    code: str = answer.json()["code"]
+    return code
+
+
+def claims(**change: Any) -> dict[str, Any]:
+    now = int(time.time())
+    found = {"iss": "board", "sub": "7", "name": "kim", "staff": False, "iat": now, "exp": now + 60} | change
+    return {name: value for name, value in found.items() if value is not None}
+
+
+def test_a_signed_token_says_who_asks() -> None:
+    answer = me(f"Bearer {sign(KIM, private_key(), HOUR)}")
+    assert answer.json() == {"id": str(ID_MAX), "name": "김철수", "is_staff": True}
+    assert me(f"bearer  {token(7)}").json()["id"] == "7"
+    assert client_of(7).get("/v1/me").json()["is_staff"] is False
+
+
+def test_who_does_not_say_is_asked_to() -> None:
+    assert refused(None) == "not_authenticated"
+
+
+@pytest.mark.parametrize("header", ["Bearer", "Bearer ", "Basic a2ltOnB3", "x"])
+def test_another_header_is_refused(header: str) -> None:
+    assert refused(header) == "token_malformed"
+
+
+def test_an_expired_token_is_called_expired() -> None:
+    assert refused(f"Bearer {sign(KIM, private_key(), timedelta(minutes=-1))}") == "token_expired"
+
+
+def test_a_token_that_was_accepted_still_expires(monkeypatch: pytest.MonkeyPatch) -> None:
+    header = f"Bearer {sign(KIM, private_key(), timedelta(seconds=-1))}"
+    monkeypatch.setattr("servicekit.rest.identity.CLOCK_SKEW", HOUR)
+    assert me(header).status_code == 200
+    monkeypatch.setattr("servicekit.rest.identity.CLOCK_SKEW", timedelta(0))
+    assert refused(header) == "token_expired"
+
+
+def test_clocks_may_differ() -> None:
+    """By half a minute when this one is ahead; when it is behind, by any time."""
+    now = int(time.time())
+    for times in ({"exp": now - 20}, {"iat": now + 3600, "exp": now + 3660}):
+        assert me(f"Bearer {jwt.encode(claims(**times), private_key(), 'EdDSA')}").status_code == 200
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"iss": "elsewhere"},
+        {"iss": None},
+        {"sub": None},
+        {"sub": "kim"},
+        {"sub": "0"},
+        {"name": None},
+        {"name": 7},
+        {"staff": None},
+        {"staff": "false"},
+        {"exp": None},
+        {"iat": None},
+    ],
+    ids=str,
+)
+def test_a_claim_that_is_missing_or_wrong(change: dict[str, Any]) -> None:
+    assert refused(f"Bearer {jwt.encode(claims(**change), private_key(), 'EdDSA')}") == "token_invalid"
+
+
+def test_nobody_else_signs() -> None:
+    """Another key; no signature at all; the public key as the secret of an HMAC; a changed claim."""
+    public = private_key().public_key().public_bytes(Encoding.Raw, PublicFormat.Raw)
+    header, _, signature = token(7).split(".")
+    changed = base64.urlsafe_b64encode(json.dumps(claims(staff=True)).encode()).decode().rstrip("=")
+    forged = [
+        sign(KIM, Ed25519PrivateKey.generate(), HOUR),
+        jwt.encode(claims(), None, "none"),
+        jwt.encode(claims(), public, "HS256"),
+        f"{header}.{changed}.{signature}",
+        "a.b.c",
+        "\u00ff",
+    ]
+    assert {refused(f"Bearer {one}") for one in forged} == {"token_invalid"}
+
+
+def test_a_bad_token_is_refused_where_none_is_needed() -> None:
+    """A page that shows nobody's likes would be a riddle; an expired token is to be renewed."""
+    assert Client().get("/v1/things", headers={"Authorization": "Bearer x"}).status_code == 401
+
+
+@pytest.fixture
+def no_key_is_known() -> Any:
+    public_key.cache_clear()
+    yield
+    public_key.cache_clear()
+
+
+@pytest.mark.usefixtures("no_key_is_known")
+@pytest.mark.parametrize("content", [None, b"", b"no key", "another kind", "unset"])
+def test_without_a_usable_key_the_process_ends(
+    content: bytes | str | None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    path = tmp_path / "public.pem"
+    if isinstance(content, bytes):
+        path.write_bytes(content)
+    elif content == "another kind":
+        key = generate_private_key(SECP256R1()).public_key()
+        path.write_bytes(key.public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo))
+    monkeypatch.setenv("TOKEN_PUBLIC_KEY_FILE", "" if content == "unset" else str(path))
+    with pytest.raises(SystemExit):
+        public_key()
+    (line,) = capsys.readouterr().err.splitlines()
+    assert line.startswith("TOKEN_PUBLIC_KEY_FILE=")

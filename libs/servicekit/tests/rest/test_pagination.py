@@ -1,0 +1,69 @@
+"""Pages: sizes within bounds, cursors of one form."""
+
+import re
+from typing import Any
+
+import pytest
+from django.http import QueryDict
+from django.test import RequestFactory
+from hypothesis import given
+from hypothesis import strategies as st
+from rest_framework.request import Request
+from rest_framework.serializers import ValidationError
+from servicekit.rest import pagination
+from servicekit.rest.fields import ID
+from servicekit.rest.pagination import CursorField, PageQuery, listed, page
+from servicekit.rest.parsing import query_of
+
+
+def test_the_next_cursor_names_the_last_item_and_ends_with_the_items() -> None:
+    assert page([9, 8, 7], 2, str) == ([9, 8], "8")
+    assert page([9, 8], 2, str) == ([9, 8], None)
+    assert page([], 2, str) == ([], None)
+
+
+def test_a_list_has_one_shape() -> None:
+    assert listed([1], None) == {"items": [1], "next_cursor": None}
+
+
+class ThingsQuery(PageQuery):
+    """A list whose positions are ids."""
+
+    cursor = CursorField(ID, int)
+
+
+def asked(**values: str) -> Any:
+    return query_of(Request(RequestFactory().get("/", values)), ThingsQuery)
+
+
+def test_a_query_is_read_with_its_defaults() -> None:
+    assert asked() == asked(cursor="") == {"page_size": 20, "cursor": None}
+    assert asked(page_size="5", cursor="77") == {"page_size": 5, "cursor": 77}
+
+
+@given(st.from_regex(re.compile(ID, re.ASCII), fullmatch=True))
+def test_every_position_of_the_right_form_is_one(position: str) -> None:
+    assert asked(cursor=position)["cursor"] == int(position)
+
+
+@pytest.mark.parametrize(
+    ("name", "value"),
+    [
+        *(("page_size", value) for value in ("", "0", "-1", "101", "1.5", "ten", "9" * 5000)),
+        *(("cursor", value) for value in ("?", "a", "가", "\x00", "0", "07", "7\n", "7,8")),
+    ],
+)
+def test_a_query_that_is_wrong_names_its_parameter(name: str, value: str) -> None:
+    with pytest.raises(ValidationError) as refused:
+        asked(**{name: value})
+    assert list(refused.value.detail) == [name]
+
+
+def test_a_view_may_read_its_query_by_hand() -> None:
+    _, cursor = page([9, 8, 7], 2, str)
+    assert cursor == pagination.encode_cursor("8")
+    query = QueryDict(f"page_size=2&cursor={cursor}")
+    assert (pagination.page_size(query), pagination.decode_cursor(query)) == (2, "8")
+    assert (pagination.page_size(QueryDict()), pagination.decode_cursor(QueryDict("cursor="))) == (20, None)
+    with pytest.raises(ValidationError, match="page_size"):
+        pagination.page_size(QueryDict("page_size=101"))

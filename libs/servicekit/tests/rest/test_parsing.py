@@ -1,0 +1,56 @@
+"""Bodies: JSON in UTF-8, each name once."""
+
+import io
+import random
+from typing import Any
+
+import pytest
+from rest_framework.exceptions import ParseError
+from servicekit.rest.parsing import StrictJsonParser, _once
+from servicekit.rest.problems import BadInput
+
+
+def parse(body: bytes) -> Any:
+    return StrictJsonParser().parse(io.BytesIO(body))
+
+
+def test_json_is_taken() -> None:
+    assert parse('{"제목": ["a", {"b": 1}, {"b": 2}], "c": null}'.encode()) == {"제목": ["a", {"b": 1}, {"b": 2}], "c": None}
+
+
+@pytest.mark.parametrize(
+    "body", [b"", b"{", b"[1,]", b"NaN", b"[Infinity]", b"\xff", '{"a": 1}'.encode("utf-16-le"), b"1" * 5000]
+)
+def test_what_is_no_json_in_utf8(body: bytes) -> None:
+    with pytest.raises(ParseError, match="not valid JSON in UTF-8"):
+        parse(body)
+
+
+@pytest.mark.parametrize("body", [b'{"a": 1, "a": 1}', b'{"x": {"a": 1, "b": 2, "a": 3}}', b'{"a": 1, "\\u0061": 2}'])
+def test_a_name_that_stands_twice_is_named(body: bytes) -> None:
+    with pytest.raises(BadInput) as caught:
+        parse(body)
+    assert caught.value.field == "a"
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be"])
+def test_a_byte_order_mark_names_the_encoding(encoding: str) -> None:
+    assert parse('\ufeff{"제목": "글"}\r\n'.encode(encoding)) == {"제목": "글"}
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_the_name_that_stands_twice_is_found_without_comparing_all_pairs(seed: int) -> None:
+    compared = []
+
+    class Name(str):
+        __slots__ = ()
+        __hash__ = str.__hash__
+
+        def __eq__(self, other: object) -> bool:
+            compared.append(other)
+            return super().__eq__(other)
+
+    twice = random.Random(seed).randrange(500, 1000)
+    with pytest.raises(BadInput) as caught:
+        _once([(Name(number), None) for number in [*range(1000), twice]])
+    assert len(compared) < 1000 and caught.value.field == str(twice)

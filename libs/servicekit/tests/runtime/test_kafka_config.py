@@ -1,0 +1,81 @@
+"""BOARD_KAFKA_CONFIG in any project: its clients log in, and its worker says when they may not."""
+
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import pytest
+from django.core.exceptions import ImproperlyConfigured
+from servicekit.consuming.log_ends import log_ranges, reader
+from servicekit.consuming.topics import Topics
+from servicekit.outbox.relay import make_producer
+from servicekit.runtime.kafka_access import KafkaAccess
+from servicekit.runtime.processes import access_to
+from servicekit.runtime.project import bootstrap_servers
+from servicekit.tasks import queues
+from tinykraft.testing import BrokerThread, Security
+from tinykraft_wire.client.properties import render_properties
+from tinykraft_wire.client.security import for_librdkafka, read_properties
+from waiting import wait_until
+
+RIGHTS = ["create, write, read topic orders", "describe topic parcels", "read group shop", "describe group board-reader"]
+QUEUE_USERS = {
+    "broad": ["create, write, read topic board.*", "read group board.*"],
+    "documented": ["create, write, read topic board.*", "read, describe-configs, alter-configs group board.*"],
+}
+
+
+@pytest.fixture(scope="module")
+def broker() -> Iterator[BrokerThread]:
+    with BrokerThread(security=Security("SASL_SSL", "SCRAM-SHA-512", users={"shop": RIGHTS, **QUEUE_USERS})) as broker:
+        yield broker
+
+
+def configure(settings: Any, broker: BrokerThread, path: Path, more: dict[str, str], user: str = "shop") -> None:
+    login = for_librdkafka(read_properties(broker.client(user).properties_file))
+    path.write_text(render_properties({"bootstrap.servers": broker.bootstrap_servers, **login, **more}))
+    settings.BOARD_KAFKA_CONFIG, settings.KAFKA_BOOTSTRAP_SERVERS, settings.OUTBOX_CREATES_TOPICS = path, "", True
+
+
+def problem(*subscriptions: tuple[str, list[str]]) -> str | None:
+    access = access_to(subscriptions)
+    assert isinstance(access, KafkaAccess) and access.problem() == "it has not logged in yet"
+    access.check()
+    return access.problem()
+
+
+@pytest.mark.full
+def test_the_clients_log_in_and_missing_rights_are_named(settings: Any, broker: BrokerThread, tmp_path: Path) -> None:
+    configure(settings, broker, tmp_path / "client.properties", {})
+    producer = make_producer()
+    producer.produce("orders", b"one", partition=0)
+    assert producer.flush(60) == 0
+    with closing(reader(bootstrap_servers(), "test")) as consumer:
+        assert log_ranges(consumer, ["orders"], 60)["orders", 0] == range(1)
+    assert Topics(bootstrap_servers(), "test").describe(["orders"]).keys() == {"orders"}
+    assert problem(("shop", ["orders"])) is None
+    said = problem(("other", ["orders", "invoices"])) or ""
+    assert said.endswith("READ on the topic invoices, READ on the group other")
+
+
+def test_a_wrong_password_is_told_and_not_shown(settings: Any, broker: BrokerThread, tmp_path: Path) -> None:
+    configure(settings, broker, tmp_path / "client.properties", {"sasl.password": "s3cret"})
+    said = problem() or ""
+    assert said.startswith(f"cannot log in at {broker.bootstrap_servers}") and "s3cret" not in said
+
+
+def test_a_setting_that_loses_events_is_refused(settings: Any, broker: BrokerThread, tmp_path: Path) -> None:
+    configure(settings, broker, tmp_path / "client.properties", {"acks": "0"})
+    with pytest.raises(ImproperlyConfigured, match=r"BOARD_KAFKA_CONFIG: .*acks=0 is not allowed"):
+        make_producer()
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("user", "has_them"), [("shop", False), ("broad", False), ("documented", True)])
+def test_only_who_can_set_up_a_queue_has_share_groups(
+    settings: Any, broker: BrokerThread, tmp_path: Path, user: str, has_them: bool
+) -> None:
+    configure(settings, broker, tmp_path / "client.properties", {}, user)
+    wait_until(lambda: queues.has_share_groups() is not None, "an answer")
+    assert queues.has_share_groups() is has_them

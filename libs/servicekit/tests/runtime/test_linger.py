@@ -1,0 +1,20 @@
+"""When events are left to gather before they are handled."""
+
+import pytest
+from servicekit.runtime.linger import ROUND_SECONDS, Gathering
+
+BATCH = 200
+
+
+@pytest.mark.parametrize(
+    ("rounds", "pauses"),
+    [
+        pytest.param([(0, 1), (1, 2), (2, 1)], [0, 0, 0], id="single events"),
+        pytest.param([(0, 1), (0.02, 1), (0.04, 1), (0.16, 5)], [0, 0, ROUND_SECONDS, ROUND_SECONDS], id="a stream"),
+        pytest.param([(0, BATCH), (0.02, BATCH), (0.04, BATCH)], [0, 0, 0], id="a backlog"),
+        pytest.param([(0, 0), (0.01, 0), (0.02, 1), (0.03, 0)], [0, 0, 0, 0], id="empty rounds"),
+    ],
+)
+def test_only_a_stream_of_events_is_gathered(rounds, pauses) -> None:
+    gathering = Gathering(BATCH, iter([at for at, count in rounds if count]).__next__)
+    assert [gathering.pause_seconds(count) for _, count in rounds] == pauses

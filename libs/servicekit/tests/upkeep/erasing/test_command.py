@@ -1,0 +1,110 @@
+"""`manage.py purge`: what a database has of a deleted text before and after it, by the bytes of its files."""
+
+import io
+import json
+import sqlite3
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+from django.core.management import CommandError, call_command
+from django.db import connection
+from django.utils import timezone
+from service_suite import Database, database_at
+from servicekit.outbox.idempotency import claim
+from servicekit.outbox.models import IdempotencyKey, OutboxEvent
+from servicekit.outbox.publishing import unit_of_work
+from servicekit.upkeep.erasing import outbox, postgresql
+
+SECRET = b"call me at 010-5555-0123"
+
+
+def purge(step: str) -> str:
+    said = io.StringIO()
+    call_command("purge", step, "--began", timezone.now().isoformat(), stdout=said)
+    return "".join(f"{line}\n" for line in json.loads(said.getvalue().splitlines()[-1])["remains"])
+
+
+def sql(statement: str) -> list[tuple[str, ...]]:
+    with connection.cursor() as cursor:
+        cursor.execute(statement)
+        return list(cursor.fetchall()) if cursor.description else []
+
+
+def files_with(secret: bytes) -> set[str]:
+    """Of PostgreSQL: the tables, without the WAL."""
+    if connection.vendor == "sqlite":
+        directory = Path(connection.settings_dict["NAME"]).parent
+        connection.close()
+        return {path.name for path in directory.iterdir() if secret in path.read_bytes()}
+    sql("CHECKPOINT")
+    tables = sql("SELECT relname, pg_relation_filepath(oid) FROM pg_class WHERE pg_relation_filepath(oid) IS NOT NULL")
+    directory = Path(sql("SHOW data_directory")[0][0])
+    return {name for name, path in tables if secret in (directory / path).read_bytes()}
+
+
+def sent(value: bytes) -> None:
+    OutboxEvent.objects.create(topic="t", key="k", value=value, sent_at=timezone.now())
+
+
+def test_sent_events_are_in_no_file(database: Database) -> None:
+    sent(SECRET)
+    sent(SECRET)
+    sql("ANALYZE")
+    assert files_with(SECRET) == ({"database.sqlite3"} if database.vendor == "sqlite" else {"outbox_event", "pg_statistic"})
+    remains = purge("after")
+    assert not files_with(SECRET)
+    assert ("WAL" in remains) == (database.vendor == "postgresql")
+
+
+def test_unsent_events_stay_and_are_waited_for(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(outbox, "SEND_SECONDS", 0.0)
+    event = OutboxEvent.objects.create(topic="t", key="k", value=b"new")
+    purge("after")
+    with pytest.raises(CommandError, match="1 events wait in the outbox, and none was sent"):
+        purge("before")
+    OutboxEvent.objects.filter(id=event.id).update(refusal="MSG_SIZE_TOO_LARGE", retry_at=timezone.now())
+    with pytest.raises(CommandError, match="1 refused by t: the event is too large"):
+        purge("before")
+    OutboxEvent.objects.filter(id=event.id).update(refusal="", retry_at=None, sent_at=timezone.now())
+    assert purge("before") == ""
+
+
+def test_a_key_loses_the_hash_of_its_text_and_still_keeps_a_request_from_being_repeated(database: Database) -> None:
+    def ask(new_id: int) -> int | None:
+        with unit_of_work():
+            return claim("key", caller_id=7, new_id=new_id, given=(SECRET,), find=lambda found: found)
+
+    assert ask(1) is None
+    digest = IdempotencyKey.objects.get().digest.encode()
+    assert files_with(digest)
+    purge("after")
+    assert not files_with(digest)
+    assert ask(2) == 1
+
+
+@pytest.mark.parametrize("database", ["postgresql"], indirect=True)
+def test_a_table_that_takes_too_long_is_named(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
+    ask = postgresql._ask
+
+    def slowly(statement: str, *values: str) -> list[object]:
+        is_rewrite = statement.startswith("VACUUM") and "outbox_event" in statement
+        return ask("SELECT pg_sleep(60)" if is_rewrite else statement, *values)
+
+    monkeypatch.setattr(postgresql, "_ask", slowly)
+    monkeypatch.setattr(postgresql, "REWRITE_MS", 2000)
+    OutboxEvent.objects.bulk_create(OutboxEvent(topic="t", key="k", value=b"x" * 500) for _ in range(3000))
+    assert "at a quiet hour: VACUUM FULL outbox_event\n" in purge("after")
+
+
+def test_a_database_from_before_secure_delete_is_rewritten_when_it_is_migrated(tmp_path: Path, django_db_blocker: object) -> None:
+    path = tmp_path / "old.sqlite3"
+    with closing(sqlite3.connect(path, isolation_level=None)) as old:
+        old.executescript("PRAGMA secure_delete=OFF; CREATE TABLE post (text)")
+        old.execute("INSERT INTO post VALUES (?)", (SECRET * 1000,))
+        old.execute("DELETE FROM post")
+    assert SECRET in path.read_bytes()
+    with django_db_blocker.unblock(), database_at(f"sqlite:///{path}"):  # type: ignore[attr-defined]
+        call_command("migrate", "servicekit_erasing", verbosity=0)
+        assert sql("PRAGMA secure_delete") == [(1,)]
+        assert not files_with(SECRET)
