@@ -4,11 +4,12 @@
 and `pinned`. All are raised under the lock of the article's row, so events of one article have one order.
 """
 
+from board_rules import text_limits
 from board_rules.decisions.models import REASON_MAX
 from django.db import models
 
-TITLE_MAX = 200
-CONTENT_MAX = 65_536
+TITLE_MAX = text_limits.TITLE_MAX
+CONTENT_MAX = text_limits.CONTENT_MAX
 # Of one board.
 PINNED_MAX = 5
 SLUG_MAX = 50

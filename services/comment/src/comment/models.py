@@ -6,10 +6,11 @@ thread order. `Thread` is the aggregate, one row per article: its lock gives the
 
 from datetime import datetime
 
+from board_rules import text_limits
 from board_rules.decisions.models import REASON_MAX
 from django.db import models
 
-CONTENT_MAX = 4096
+CONTENT_MAX = text_limits.COMMENT_MAX
 # How deep an answer to an answer may go.
 DEPTH_MAX = 10
 PATH_PART = 16

@@ -7,6 +7,7 @@ ALIASES = {
     "board_web.console.looks": "board_web.console.snapshots",
     "board_web.console.telling": "board_web.console.descriptions",
     "board_web.live.heard": "board_web.live.update_counter",
+    "board_web.text_limits": "board_rules.text_limits",
     "board_web.pages.board": "board_web.clients.board",
     "board_web.pages.context": "board_web.ui.context",
     "board_web.pages.crowds": "board_web.caching.hot_posts",
