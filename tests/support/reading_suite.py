@@ -122,12 +122,12 @@ def consuming(component: Component) -> Iterator[None]:
 def wait_until_taken(store: ProjectionStore, count: int) -> None:
     """Until the projection has taken so many records and has seen the end of every partition."""
     partitions = configured_projection().partitions
-    wait_until(lambda: taken(store) == count and store.look("article", []).has_seen_end(partitions), f"{count} records taken")
+    wait_until(lambda: taken(store) == count and store.read("article", []).has_seen_end(partitions), f"{count} records taken")
 
 
 def ranked(store: ProjectionStore, index: str) -> list[str]:
     """The ids of articles in an index, the best first."""
-    return [found.id for found in store.look("article", Ranking(index, 100)).found]
+    return [found.id for found in store.read("article", Ranking(index, 100)).found]
 
 
 def taken(store: ProjectionStore) -> int:

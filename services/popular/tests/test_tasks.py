@@ -27,7 +27,7 @@ NOON = datetime(2026, 3, 1, 12, tzinfo=SEOUL)
 @pytest.fixture(autouse=True)
 def _no_patience(monkeypatch: pytest.MonkeyPatch) -> None:
     """The events that these tests do not deliver will not come. It is the day of the articles."""
-    monkeypatch.setattr(comparing, "PATIENCE_SECONDS", 0.0)
+    monkeypatch.setattr(comparing, "EVENT_TIMEOUT_SECONDS", 0.0)
     monkeypatch.setattr(tasks, "is_read", lambda *_: True)
     monkeypatch.setattr(tasks, "today", lambda: DAY)
 

@@ -48,7 +48,7 @@ THERE, GONE = [(["100"], 1, ["100"])] * len(SORTS), [([], 0, [])] * len(SORTS)
 
 def compare(monkeypatch: pytest.MonkeyPatch) -> int:
     """How many parts were repaired. The events that a test does not deliver will not come."""
-    monkeypatch.setattr(comparing, "PATIENCE_SECONDS", 0.0)
+    monkeypatch.setattr(comparing, "EVENT_TIMEOUT_SECONDS", 0.0)
     monkeypatch.setattr(tasks, "is_read", lambda *_: True)
     tasks.compare()
     return int(Client().get("/v1/comparison").json()["repaired"])

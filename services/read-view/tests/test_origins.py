@@ -44,7 +44,7 @@ def test_an_answer_is_written_to_the_projection(asking, origins: Services, store
     assert found == stored(store)
     assert (found["content"]["version"], found["likes"]["count"], found["comments"]["count"]) == (1, 1, 2)
     assert found["text"]["content"] == "본문"
-    look = store.look("article", Ranking("board:1", 5))
+    look = store.read("article", Ranking("board:1", 5))
     assert [one.id for one in look.found] == ["100"]
     # It is no event: the projection is not younger by it.
     assert look.age_ms() is None
@@ -229,7 +229,7 @@ def test_a_slow_answer_does_not_bring_a_deleted_article_back(asking, origins: Se
     found = asking.articles(["100"])[0]
     assert found["content"]["deleted"]
     assert "text" not in found
-    assert store.look("article", Ranking("board:1", 5)).found == []
+    assert store.read("article", Ranking("board:1", 5)).found == []
 
 
 def test_an_older_event_after_the_answer_changes_nothing(asking, origins: Services, feed, store) -> None:

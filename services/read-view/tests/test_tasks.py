@@ -21,7 +21,7 @@ LIVE = f"read_view:{SHAPE}.1"
 @pytest.fixture(autouse=True)
 def _no_patience(monkeypatch: pytest.MonkeyPatch) -> None:
     """The events that these tests do not deliver will not come."""
-    monkeypatch.setattr(comparing, "PATIENCE_SECONDS", 0.0)
+    monkeypatch.setattr(comparing, "EVENT_TIMEOUT_SECONDS", 0.0)
     monkeypatch.setattr(comparing, "PAUSE_SECONDS", 0.0)
     monkeypatch.setattr(tasks, "is_read", lambda *_: True)
 

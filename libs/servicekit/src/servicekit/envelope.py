@@ -21,6 +21,8 @@ from django.core.serializers.json import DjangoJSONEncoder
 if TYPE_CHECKING:
     from jsonschema.protocols import Validator
 
+__all__ = ["KINDS", "BadEvent", "Envelope", "Kind", "NewerVersion", "UnknownType", "decode", "encode", "format_time"]
+
 SPEC_VERSION = "1.0"
 # By this header of a record the Kafka binding of CloudEvents knows that the value is the whole event ("structured mode").
 CONTENT_TYPE = "application/cloudevents+json; charset=UTF-8"

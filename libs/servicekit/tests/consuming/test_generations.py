@@ -35,7 +35,7 @@ def test_an_old_projection_is_adopted_once(valkey_server, name: str) -> None:
         store.adopt()
         assert (store.live_generation(), store.is_current()) == (Generation(1, 4), False)
         assert store.documents("article", ["7"]) == [{"title": "old"}]
-        assert [found.document for found in store.look("article", ["7"]).found] == [{"title": "old"}]
+        assert [found.document for found in store.read("article", ["7"]).found] == [{"title": "old"}]
         store.merge("article", "7", lambda document: Change({"title": "new"}))
         assert client.get(f"{name}:4:document:7") == '{"title":"new"}'
         assert store.next_generation().swap() == Generation(1, 4)

@@ -29,28 +29,28 @@ def store(valkey_server, name: str) -> ProjectionStore:
 
 def test_documents_come_with_what_they_refer_to(store: ProjectionStore) -> None:
     """Also when a text looks like a reference; and without what is apart."""
-    look = store.look("article", Ranking("all", 2), reference=WRITER)
-    assert [(one.id, one.other, one.event) for one in look.found] == [
+    result = store.read("article", Ranking("all", 2), reference=WRITER)
+    assert [(one.id, one.other, one.event) for one in result.found] == [
         ("9", {"name": "민지"}, ("article-topic", 0, 2)),
         ("8", None, ("article-topic", 0, 1)),
     ]
-    assert look.total == 3
-    assert not any("text" in (one.document or {}) for one in look.found)
+    assert result.total == 3
+    assert not any("text" in (one.document or {}) for one in result.found)
 
 
 def test_documents_by_id_come_in_the_order_asked_for(store: ProjectionStore) -> None:
-    look = store.look("article", ["8", "99", "7"], whole=True)
-    assert [(one.id, (one.document or {}).get("text")) for one in look.found] == [
+    result = store.read("article", ["8", "99", "7"], whole=True)
+    assert [(one.id, (one.document or {}).get("text")) for one in result.found] == [
         ("8", {"content": "글"}),
         ("99", None),
         ("7", {"content": "글"}),
     ]
-    assert store.look("article", []).found == []
+    assert store.read("article", []).found == []
 
 
 def test_a_page_is_found_by_its_number_or_by_what_is_before_it(store: ProjectionStore) -> None:
-    assert [one.id for one in store.look("article", Ranking("all", 2, skip=2)).found] == ["7"]
-    assert [one.id for one in store.look("article", Ranking("all", 2, before="9")).found] == ["8", "7"]
+    assert [one.id for one in store.read("article", Ranking("all", 2, skip=2)).found] == ["7"]
+    assert [one.id for one in store.read("article", Ranking("all", 2, before="9")).found] == ["8", "7"]
 
 
 @pytest.mark.parametrize("size", [1, 2, 3, 7])
@@ -59,7 +59,7 @@ def test_pages_of_an_index_with_scores_neither_lose_nor_repeat(store: Projection
     for one, score in scores.items():
         store.merge("article", str(one), lambda _, score=score: Change({"value": 1}, {"active": score}))
     found, ranking = [], Ranking("active", size)
-    while page := store.look("article", ranking).found:
+    while page := store.read("article", ranking).found:
         found += page
         ranking = Ranking("active", size, before=page[-1].id, score=page[-1].score)
     assert [(one.score, int(one.id)) for one in found] == sorted(((score, one) for one, score in scores.items()), reverse=True)
@@ -69,7 +69,7 @@ def test_a_page_is_found_behind_one_that_has_left(store: ProjectionStore) -> Non
     for one, score in ((10, 5), (11, 5), (12, 4)):
         store.merge("article", str(one), lambda _, score=score: Change({"value": 1}, {"liked": score}))
     store.merge("article", "11", lambda _: Change({"value": 1}, {"liked": 6}))
-    assert [one.id for one in store.look("article", Ranking("liked", 5, before="11", score=5)).found] == ["10", "12"]
+    assert [one.id for one in store.read("article", Ranking("liked", 5, before="11", score=5)).found] == ["10", "12"]
 
 
 def test_an_answer_is_one_round_trip_and_the_script_is_sent_once(store: ProjectionStore, valkey_server) -> None:
@@ -79,10 +79,10 @@ def test_an_answer_is_one_round_trip_and_the_script_is_sent_once(store: Projecti
 
     with valkey_server.client() as client:
         client.script_flush()
-        store.look("article", ["7"])
+        store.read("article", ["7"])
         before = calls()
         for _ in range(5):
-            store.look("article", Ranking("all", 2), reference=WRITER)
+            store.read("article", Ranking("all", 2), reference=WRITER)
         after = calls()
     assert (after["eval"] - before["eval"], after["evalsha"] - before["evalsha"]) == (0, 5)
 
@@ -90,18 +90,18 @@ def test_an_answer_is_one_round_trip_and_the_script_is_sent_once(store: Projecti
 def test_without_a_mark_for_each_partition_there_is_no_lag(store: ProjectionStore) -> None:
     both = [("article-topic", 0), ("article-topic", 1)]
     store.mark_ends(both[:1])
-    look = store.look("article", [])
-    assert (look.lag_ms(both), look.has_seen_end(both)) == (None, False)
+    result = store.read("article", [])
+    assert (result.lag_ms(both), result.has_seen_end(both)) == (None, False)
     store.mark_ends(both[1:])
-    lag = store.look("article", []).lag_ms(both)
+    lag = store.read("article", []).lag_ms(both)
     assert lag is not None
     assert lag >= 0
 
 
 def test_a_thread_that_ends_leaves_no_connection_behind(own_valkey, name: str) -> None:
     store, watcher = ProjectionStore(connect(own_valkey.url), name), connect(own_valkey.url)
-    store.look("article", ["1"])
-    thread = Thread(target=store.look, args=("article", ["1"]))
+    store.read("article", ["1"])
+    thread = Thread(target=store.read, args=("article", ["1"]))
     thread.start()
     thread.join()
     wait_until(lambda: len(watcher.client_list()) == 2, "only this thread and who watches are connected")

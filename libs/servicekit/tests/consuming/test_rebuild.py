@@ -37,7 +37,7 @@ def test_the_rebuilt_projection_equals_the_live_one(kafka, topic, name, diary, s
     partitions = [(topic, number) for number in range(3)]
     with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)):
         wait_until(lambda: sum(offset or 0 for offset in store.positions(partitions).values()) == len(events) + 1, "all taken")
-        wait_until(lambda: store.look("article", []).has_seen_end(partitions), "the ends")
+        wait_until(lambda: store.read("article", []).has_seen_end(partitions), "the ends")
     with valkey_server.client() as client:
         live = contents(client, name, "2.1")
         assert rebuild(kafka.bootstrap_servers, [topic], store, type(diary)).records == len(events) + 1
@@ -132,7 +132,7 @@ def test_a_rebuild_that_has_lost_its_lock_removes_nothing_of_the_next_one(
 def test_an_empty_log_gives_an_empty_projection(kafka, topic, diary, store) -> None:
     store.merge("article", "7", lambda document: None)
     assert rebuild(kafka.bootstrap_servers, [topic], store, type(diary)).records == 0
-    assert store.look("article", []).has_seen_end([(topic, number) for number in range(3)])
+    assert store.read("article", []).has_seen_end([(topic, number) for number in range(3)])
 
 
 @pytest.mark.full

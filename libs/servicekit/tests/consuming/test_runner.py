@@ -33,7 +33,7 @@ def test_the_end_of_every_partition_is_marked(kafka, topic, diary, consumer, run
     """Also of those that have no records."""
     kafka.send(topic, posts()[0])
     with running(consumer):
-        wait_until(lambda: diary.store.look("article", []).has_seen_end([(topic, number) for number in range(3)]), "the ends")
+        wait_until(lambda: diary.store.read("article", []).has_seen_end([(topic, number) for number in range(3)]), "the ends")
     assert sum(position or 0 for position in diary.store.positions(list(kafka.ends(topic))).values()) == 1
 
 
@@ -218,13 +218,13 @@ def test_a_bad_body_is_a_dead_letter_and_the_rest_goes_on(kafka, topic, name, di
 def test_an_unknown_type_is_skipped_and_counted(kafka, topic, name, diary, consumer, running) -> None:
     good = History("100").create()
     unknown = {**json.loads(encode(good)), "type": "article.pinned", "data": {"anything": 1}}
-    for _ in range(runner.BRAKE_AFTER + 5):
+    for _ in range(runner.DEAD_IN_A_ROW_MAX + 5):
         kafka.send_raw(topic, json.dumps(unknown).encode())
     kafka.send(topic, good)
     with running(consumer):
         wait_until(lambda: diary.events("100") == [good.id], "the good event")
         wait_until(lambda: kafka.committed(name) == kafka.ends(topic), "offsets committed")
-    assert consumer.skipped_unknown == runner.BRAKE_AFTER + 5
+    assert consumer.skipped_unknown == runner.DEAD_IN_A_ROW_MAX + 5
     assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == 0
 
 
@@ -235,7 +235,7 @@ def test_a_type_that_the_projection_does_not_handle_is_skipped(kafka, topic, nam
     history = History("100")
     first, other = history.create(), history.update()
     odd = {**json.loads(encode(other)), "dataversion": 9, "data": {}}
-    for _ in range(runner.BRAKE_AFTER + 5):
+    for _ in range(runner.DEAD_IN_A_ROW_MAX + 5):
         kafka.send_raw(topic, json.dumps(odd).encode())
     kafka.send(topic, other, first)
     with running(consumer):
@@ -319,20 +319,20 @@ def test_the_letter_is_acknowledged_before_the_offset_is_committed(
 @pytest.mark.full
 def test_the_brake_stops_the_consumer_and_leaves_the_rest_for_later(kafka, topic, name, diary, consumer, running) -> None:
     good = History("100").create()
-    for _ in range(runner.BRAKE_AFTER + 3):
+    for _ in range(runner.DEAD_IN_A_ROW_MAX + 3):
         kafka.send_raw(topic, b"no event")
     kafka.send(topic, good)
     with running(consumer):
         wait_until(lambda: "in a row" in (consumer.problem() or ""), "the brake")
         wait_until(lambda: kafka.members(name) == {}, "it has left the group")
-        assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == runner.BRAKE_AFTER
-        assert sum(kafka.committed(name).values()) == runner.BRAKE_AFTER
+        assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == runner.DEAD_IN_A_ROW_MAX
+        assert sum(kafka.committed(name).values()) == runner.DEAD_IN_A_ROW_MAX
         assert diary.events("100") == []
     # Whoever has seen to it starts it again: it goes on where it stopped.
     again = GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)
     with running(again):
         wait_until(lambda: diary.events("100") == [good.id], "the good event")
-    assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == runner.BRAKE_AFTER + 3
+    assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == runner.DEAD_IN_A_ROW_MAX + 3
 
 
 @pytest.mark.full
@@ -340,10 +340,10 @@ def test_a_good_event_between_releases_the_brake(kafka, topic, name, diary, cons
     history = History("100")
     history.create()
     for _ in range(3):
-        for _ in range(runner.BRAKE_AFTER - 1):
+        for _ in range(runner.DEAD_IN_A_ROW_MAX - 1):
             kafka.send_raw(topic, b"no event")
         kafka.send(topic, history.update())
     with running(consumer):
         wait_until(lambda: len(diary.events("100")) == 3, "the good events")
     assert consumer.problem() is None
-    assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == 3 * (runner.BRAKE_AFTER - 1)
+    assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == 3 * (runner.DEAD_IN_A_ROW_MAX - 1)

@@ -8,6 +8,7 @@ from confluent_kafka import KafkaError, Message, TopicPartition
 from event_histories import History, posts
 from peers.valkey import ValkeyServer
 from servicekit.consuming import runner
+from servicekit.consuming.group_protocol import CLASSIC_SESSION_TIMEOUT_MS
 from servicekit.consuming.positions import PositionMoved, Step
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.consuming.store import Change
@@ -23,7 +24,7 @@ def test_while_valkey_is_down_it_waits_and_stays_a_member(
 ) -> None:
     """Longer than max.poll.interval.ms and the session time-out: it polls while it is paused, and is not thrown out."""
     diary = diary_in(own_valkey)
-    limits = {"max.poll.interval.ms": runner.SESSION_TIMEOUT_MS, "session.timeout.ms": runner.SESSION_TIMEOUT_MS}
+    limits = {"max.poll.interval.ms": CLASSIC_SESSION_TIMEOUT_MS, "session.timeout.ms": CLASSIC_SESSION_TIMEOUT_MS}
     consumer = GroupConsumer(kafka.bootstrap_servers, name, [topic], diary, limits)
     events = posts(2)
     kafka.send(topic, *events)
@@ -34,7 +35,7 @@ def test_while_valkey_is_down_it_waits_and_stays_a_member(
         more = posts(2)
         kafka.send(topic, *more)
         wait_until(lambda: "valkey" in (consumer.problem() or ""), "the trouble to be told")
-        time.sleep(runner.SESSION_TIMEOUT_MS / 1000 + 2)
+        time.sleep(CLASSIC_SESSION_TIMEOUT_MS / 1000 + 2)
         assert kafka.members(name) == members
         own_valkey.start()
         wait_until(lambda: diary.has_all(events + more), "the rest")
@@ -73,7 +74,7 @@ def test_a_full_valkey_is_read_and_events_wait_for_room(kafka, topic, name, own_
         client.config_set("maxmemory", "1mb")
         kafka.send(topic, *more)
         wait_until(lambda: "raise its maxmemory" in (consumer.problem() or ""), "the trouble to be told with its remedy")
-        assert diary.store.look("article", [events[0].subject]).found[0].document is not None
+        assert diary.store.read("article", [events[0].subject]).found[0].document is not None
         # What an origin answers is shown, though it cannot be kept.
         assert diary.store.merge("article", "7", lambda document: Change({"value": 1})) == {"value": 1}
         client.config_set("maxmemory", "0")
@@ -129,7 +130,7 @@ def test_emptied_it_is_built_anew_by_itself(
         client.flushall()
         wait_until(lambda: diary.has_all(events), "all effects once more")
         wait_until(lambda: kafka.committed(name) == kafka.ends(topic), "offsets committed")
-        wait_until(lambda: diary.store.look("article", []).has_seen_end(list(kafka.ends(topic))), "the ends")
+        wait_until(lambda: diary.store.read("article", []).has_seen_end(list(kafka.ends(topic))), "the ends")
 
 
 def test_an_older_projection_catches_up(kafka, topic, diary, store, consumer, running, valkey_server: ValkeyServer, name) -> None:
@@ -199,7 +200,7 @@ def test_the_lag_grows_only_while_the_log_cannot_be_read(kafka_at, name, diary, 
     """On a quiet night the last event is old and the projection is up to date: its age cannot tell that from a dead broker."""
 
     def lag_ms() -> int:
-        found = store.look("article", []).lag_ms([(name, number) for number in range(3)])
+        found = store.read("article", []).lag_ms([(name, number) for number in range(3)])
         return 10**9 if found is None else found
 
     with BrokerProcess() as process:
@@ -208,14 +209,14 @@ def test_the_lag_grows_only_while_the_log_cannot_be_read(kafka_at, name, diary, 
         kafka.send(name, *posts(1))
         with running(GroupConsumer(kafka.bootstrap_servers, name, [name], diary)):
             wait_until(lambda: lag_ms() < 10**9, "the ends")
-            marked = store.look("article", []).ends_ms
+            marked = store.read("article", []).ends_ms
             wait_until(
-                lambda: min(store.look("article", []).ends_ms.values()) > max(marked.values()), "newer marks, without events"
+                lambda: min(store.read("article", []).ends_ms.values()) > max(marked.values()), "newer marks, without events"
             )
             process.kill()
-            wait_until(lambda: lag_ms() > 3 * runner.LOOK_SECONDS * 1000, "a lag")
+            wait_until(lambda: lag_ms() > 3 * runner.CHECK_SECONDS * 1000, "a lag")
             process.start()
-            wait_until(lambda: lag_ms() < 2 * runner.LOOK_SECONDS * 1000, "no lag")
+            wait_until(lambda: lag_ms() < 2 * runner.CHECK_SECONDS * 1000, "no lag")
 
 
 def test_a_log_that_ends_before_the_position_is_read_from_its_beginning(kafka, topic, diary, store, consumer, running) -> None:
@@ -234,10 +235,10 @@ def test_a_commit_that_was_refused_is_made_again(consumer, topic) -> None:
     """Unless the partition is another's by now."""
     consumer._next = {(topic, 0): 5}
     refusal = KafkaError(KafkaError.REBALANCE_IN_PROGRESS)
-    consumer._told_of_commit(refusal, [TopicPartition(topic, 0, 5), TopicPartition(topic, 1, 7)])
+    consumer._on_commit(refusal, [TopicPartition(topic, 0, 5), TopicPartition(topic, 1, 7)])
     assert consumer._uncommitted == {(topic, 0)}
     consumer._uncommitted.clear()
-    consumer._told_of_commit(None, [TopicPartition(topic, 0, 5)])
+    consumer._on_commit(None, [TopicPartition(topic, 0, 5)])
     assert consumer._uncommitted == set()
 
 
@@ -258,7 +259,7 @@ def test_one_commit_at_a_time_tells_where_things_stand_by_then(consumer, topic) 
     stand(0, 6)
     stand(1, 7)
     assert sent == [{0: 5}]
-    consumer._told_of_commit(None, [TopicPartition(topic, 0, 5)])
+    consumer._on_commit(None, [TopicPartition(topic, 0, 5)])
     consumer._commit(Kafka(), consumer._next, asynchronous=True)
     assert sent == [{0: 5}, {0: 6, 1: 7}]
     # What is revoked is told at once, whatever is under way.
@@ -277,15 +278,15 @@ def test_an_emptied_projection_does_not_claim_to_know_all_before_it_does(
     early = []
 
     def look(envelope: Envelope) -> None:
-        if diary.store.look("article", []).has_seen_end(partitions):
+        if diary.store.read("article", []).has_seen_end(partitions):
             early.append(diary.taken(topic))
 
     with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)), own_valkey.client() as client:
-        wait_until(lambda: diary.store.look("article", []).has_seen_end(partitions), "the ends")
+        wait_until(lambda: diary.store.read("article", []).has_seen_end(partitions), "the ends")
         diary.before = look
         client.flushall()
         wait_until(lambda: diary.taken(topic) == len(events), "all effects once more")
-        wait_until(lambda: diary.store.look("article", []).has_seen_end(partitions), "the ends once more")
+        wait_until(lambda: diary.store.read("article", []).has_seen_end(partitions), "the ends once more")
     assert early == []
 
 
@@ -306,14 +307,14 @@ def test_steady_traffic_is_no_lag(kafka, topic, diary, consumer, running) -> Non
             seen: set[int] = set()
 
             def marks() -> int:
-                ends = diary.store.look("article", []).ends_ms
+                ends = diary.store.read("article", []).ends_ms
                 seen.add(max(ends.values(), default=0))
                 return len(seen)
 
             wait_until(lambda: marks() > 4, "marks that go on")
             (busy,) = [p for p, offset in diary.store.positions(list(kafka.ends(topic))).items() if offset]
-            before = diary.store.look("article", []).ends_ms[busy]
-            wait_until(lambda: diary.store.look("article", []).ends_ms[busy] > before, "a newer mark of the busy partition")
+            before = diary.store.read("article", []).ends_ms[busy]
+            wait_until(lambda: diary.store.read("article", []).ends_ms[busy] > before, "a newer mark of the busy partition")
         finally:
             is_over.set()
             writer.join()

@@ -18,7 +18,7 @@ P0 = (TOPIC, 0)
 
 
 def listed(store: ProjectionStore, ranking: Ranking) -> list[str]:
-    return [found.id for found in store.look(ARTICLE, ranking).found]
+    return [found.id for found in store.read(ARTICLE, ranking).found]
 
 
 def step(offset: int, partition: int = 0) -> Step:
@@ -176,26 +176,26 @@ def test_the_best_come_first_and_of_equals_the_newer(store: ProjectionStore) -> 
 
 def test_the_end_is_seen_when_all_partitions_have_been(store: ProjectionStore) -> None:
     both = [P0, (TOPIC, 1)]
-    assert not store.look(ARTICLE, []).has_seen_end(both)
+    assert not store.read(ARTICLE, []).has_seen_end(both)
     store.mark_ends([P0])
-    assert not store.look(ARTICLE, []).has_seen_end(both)
+    assert not store.read(ARTICLE, []).has_seen_end(both)
     store.mark_ends([(TOPIC, 1)])
-    assert store.look(ARTICLE, []).has_seen_end(both)
+    assert store.read(ARTICLE, []).has_seen_end(both)
 
 
 def test_the_age_is_that_of_the_last_applied_event(store: ProjectionStore) -> None:
-    assert store.look(ARTICLE, []).age_ms() is None
+    assert store.read(ARTICLE, []).age_ms() is None
     store.begin([P0])
     now = time.time_ns() // 1_000_000
     store.apply(step(0), ARTICLE, "7", count, now - 90_000)
-    age = store.look(ARTICLE, []).age_ms()
+    age = store.read(ARTICLE, []).age_ms()
     assert age is not None
     assert 90_000 <= age < 90_000 + 60_000
     # A record without effect leaves it; one from a clock ahead of ours has no negative age.
     store.skip(step(1))
-    assert (store.look(ARTICLE, []).age_ms() or 0) >= 90_000
+    assert (store.read(ARTICLE, []).age_ms() or 0) >= 90_000
     store.apply(step(2), ARTICLE, "7", count, now + 90_000)
-    assert store.look(ARTICLE, []).age_ms() == 0
+    assert store.read(ARTICLE, []).age_ms() == 0
 
 
 def test_a_new_generation_is_apart_until_it_is_swapped_in(store: ProjectionStore) -> None:
@@ -327,7 +327,7 @@ def test_a_valkey_that_is_gone_is_a_dependency_that_is_down(own_valkey: ValkeySe
         lambda: store.documents(ARTICLE, ["7"]),
         lambda: listed(store, Ranking("board:1", 1, before=None)),
         lambda: listed(store, Ranking("day", 1)),
-        lambda: store.look(ARTICLE, []),
+        lambda: store.read(ARTICLE, []),
         lambda: store.mark_ends([P0]),
         lambda: store.scan(ARTICLE, None, 10),
         lambda: store.misplaced(ARTICLE, {"7": Change({}, {"day": 1})}),

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from django.db import OperationalError, connection, transaction
 from servicekit.db import sqlite_lock
-from servicekit.db.sqlite_lock import turn
+from servicekit.db.sqlite_lock import write_lock
 from waiting import wait_until
 
 
@@ -29,23 +29,23 @@ def is_taken(queue: Path) -> bool:
 
 
 def test_a_turn_lasts_as_long_as_its_transaction(queue: Path) -> None:
-    with turn():
+    with write_lock():
         assert is_taken(queue)
     assert not is_taken(queue)
-    with pytest.raises(ValueError, match="rolled back"), turn():
+    with pytest.raises(ValueError, match="rolled back"), write_lock():
         raise ValueError("rolled back")
     assert not is_taken(queue)
 
 
 def test_where_nobody_can_queue_the_database_decides(queue: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(connection.settings_dict, "NAME", str(queue.parent / "missing" / "db.sqlite3"))
-    with turn():
+    with write_lock():
         assert list(queue.parent.iterdir()) == []
 
 
 @pytest.mark.django_db
 def test_a_transaction_within_another_waits_for_nobody(queue: Path) -> None:
-    with transaction.atomic(), turn():
+    with transaction.atomic(), write_lock():
         assert not queue.exists()
 
 
@@ -53,7 +53,7 @@ def test_a_writer_waits_for_its_turn_and_then_has_it(queue: Path) -> None:
     with queue.open("a") as other:
         fcntl.flock(other, fcntl.LOCK_EX)
         threading.Timer(0.05, fcntl.flock, (other, fcntl.LOCK_UN)).start()
-        with turn(), pytest.raises(BlockingIOError):
+        with write_lock(), pytest.raises(BlockingIOError):
             fcntl.flock(other, fcntl.LOCK_EX | fcntl.LOCK_NB)
     assert not is_taken(queue)
 
@@ -69,11 +69,11 @@ def test_the_wait_has_a_bound_and_nobody_joins_a_queue_that_is_stuck(queue: Path
         fcntl.flock(suspended, fcntl.LOCK_EX)
         began = time.monotonic()
         for _ in range(100):
-            with pytest.raises(OperationalError, match=r"locked: other writers have held .*-turn for 0.2 s"), turn():
+            with pytest.raises(OperationalError, match=r"locked: other writers have held .*-turn for 0.2 s"), write_lock():
                 pass
         assert 0.2 <= time.monotonic() - began < 100 * 0.2 / 2
         assert waiters() == 1
     wait_until(lambda: waiters() == 0, "the turn that came too late to be given up")
     assert not is_taken(queue)
-    with turn():
+    with write_lock():
         assert is_taken(queue)

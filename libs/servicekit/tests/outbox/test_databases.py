@@ -208,7 +208,7 @@ def test_a_routed_database_without_the_tables_is_no_problem(copy: Copy, settings
     with connections["other"].cursor() as cursor:
         cursor.execute("DROP TABLE outbox_event")
     relay = Relay(FakeBroker().make_producer, "other")
-    assert (relay._turn(threading.Event()), relay.problem(), databases.migrated()) == (0, None, ["default"])
+    assert (relay._run_once(threading.Event()), relay.problem(), databases.migrated()) == (0, None, ["default"])
 
 
 @pytest.mark.parametrize("error", [OperationalError("no route to host"), NotImplementedError("no SQL")], ids=repr)
@@ -223,8 +223,8 @@ def test_a_routed_database_that_cannot_be_searched_is_only_a_warning(
     relay = Relay(broker.make_producer, "other")
     with monkeypatch.context() as patch:
         patch.setattr(connections["other"].introspection, "table_names", Mock(side_effect=error))
-        assert (relay._turn(threading.Event()), relay.problem()) == (0, None) and "OUTBOX_DATABASES" in str(relay.warning())
-    assert (relay._turn(threading.Event()), relay.warning(), [sent.key for sent in broker.log]) == (1, None, ["a"])
+        assert (relay._run_once(threading.Event()), relay.problem()) == (0, None) and "OUTBOX_DATABASES" in str(relay.warning())
+    assert (relay._run_once(threading.Event()), relay.warning(), [sent.key for sent in broker.log]) == (1, None, ["a"])
 
 
 def test_a_service_that_republishes_may_route_models_elsewhere(copy: Copy, settings: Any) -> None:
@@ -255,8 +255,8 @@ def test_a_named_database_without_the_tables_is_a_warning(copy: Copy, settings: 
     with connections["other"].cursor() as cursor:
         cursor.execute("ALTER TABLE outbox_event RENAME TO absent")
     for _ in range(2):
-        assert (relay._turn(threading.Event()), relay.problem()) == (0, None)
+        assert (relay._run_once(threading.Event()), relay.problem()) == (0, None)
     assert "migrate --database other" in str(relay.warning()) and caplog.text.count("migrate --database other") == 1
     with connections["other"].cursor() as cursor:
         cursor.execute("ALTER TABLE absent RENAME TO outbox_event")
-    assert (relay._turn(threading.Event()), relay.warning()) == (0, None)
+    assert (relay._run_once(threading.Event()), relay.warning()) == (0, None)

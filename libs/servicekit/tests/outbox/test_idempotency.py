@@ -100,5 +100,5 @@ def test_keys_are_forgotten_after_a_day() -> None:
         IdempotencyKey.objects.filter(key="k").update(created_at=timezone.now() - relay.KEEP - timedelta(minutes=1))
     found = relay.Relay(FakeBroker().make_producer)
     found._pruning._pruned_at -= pruning.PRUNE_SECONDS
-    found._pruning.turn()
+    found._pruning.prune_if_due()
     assert IdempotencyKey.objects.get().key == "today"

@@ -21,7 +21,7 @@ import sys, time
 from django.conf import settings
 settings.configure(VALKEY_URL=sys.argv[1])
 from servicekit.rest import revocations
-revocations.SILENCE_SECONDS, revocations.INTERVAL_SECONDS = 1000, 0.02
+revocations.REFRESH_SECONDS, revocations.INTERVAL_SECONDS = 1000, 0.02
 revocations.known.follow()
 for user_id in (7, 8):
     while not revocations.known.is_revoked(user_id, 0):
@@ -62,11 +62,11 @@ def test_an_idle_relay_wakes_for_an_event_the_loss_of_valkey_and_its_stop(
     monkeypatch.setattr(waking, "QUIET_SECONDS", 0.0)
     monkeypatch.setattr(waking, "TIMEOUT_SECONDS", 30.0)
     monkeypatch.setattr(waking, "_waker", waking._Waker())
-    broker, waits, wait = FakeBroker(), [0.0], waking.RelayBell.wait
+    broker, waits, wait = FakeBroker(), [0.0], waking.WakeupListener.wait
 
-    def noted(bell: waking.RelayBell, seconds: float) -> None:
+    def noted(listener: waking.WakeupListener, seconds: float) -> None:
         waits.append(seconds)
-        wait(bell, seconds)
+        wait(listener, seconds)
         waits.append(0.0)
 
     def write_when_idle() -> None:
@@ -74,7 +74,7 @@ def test_an_idle_relay_wakes_for_an_event_the_loss_of_valkey_and_its_stop(
         with transaction.atomic():
             OutboxEvent.objects.create(topic="article-topic", key="7", value=b"v")
 
-    monkeypatch.setattr(waking.RelayBell, "wait", noted)
+    monkeypatch.setattr(waking.WakeupListener, "wait", noted)
     with valkey(tmp_path) as server:
         settings.VALKEY_URL = server.url
         with running(relay.Relay(broker.make_producer)):

@@ -177,12 +177,12 @@ def test_a_broker_that_hangs_delays_no_event_and_is_reported(shop: Any, monkeypa
     relay = Relay(broker.make_producer)
     signals.before_task_publish.connect(hang)
     try:
-        wait_until(lambda: relay._turn(threading.Event()) == 0 and relay.problem(), "the report")
+        wait_until(lambda: relay._run_once(threading.Event()) == 0 and relay.problem(), "the report")
         assert broker.values("a") == ["a1"] and "no broker has taken the task" in outbox()
     finally:
         answers.set()
         signals.before_task_publish.disconnect(hang)
-    wait_until(lambda: relay._turn(threading.Event()) == 0 and not unsent(), "the tasks")
+    wait_until(lambda: relay._run_once(threading.Event()) == 0 and not unsent(), "the tasks")
     assert [one.decode()[0] for one in received(shop, "mails")] == [[order] for order in range(5)]
     assert relay.problem() is None
 
@@ -195,5 +195,5 @@ def test_tasks_need_no_kafka(shop: Any, settings: Any, monkeypatch: pytest.Monke
     with transaction.atomic():
         enqueue(shop.mail, 7)
     relay = module.make_relay()
-    wait_until(lambda: relay._turn(threading.Event()) == 0 and unsent() == ["a1"], "the task")
+    wait_until(lambda: relay._run_once(threading.Event()) == 0 and unsent() == ["a1"], "the task")
     assert len(received(shop, "mails")) == 1 and "KAFKA_BOOTSTRAP_SERVERS is missing" in str(relay.problem())

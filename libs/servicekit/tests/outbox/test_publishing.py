@@ -113,7 +113,7 @@ def test_the_relay_is_woken_once_it_is_committed_and_not_before(monkeypatch: pyt
 
 def test_a_bell_that_fails_does_no_harm(monkeypatch: pytest.MonkeyPatch) -> None:
     def fail() -> None:
-        raise RuntimeError("the bell is broken")
+        raise RuntimeError("the listener is broken")
 
     monkeypatch.setattr(publishing, "wake_relay", fail)
     with transaction.atomic():

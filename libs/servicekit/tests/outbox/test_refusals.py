@@ -39,7 +39,7 @@ def unsent() -> list[str]:
 
 def drain(relay: Relay) -> None:
     for _ in range(10):
-        relay._turn(threading.Event())
+        relay._run_once(threading.Event())
 
 
 def outbox(*arguments: str) -> str:
@@ -141,7 +141,7 @@ def records(bootstrap_servers: str, topic: str) -> list[Any]:
 
 
 def drain_until(relay: Relay, left: list[str]) -> None:
-    wait_until(lambda: relay._turn(threading.Event()) == 0 and unsent() == left, f"only {left} to be unsent")
+    wait_until(lambda: relay._run_once(threading.Event()) == 0 and unsent() == left, f"only {left} to be unsent")
 
 
 @pytest.mark.full

@@ -235,9 +235,9 @@ def test_a_standby_has_no_problem_once_its_database_answers_again(monkeypatch: p
         return hold(holder)
 
     monkeypatch.setattr(module, "hold", fail_once)
-    assert standby._turn(threading.Event()) == 0
+    assert standby._run_once(threading.Event()) == 0
     assert standby.problem() == "connection refused"
-    assert standby._turn(threading.Event()) == 0
+    assert standby._run_once(threading.Event()) == 0
     assert standby.problem() is None
 
 
@@ -259,8 +259,8 @@ def test_more_than_a_batch_is_sent_without_a_pause(relay: Relay, broker: FakeBro
     monkeypatch.setattr(module, "POLL_SECONDS", 600.0)
     for number in range(40):
         write(f"{number % 3}", f"{number}")
-    # The relay asks the bell only when nothing was left; nobody rings here, so its first wait would be its last.
-    monkeypatch.setattr(module, "RelayBell", NoBell)
+    # The relay asks the listener only when nothing was left; nobody rings here, so its first wait would be its last.
+    monkeypatch.setattr(module, "WakeupListener", NoBell)
     with running(relay):
         wait_until(lambda: unsent() == [], "all to be sent")
     assert [sent.value.decode() for sent in broker.log] == [str(number) for number in range(40)]
@@ -289,22 +289,22 @@ def test_what_was_sent_long_ago_is_removed_and_nothing_else(
     broker.refuse = lambda sent: TIMED_OUT
     stuck = write("b", "unsent")
     OutboxEvent.objects.filter(id=stuck.id).update(created_at=long_ago)
-    relay._pruning.turn()
+    relay._pruning.prune_if_due()
     assert OutboxEvent.objects.filter(sent_at=long_ago).count() == 4
-    relay._pruning.turn()
-    relay._pruning.turn()
+    relay._pruning.prune_if_due()
+    relay._pruning.prune_if_due()
     left = OutboxEvent.objects.order_by("id")
     assert [bytes(row.value) for row in left] == [b"sent today", b"unsent"]
 
 
 def test_pruning_waits_its_time(relay: Relay) -> None:
     write("a", "old", sent_at=timezone.now() - module.KEEP * 2)
-    relay._pruning.turn()
+    relay._pruning.prune_if_due()
     assert OutboxEvent.objects.count() == 1
     relay._pruning._pruned_at -= pruning.PRUNE_SECONDS
-    relay._pruning.turn()
+    relay._pruning.prune_if_due()
     write("a", "old", sent_at=timezone.now() - module.KEEP * 2)
-    relay._pruning.turn()
+    relay._pruning.prune_if_due()
     assert OutboxEvent.objects.count() == 1
 
 
@@ -387,12 +387,12 @@ def test_an_idle_relay_keeps_its_connection_and_replaces_a_lost_one(
         for name, value in {"CONN_MAX_AGE": 0, "CONN_HEALTH_CHECKS": False, "AUTOCOMMIT": autocommit}.items():
             patch.setitem(connection.settings_dict, name, value)
         connection_created.connect(count)
-        assert [relay._turn(threading.Event()) for _ in range(4)] == [1, 0, 0, 0]
+        assert [relay._run_once(threading.Event()) for _ in range(4)] == [1, 0, 0, 0]
         assert len(opened) == 1
         connections["default"].connection.close()
-        relay._turn(threading.Event())
+        relay._run_once(threading.Event())
         assert relay.problem() is not None
-        relay._turn(threading.Event())
+        relay._run_once(threading.Event())
         assert (relay.problem(), len(opened)) == (None, 2)
         connection.close()
     assert unsent() == []

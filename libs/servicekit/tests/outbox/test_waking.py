@@ -1,4 +1,4 @@
-"""The bell: heard at once through Valkey, and never in anybody's way without it."""
+"""The listener: heard at once through Valkey, and never in anybody's way without it."""
 
 import os
 import signal
@@ -16,7 +16,7 @@ from servicekit.outbox import relay as relay_module
 from servicekit.outbox import waking
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.relay import Relay
-from servicekit.outbox.waking import RelayBell, wake_relay
+from servicekit.outbox.waking import WakeupListener, wake_relay
 from waiting import wait_until
 
 LONG = 60.0
@@ -40,48 +40,48 @@ def listeners(server: ValkeyServer) -> int:
 
 
 def test_who_waits_is_woken(server: ValkeyServer) -> None:
-    bell = RelayBell()
-    thread = threading.Thread(target=bell.wait, args=(LONG,))
+    listener = WakeupListener()
+    thread = threading.Thread(target=listener.wait, args=(LONG,))
     started = time.monotonic()
     thread.start()
     wait_until(lambda: listeners(server) == 1, "somebody to wait")
     wake_relay()
     thread.join(LONG)
     assert time.monotonic() - started < LONG / 2
-    bell.close()
+    listener.close()
 
 
 def test_many_rings_are_one(server: ValkeyServer) -> None:
-    bell = RelayBell()
-    bell.wait(0.01)
+    listener = WakeupListener()
+    listener.wait(0.01)
     for _ in range(50):
         wake_relay()
     started = time.monotonic()
-    bell.wait(LONG)
+    listener.wait(LONG)
     assert time.monotonic() - started < LONG / 2
     # What was rung before is heard; now it is quiet.
     started = time.monotonic()
-    bell.wait(0.3)
+    listener.wait(0.3)
     assert time.monotonic() - started >= 0.3
-    bell.close()
+    listener.close()
 
 
 def test_a_ring_between_two_waits_is_heard(server: ValkeyServer) -> None:
-    bell = RelayBell()
-    bell.wait(0.01)
+    listener = WakeupListener()
+    listener.wait(0.01)
     wake_relay()
     started = time.monotonic()
-    bell.wait(LONG)
+    listener.wait(LONG)
     assert time.monotonic() - started < LONG / 2
-    bell.close()
+    listener.close()
 
 
 def test_without_valkey_it_is_just_a_wait() -> None:
-    bell = RelayBell()
+    listener = WakeupListener()
     started = time.monotonic()
-    bell.wait(0.3)
+    listener.wait(0.3)
     assert 0.3 <= time.monotonic() - started < LONG / 2
-    bell.close()
+    listener.close()
 
 
 def test_without_valkey_nobody_is_kept_waiting(caplog: pytest.LogCaptureFixture) -> None:
@@ -107,20 +107,20 @@ def test_a_valkey_that_hangs_keeps_nobody_for_long(server: ValkeyServer) -> None
 
 def test_a_valkey_that_comes_back_is_found_again(server: ValkeyServer, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(waking, "QUIET_SECONDS", 0.0)
-    bell = RelayBell()
-    bell.wait(0.01)
+    listener = WakeupListener()
+    listener.wait(0.01)
     server.kill()
-    bell.wait(0.01)
+    listener.wait(0.01)
     wake_relay()
     server.start()
-    thread = threading.Thread(target=bell.wait, args=(LONG,))
+    thread = threading.Thread(target=listener.wait, args=(LONG,))
     started = time.monotonic()
     thread.start()
-    wait_until(lambda: listeners(server) == 1, "the bell to be there again")
+    wait_until(lambda: listeners(server) == 1, "the listener to be there again")
     wake_relay()
     thread.join(LONG)
     assert time.monotonic() - started < LONG / 2
-    bell.close()
+    listener.close()
 
 
 def test_a_commit_wakes_the_relay(database: object, server: ValkeyServer, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,7 +1,7 @@
 """When events are left to gather before they are handled."""
 
 import pytest
-from servicekit.runtime.linger import ROUND_SECONDS, Gathering
+from servicekit.runtime.linger import ROUND_SECONDS, Linger
 
 BATCH = 200
 
@@ -16,5 +16,5 @@ BATCH = 200
     ],
 )
 def test_only_a_stream_of_events_is_gathered(rounds, pauses) -> None:
-    gathering = Gathering(BATCH, iter([at for at, count in rounds if count]).__next__)
-    assert [gathering.pause_seconds(count) for _, count in rounds] == pauses
+    linger = Linger(BATCH, iter([at for at, count in rounds if count]).__next__)
+    assert [linger.pause_seconds(count) for _, count in rounds] == pauses

@@ -90,5 +90,5 @@ def test_without_the_address_of_a_valkey_nobody_looks_for_one(settings: Any, mon
     waking.wake_relay()
     waited: list[float] = []
     monkeypatch.setattr(time, "sleep", waited.append)
-    waking.RelayBell().wait(0.5)
+    waking.WakeupListener().wait(0.5)
     assert waited == [0.5]

@@ -16,9 +16,10 @@ from redis import RedisError
 from servicekit.consuming.log_ends import TopicMissing
 from servicekit.consuming.positions import DependencyDown, Partition, Step
 from servicekit.consuming.rebuild import Filling, RebuildFailed, Rebuilt, require_complete
-from servicekit.db.sqlite_lock import turn
+from servicekit.db.sqlite_lock import write_lock
 from servicekit.envelope import Envelope, NewerVersion
-from servicekit.inbox.positions import TablePositions, guarded
+from servicekit.inbox.outages import guarded
+from servicekit.inbox.positions import TablePositions
 from servicekit.runtime.project import bootstrap_servers
 
 from notification import badges, consumers, notifying
@@ -133,6 +134,6 @@ def apply(events: list[Envelope]) -> None:
 
 @contextmanager
 def _transaction() -> Iterator[None]:
-    with guarded(), turn(), transaction.atomic():
+    with guarded(), write_lock(), transaction.atomic():
         notifying.begin()
         yield

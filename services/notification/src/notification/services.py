@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from django.core.exceptions import PermissionDenied
 from django.db import transaction
 from django.utils import timezone
-from servicekit.db.sqlite_lock import turn
+from servicekit.db.sqlite_lock import write_lock
 from servicekit.rest.problems import FieldConflict
 
 from notification import badges, selectors
@@ -20,7 +20,7 @@ BLOCKS_MAX = 200
 @contextmanager
 def _changing(member_id: int) -> Iterator[None]:
     """One transaction; the member's badge follows before the request is answered."""
-    with turn(), transaction.atomic():
+    with write_lock(), transaction.atomic():
         # Their token is valid for a moment longer, and nothing would remove these rows again.
         if Member.objects.filter(id=member_id, name="").exists():
             raise PermissionDenied("this account was deleted")

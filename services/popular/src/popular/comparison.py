@@ -10,7 +10,7 @@ from datetime import date
 from typing import Any
 from zoneinfo import ZoneInfo
 
-from servicekit.consuming.comparing import Answers
+from servicekit.consuming.comparing import OwnerResponses
 from servicekit.consuming.store import Change, Document
 
 from popular import projection
@@ -24,7 +24,7 @@ class Rules:
         """`today`: the day in the zone. It is asked after the origins, so that nothing they tell of is later."""
         self._zone, self._today = zone, today
 
-    def expected(self, document: Document | None, answers: Answers) -> Document:
+    def expected(self, document: Document | None, answers: OwnerResponses) -> Document:
         article, comments, known = answers["article"], answers["comments"], document or {}
         assert comments is not None, "the comment service has a count for every id"
         counts = {part: known[part] for part in projection.COUNTED if part in known}

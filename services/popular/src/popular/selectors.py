@@ -50,11 +50,11 @@ def parse_day(text: str | None) -> date:
 def popular_list(day: date) -> list[dict[str, Any]]:
     """The best of a day, with what their points are made of. Unavailable."""
     try:
-        look = _store().look(projection.ARTICLE, Ranking(f"day:{day.isoformat()}", SIZE))
+        result = _store().read(projection.ARTICLE, Ranking(f"day:{day.isoformat()}", SIZE))
     except DependencyDown as error:
         raise Unavailable(str(error)) from error
     # A document that was damaged is passed over.
-    shown = [(one.id, one.document) for one in look.found if one.document is not None and projection.is_shown(one.document)]
+    shown = [(one.id, one.document) for one in result.found if one.document is not None and projection.is_shown(one.document)]
     return [_item(rank, *one) for rank, one in enumerate(shown, start=1)]
 
 

@@ -6,7 +6,7 @@ from zoneinfo import ZoneInfo
 
 from celery import shared_task
 from django.conf import settings
-from servicekit.consuming.comparing import Comparison, Origin
+from servicekit.consuming.comparing import Comparison, OwnerEndpoint
 from servicekit.consuming.log_ends import is_read
 from servicekit.consuming.positions import DependencyDown
 from servicekit.consuming.projecting import configured_projection, live_store
@@ -24,8 +24,8 @@ PAGE_SIZE = 500
 def compare() -> None:
     """Compare the projection with its origins, and repair what differs."""
     origins = [
-        Origin("article", f"{settings.ARTICLE_URL}/v1/articles/states", "id"),
-        Origin("comments", f"{settings.COMMENT_URL}/v1/comment-counts", "article_id"),
+        OwnerEndpoint("article", f"{settings.ARTICLE_URL}/v1/articles/states", "id"),
+        OwnerEndpoint("comments", f"{settings.COMMENT_URL}/v1/comment-counts", "article_id"),
     ]
     store = live_store()
     log_is_read = partial(is_read, settings.KAFKA_BOOTSTRAP_SERVERS, configured_projection().topics, store)

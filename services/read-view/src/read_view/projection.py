@@ -12,7 +12,7 @@ from board_events import article as article_types
 from board_events import comment as comment_types
 from board_events import user as user_types
 from board_rules.excerpts import excerpt
-from servicekit.consuming.comparing import Answers
+from servicekit.consuming.comparing import OwnerResponses
 from servicekit.consuming.projecting import DocumentProjection, Handler
 from servicekit.consuming.store import Change, Document
 from servicekit.envelope import Envelope, format_time
@@ -155,7 +155,7 @@ def take(document: Document | None, part: str, found: dict[str, Any]) -> Documen
     return {**known, part: found}
 
 
-def expected(document: Document | None, answers: Answers) -> Document:
+def expected(document: Document | None, answers: OwnerResponses) -> Document:
     """The document that the origins' answers imply, built by the same rules as from events."""
     article, comments, known = answers["article"], answers["comments"], document or {}
     assert comments is not None, "the comment service has a count for every id"

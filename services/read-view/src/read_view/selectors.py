@@ -12,7 +12,7 @@ from rest_framework import status
 from rest_framework.exceptions import APIException
 from servicekit.consuming.positions import DependencyDown
 from servicekit.consuming.projecting import configured_projection, live_store
-from servicekit.consuming.reads import Found, Look, Ranking, Reference
+from servicekit.consuming.reads import Found, Ranking, ReadResult, Reference
 from servicekit.consuming.store import Document, ProjectionStore
 from servicekit.rest.fields import ID
 from servicekit.rest.problems import NotFound, Unavailable
@@ -123,7 +123,7 @@ def _needing_the_store() -> Iterator[None]:
         raise Unavailable(str(error)) from error
 
 
-def _provenance(source: str, look: Look) -> Provenance:
+def _provenance(source: str, look: ReadResult) -> Provenance:
     return Provenance(source, look.age_ms(), look.lag_ms(ALL_PARTITIONS))
 
 
@@ -146,7 +146,7 @@ def article_get(
     liked = _origins().ask_liked(article_id, authorization) if authorization is not None and liked_known_at is None else None
     versions = {"content": at_least, projection.MODERATION: moderation_at_least}
     with _needing_the_store():
-        look = _store().look(ARTICLE, [article_id], reference=WRITER, whole=True)
+        look = _store().read(ARTICLE, [article_id], reference=WRITER, whole=True)
         found, source = look.found[0], PROJECTION
         if not _is_enough(found.document, versions):
             found, source = _ask(found, versions)
@@ -207,13 +207,13 @@ def _summary(found: Found, document: Document) -> dict[str, Any]:
 def articles_by_id(article_ids: Sequence[str], *, whole: bool = False) -> Answer:
     """Those of them that are there, in this order, and the ids of those that were deleted."""
     with _needing_the_store():
-        look, source = _store().look(ARTICLE, article_ids, reference=WRITER, whole=whole), PROJECTION
+        look, source = _store().read(ARTICLE, article_ids, reference=WRITER, whole=whole), PROJECTION
         missing = [found.id for found in look.found if not projection.is_known(found.document)]
         if missing:
             try:
                 _origins().articles(missing)
                 # What they have is in the projection now.
-                look, source = _store().look(ARTICLE, article_ids, reference=WRITER, whole=whole), ORIGIN
+                look, source = _store().read(ARTICLE, article_ids, reference=WRITER, whole=whole), ORIGIN
             except Unavailable as error:
                 log.warning("some articles may be missing: %s", error)
     found, source = _with_texts(look.found, source) if whole else (look.found, source)
@@ -253,15 +253,15 @@ def articles_of_writer(writer_id: str, page: Page) -> Answer:
     return _answer_page(look, page, NEW)
 
 
-def _look(index: str, page: Page, beside: str | None = None) -> Look:
+def _look(index: str, page: Page, beside: str | None = None) -> ReadResult:
     """One more than the page has, to know whether there is a next one."""
     ranking = Ranking(index, page.size + 1, skip=(page.number - 1) * page.size, beside=beside)
     if page.behind is not None:
         ranking = replace(ranking, before=page.behind.article_id, score=page.behind.score)
-    return _store().look(ARTICLE, ranking, reference=WRITER, whole=page.whole)
+    return _store().read(ARTICLE, ranking, reference=WRITER, whole=page.whole)
 
 
-def _answer_page(look: Look, page: Page, sort: str, *, with_pinned: bool = False) -> Answer:
+def _answer_page(look: ReadResult, page: Page, sort: str, *, with_pinned: bool = False) -> Answer:
     shown = look.found[: page.size]
     next_cursor = Position(shown[-1].id, sort, shown[-1].score).cursor() if len(look.found) > page.size else None
     shown, source = _with_texts(shown, PROJECTION) if page.whole else (shown, PROJECTION)
@@ -272,7 +272,7 @@ def _answer_page(look: Look, page: Page, sort: str, *, with_pinned: bool = False
     return Answer(body, _provenance(source, look))
 
 
-def _list_of_origin(board_id: str | None, look: Look, page: Page) -> Answer:
+def _list_of_origin(board_id: str | None, look: ReadResult, page: Page) -> Answer:
     """What the article service lists, with what the projection knows better. `total` is what is sure: there may be more."""
     if page.behind is not None and page.behind.sort != NEW:
         raise Unavailable(f"the next page of the order {page.behind.sort} is not known yet; try again soon")
@@ -290,7 +290,7 @@ def _listed_items(listed: Listed, board_id: str | None, *, whole: bool) -> list[
     """Articles of the origin's list, without those that the projection knows to have left it meanwhile."""
     if not listed:
         return []
-    known = _store().look(ARTICLE, [article["id"] for article, _ in listed], reference=WRITER, whole=whole)
+    known = _store().read(ARTICLE, [article["id"] for article, _ in listed], reference=WRITER, whole=whole)
     writers = _store().documents(USER, [article["writer_id"] for article, _ in listed])
     found = [
         Found(one.id, projection.take_answers(one.document, article, comments), writer, one.event)

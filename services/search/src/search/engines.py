@@ -13,7 +13,7 @@ from typing import Any
 from zlib import crc32
 
 from django.db import connection, transaction
-from servicekit.db.sqlite_lock import turn
+from servicekit.db.sqlite_lock import write_lock
 
 from search.text import SYMBOLS
 
@@ -110,7 +110,7 @@ class Fts5(Engine):
 
     @contextmanager
     def writing(self) -> Iterator[None]:
-        with turn(), transaction.atomic():
+        with write_lock(), transaction.atomic():
             yield
 
     @contextmanager

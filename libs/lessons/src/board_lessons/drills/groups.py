@@ -36,7 +36,7 @@ DRILLS = (
             "Posts were refused, or popular had not read them all after it was back. A consumer that is down for longer than "
             "the topic's retention misses what was deleted.",
         ),
-        code="libs/servicekit/src/servicekit/consuming/runner.py:GroupConsumer._turn",
+        code="libs/servicekit/src/servicekit/consuming/runner.py:GroupConsumer._poll_once",
         kafka=(
             CREATE,
             f"{READ} my-popular",

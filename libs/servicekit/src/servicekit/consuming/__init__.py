@@ -1,1 +1,54 @@
-"""Consuming events into a projection: every effect and the position behind it in one transaction, and what to do in trouble."""
+"""Consuming events into a projection (a read model), whose store also holds the consumer's positions.
+
+An effect and the position after its record are written in one transaction. So the store, and not Kafka's committed offset, says
+where reading continues. For JSON documents in Valkey, describe a `DocumentProjection`. For a store of your own, implement
+`Projection` and `Positions`, and run a `GroupConsumer`. For rows of Django models, use `servicekit.inbox`.
+
+To follow an event through the code, read the modules `positions`, `runner`, `projecting` and `store` in this order.
+"""
+
+from typing import TYPE_CHECKING
+
+from servicekit._exports import lazy_exports
+
+__all__ = [
+    "Change",
+    "DependencyDown",
+    "DocumentProjection",
+    "Found",
+    "GroupConsumer",
+    "PositionMoved",
+    "Positions",
+    "Projection",
+    "ProjectionStore",
+    "Ranking",
+    "ReadResult",
+    "Rebuild",
+    "RebuildFailed",
+    "Rebuilt",
+    "Reference",
+    "RetryLater",
+    "RetryPolicy",
+    "Step",
+    "live_store",
+]
+
+if TYPE_CHECKING:
+    from servicekit.consuming.positions import DependencyDown, PositionMoved, Positions, Step
+    from servicekit.consuming.projecting import DocumentProjection, live_store
+    from servicekit.consuming.reads import Found, Ranking, ReadResult, Reference
+    from servicekit.consuming.rebuild import Rebuild, RebuildFailed, Rebuilt
+    from servicekit.consuming.retries import RetryLater, RetryPolicy
+    from servicekit.consuming.runner import GroupConsumer, Projection
+    from servicekit.consuming.store import Change, ProjectionStore
+else:
+    __getattr__ = lazy_exports(
+        __name__,
+        positions="DependencyDown PositionMoved Positions Step",
+        projecting="DocumentProjection live_store",
+        reads="Found Ranking ReadResult Reference",
+        rebuild="Rebuild RebuildFailed Rebuilt",
+        retries="RetryLater RetryPolicy",
+        runner="GroupConsumer Projection",
+        store="Change ProjectionStore",
+    )

@@ -35,19 +35,19 @@ PAGES_MAX = 2000
 SCANS_MAX = 100
 PAUSE_SECONDS = 0.02
 # How long an event may be in flight: longer than a relay's lease.
-PATIENCE_SECONDS = 10.0
-LOOK_SECONDS = 0.5
+EVENT_TIMEOUT_SECONDS = 10.0
+POLL_SECONDS = 0.5
 # A run ends early when more parts than this are waiting for their events.
 LATE_MAX = 500
 # How many differences a run names in the log, and how many characters of each value.
 NAMED_MAX, TEXT_MAX = 20, 200
 NOTE = "comparison"
 # Each origin's data of an aggregate, by the origin's name; None when it has none with this id.
-Answers = Mapping[str, dict[str, Any] | None]
+OwnerResponses = Mapping[str, dict[str, Any] | None]
 
 
 @dataclass(frozen=True)
-class Origin:
+class OwnerEndpoint:
     """A list of another service that supports `?ids=`; `key` names the id in each item."""
 
     name: str
@@ -58,7 +58,7 @@ class Origin:
 class Rules(Protocol):
     """A service's rules for its documents; each document is a dict of parts with separate versions."""
 
-    def expected(self, document: Document | None, answers: Answers) -> Document:
+    def expected(self, document: Document | None, answers: OwnerResponses) -> Document:
         """The correct document for this data of the origins."""
 
     def version(self, part: Any) -> int:
@@ -136,7 +136,7 @@ class Comparison:
         store: ProjectionStore,
         kind: str,
         rules: Rules,
-        origins: Sequence[Origin],
+        origins: Sequence[OwnerEndpoint],
         log_is_read: Callable[[], bool],
     ) -> None:
         """`kind`: of the documents. `log_is_read`: whether the projection has applied all events in the log."""
@@ -209,7 +209,7 @@ class Comparison:
                 break
         return ids, cursor
 
-    def _ask(self, origin: Origin, **query: Any) -> dict[str, Any]:
+    def _ask(self, origin: OwnerEndpoint, **query: Any) -> dict[str, Any]:
         answer = self._neighbours.get(origin.url, **query)
         if answer is None:
             raise Unavailable(f"nothing found at {origin.url}; check the address")
@@ -247,12 +247,12 @@ class Comparison:
 
     def _settle(self) -> None:
         """Wait for the events, then repair the remaining differences."""
-        deadline = time.monotonic() + PATIENCE_SECONDS
+        deadline = time.monotonic() + EVENT_TIMEOUT_SECONDS
         while self._late and time.monotonic() < deadline:
             documents = self._store.documents(self._kind, [difference.aggregate_id for difference in self._late])
             self._late = [one for one, document in zip(self._late, documents, strict=True) if one.stands_in(document)]
             if self._late:
-                time.sleep(LOOK_SECONDS)
+                time.sleep(POLL_SECONDS)
         if self._late and not self._log_is_read():
             self._report.left_to_events = len(self._late)
             return

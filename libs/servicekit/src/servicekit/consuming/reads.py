@@ -89,9 +89,9 @@ return table.concat(answer, string.char(30))
 SEPARATOR = "\x1e"
 DIGEST = hashlib.sha1(SCRIPT.encode(), usedforsecurity=False).hexdigest()
 # Many readers request the same while nothing changes: this many parsed results are cached.
-REMEMBERED = 64
+CACHE_SIZE = 64
 # Longer results are not cached: a page of whole texts can have megabytes.
-REMEMBERED_LENGTH = 1 << 18
+CACHED_LENGTH_MAX = 1 << 18
 BESIDE_MAX = 20
 
 
@@ -132,7 +132,7 @@ class Found:
 
 
 @dataclass(frozen=True)
-class Look:
+class ReadResult:
     """The available documents, and how current they are."""
 
     found: Sequence[Found]
@@ -207,8 +207,8 @@ def _exchange(connection: Any, command: Sequence[str | int]) -> Any:
     return connection.read_response()
 
 
-@lru_cache(REMEMBERED)
-def take_apart(answer: str, shape: int, parts: tuple[str, ...], *, refers: bool) -> Look:
+@lru_cache(CACHE_SIZE)
+def take_apart(answer: str, shape: int, parts: tuple[str, ...], *, refers: bool) -> ReadResult:
     """Parse the script's result. `parts`: the requested parts; `refers`: whether referenced documents were requested."""
     head, *texts = answer.split(SEPARATOR)
     # The only objects are empty lists: Lua does not tell them apart. What there is not is false, or an empty text.
@@ -222,7 +222,7 @@ def take_apart(answer: str, shape: int, parts: tuple[str, ...], *, refers: bool)
         Found(one, complete(document, parts, rest), other, _event(event), int(float(score)))
         for one, document, other, event, score, *rest in rows
     ]
-    return Look(
+    return ReadResult(
         found[:wanted],
         total,
         Generation.parse(label).shape >= shape,

@@ -23,7 +23,7 @@ from servicekit.consuming.log_ends import TopicMissing, is_end, log_ranges, read
 from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Positions, Step
 from servicekit.consuming.projecting import DocumentProjection, configured_projection, live_store
 from servicekit.consuming.records import open_record
-from servicekit.consuming.runner import BRAKE_AFTER, POLL_SECONDS, Projection, read
+from servicekit.consuming.runner import DEAD_IN_A_ROW_MAX, POLL_SECONDS, Projection, read
 from servicekit.consuming.store import ProjectionStore
 from servicekit.consuming.topic_watch import replaced_topics
 from servicekit.consuming.topics import Topics
@@ -207,8 +207,10 @@ class Filling:
         except Exception as error:
             log.exception("event %s of type %s has no effect", envelope.id, envelope.type)
             self._failed_in_a_row += 1
-            if self._failed_in_a_row >= BRAKE_AFTER:
-                raise RebuildFailed(f"{BRAKE_AFTER} events in a row had no effect, the last because of {error!r}") from error
+            if self._failed_in_a_row >= DEAD_IN_A_ROW_MAX:
+                raise RebuildFailed(
+                    f"{DEAD_IN_A_ROW_MAX} events in a row had no effect, the last because of {error!r}"
+                ) from error
             self._leave_out(step, f"it has no effect: {error!r}")
         else:
             self._failed_in_a_row = 0

@@ -4,7 +4,7 @@ Invariants: the projection's own position decides where reading continues; Kafka
 when the projection was emptied, rebuilt, or restored from an older state, which an idle consumer checks as well. A record is
 done when its effect, or its dead letter, is stored. While the store fails, reading pauses. An unreadable record becomes a dead
 letter at once. One whose effect fails pauses its partition, and becomes a dead letter when its `RetryPolicy` allows no further
-try. BRAKE_AFTER dead letters in a row stop the consumer, because then the consumer itself is probably wrong. An event of a newer
+try. DEAD_IN_A_ROW_MAX dead letters in a row stop the consumer, because it is probably wrong itself. An event of a newer
 version stops it as well: it leaves the group, so that a worker of a newer release takes over the partitions, and no event becomes
 a dead letter.
 """
@@ -21,7 +21,7 @@ from django.conf import settings
 from servicekit.consuming.batches import apply_batch
 from servicekit.consuming.continuity import Continuity, PositionsWithIds, TopicChanged, offsets_of
 from servicekit.consuming.dead_letters import DeadLetterFailed, DeadLetters
-from servicekit.consuming.group_protocol import CLASSIC_SESSION_TIMEOUT_MS, GroupProtocol
+from servicekit.consuming.group_protocol import GroupProtocol
 from servicekit.consuming.log_ends import is_end
 from servicekit.consuming.missing_topics import MissingTopics, without_unmatched_patterns
 from servicekit.consuming.positions import (
@@ -42,22 +42,21 @@ from servicekit.consuming.topics import Topics
 from servicekit.envelope import BadEvent, Envelope, NewerVersion, UnknownType
 from servicekit.runtime import crash_points, kafka_config
 from servicekit.runtime.correlation import correlated
-from servicekit.runtime.linger import Gathering
+from servicekit.runtime.linger import Linger
 from servicekit.runtime.project import bootstrap_servers, consumer_stall_seconds, fetch_wait_ms, kafka_options
 
 log = logging.getLogger(__name__)
 BATCH = 200
 POLL_SECONDS = 0.2
 # How often an idle consumer checks the projection's position.
-LOOK_SECONDS = 1.0
+CHECK_SECONDS = 1.0
 # After so long without a record, a consumer wakes only for that check. A record ends its wait at once all the same.
 QUIET_SECONDS = 5.0
 # librdkafka counts whole milliseconds, so a wait may end a little before its time.
 EARLY_SECONDS = 0.01
-BRAKE_AFTER = 20
+DEAD_IN_A_ROW_MAX = 20
 DEFAULT_RETRIES = RetryPolicy()
 TRIES_MAX = len(DEFAULT_RETRIES.delays) + 1
-SESSION_TIMEOUT_MS = CLASSIC_SESSION_TIMEOUT_MS
 BACK_OFF_SECONDS = (0.1, 0.3, 1.0, 2.0)
 _NOT_STARTED = "it has not started yet"
 
@@ -93,7 +92,7 @@ def _known_ends(consumer: Consumer, messages: Sequence[Message]) -> dict[Partiti
     return {partition: consumer.get_watermark_offsets(TopicPartition(*partition), cached=True)[1] for partition in partitions}
 
 
-class BrakePulled(Exception):
+class TooManyDeadLetters(Exception):
     """Too many dead letters in a row."""
 
 
@@ -143,8 +142,8 @@ class GroupConsumer:
         # The offset of a record that was read instead of the expected one.
         self._gaps: dict[Partition, int] = {}
         self._lost_the_store = False
-        self._looked_at = 0.0
-        self._gathering = Gathering(BATCH // 2)
+        self._checked_at = 0.0
+        self._linger = Linger(BATCH // 2)
         self._read_at = time.monotonic()
         # Partitions read to their end, and whether that is uncertain because a broker did not answer.
         self._at_end: set[Partition] = set()
@@ -169,7 +168,7 @@ class GroupConsumer:
         while not stop.is_set():
             try:
                 self._consume(stop)
-            except (BrakePulled, NewerVersion, NewerShape) as error:
+            except (TooManyDeadLetters, NewerVersion, NewerShape) as error:
                 self._problem = str(error)
                 log.critical("%s", error)
                 stop.wait()
@@ -201,8 +200,8 @@ class GroupConsumer:
                 **self._protocol.choose(options | overrides),
                 "fetch.wait.max.ms": fetch_wait_ms(),
                 "reconnect.backoff.max.ms": 1000,
-                "on_commit": self._told_of_commit,
-                "error_cb": self._told_of_trouble,
+                "on_commit": self._on_commit,
+                "error_cb": self._on_error,
                 **overrides,
             }
         )
@@ -217,7 +216,7 @@ class GroupConsumer:
                 if self._missing is not None and self._missing.have_appeared():
                     self._subscribe(consumer)
                 self._protocol.check_topics(consumer, set(self._subscribed) - {topic for topic, _ in self._next}, stop)
-                self._turn(consumer, stop)
+                self._poll_once(consumer, stop)
         finally:
             consumer.close()
 
@@ -273,9 +272,9 @@ class GroupConsumer:
             else:
                 consumer.commit(offsets=offsets, asynchronous=False)
         except KafkaException as error:
-            self._told_of_commit(error.args[0], offsets)
+            self._on_commit(error.args[0], offsets)
 
-    def _told_of_commit(self, error: KafkaError | None, partitions: list[TopicPartition]) -> None:
+    def _on_commit(self, error: KafkaError | None, partitions: list[TopicPartition]) -> None:
         """Mark failed commits, so that they are repeated."""
         self._committing = False
         failed = {(p.topic, p.partition): error or p.error for p in partitions if error is not None or p.error is not None}
@@ -285,9 +284,9 @@ class GroupConsumer:
 
     # Records.
 
-    def _turn(self, consumer: Consumer, stop: threading.Event) -> None:
+    def _poll_once(self, consumer: Consumer, stop: threading.Event) -> None:
         is_quiet = time.monotonic() - self._read_at > QUIET_SECONDS and not self._uncommitted
-        timeout_seconds = max(POLL_SECONDS, self._looked_at + LOOK_SECONDS - time.monotonic() if is_quiet else 0)
+        timeout_seconds = max(POLL_SECONDS, self._checked_at + CHECK_SECONDS - time.monotonic() if is_quiet else 0)
         messages = read(consumer, min(timeout_seconds, self._retries.seconds_until_due()))
         self._protocol.check_fatal(messages)
         if self._missing is not None:
@@ -305,17 +304,17 @@ class GroupConsumer:
                 self._continuity.check_ids(consumer, list(self._next), is_idle=not messages)
             self._take_all(consumer, messages, stop)
             self._caught_up |= {partition for partition, end in ends.items() if 0 <= end <= self._next.get(partition, -1)}
-            self._look(consumer, is_idle=not messages)
+            self._check_progress(consumer, is_idle=not messages)
         except PositionMoved as error:
             log.warning("the projection has another position: %s", error)
             self._reposition(consumer)
         except DependencyDown as error:
-            self._wait_out(consumer, error, stop)
+            self._pause_until_recovered(consumer, error, stop)
         else:
             self._problem, self._failures = None, 0
         self._update_pauses(consumer)
         self._commit(consumer, self._next, asynchronous=not stop.is_set())
-        if pause := self._gathering.pause_seconds(sum(message.error() is None for message in messages)):
+        if pause := self._linger.pause_seconds(sum(message.error() is None for message in messages)):
             stop.wait(pause)
 
     def _take_all(self, consumer: Consumer, messages: Sequence[Message], stop: threading.Event) -> None:
@@ -351,11 +350,11 @@ class GroupConsumer:
         self._uncommitted.add(partition)
         self._stalls.advanced(partition)
 
-    def _look(self, consumer: Consumer, *, is_idle: bool) -> None:
+    def _check_progress(self, consumer: Consumer, *, is_idle: bool) -> None:
         """Mark partitions that are up to date; when idle, check the projection's position. PositionMoved, DependencyDown."""
-        if time.monotonic() - self._looked_at < LOOK_SECONDS - EARLY_SECONDS:
+        if time.monotonic() - self._checked_at < CHECK_SECONDS - EARLY_SECONDS:
             return
-        self._looked_at = time.monotonic()
+        self._checked_at = time.monotonic()
         if is_idle:
             for (topic, number), stored in self._projection.store.positions(list(self._next)).items():
                 if stored != self._next[topic, number]:
@@ -377,7 +376,7 @@ class GroupConsumer:
             store.note_progress({key: Progress(at, max(at, ends[key]), key in ended) for key, at in self._next.items()})
         self._caught_up.clear()
 
-    def _told_of_trouble(self, error: KafkaError) -> None:
+    def _on_error(self, error: KafkaError) -> None:
         log.warning("the broker: %s", error.str())
         self._in_doubt = True
 
@@ -452,7 +451,7 @@ class GroupConsumer:
             self._projection.store.skip(step)
             return
         except BadEvent as bad:
-            self._bury(message, step, str(bad))
+            self._dead_letter(message, step, str(bad))
             return
         with correlated(envelope.correlationid):
             crash_points.reach("consumer.before-effect")
@@ -461,11 +460,11 @@ class GroupConsumer:
             except (PositionMoved, DependencyDown):
                 raise
             except Exception as error:  # noqa: BLE001 - it is logged with the time of its retry
-                self._retry_or_bury(message, step, envelope, error)
+                self._retry_or_dead_letter(message, step, envelope, error)
             else:
                 self._dead_in_a_row = 0
 
-    def _retry_or_bury(self, message: Message, step: Step, envelope: Envelope, error: Exception) -> None:
+    def _retry_or_dead_letter(self, message: Message, step: Step, envelope: Envelope, error: Exception) -> None:
         partition = (step.topic, step.partition)
         delay = self._retries.schedule(partition, message, envelope.id, error)
         outlook = "it has no try left" if delay is None else f"the next try is in {delay:g} s"
@@ -474,13 +473,14 @@ class GroupConsumer:
         else:
             log.error("event %s of type %s has no effect; %s", envelope.id, envelope.type, outlook, exc_info=error)
         if delay is None:
-            self._bury(message, step, f"the effect failed {self._retries.count(partition)} times: {error!r}")
+            self._dead_letter(message, step, f"the effect failed {self._retries.count(partition)} times: {error!r}")
 
-    def _bury(self, message: Message, step: Step, reason: str) -> None:
-        if self._dead_in_a_row >= BRAKE_AFTER:
-            raise BrakePulled(
-                f"{BRAKE_AFTER} records in a row became dead letters, and the next would too, at {step.topic}-{step.partition} "
-                f"offset {step.expected}: {reason}. Consuming stopped until this process is restarted"
+    def _dead_letter(self, message: Message, step: Step, reason: str) -> None:
+        if self._dead_in_a_row >= DEAD_IN_A_ROW_MAX:
+            raise TooManyDeadLetters(
+                f"{DEAD_IN_A_ROW_MAX} records in a row became dead letters, and the next would too, at "
+                f"{step.topic}-{step.partition} offset {step.expected}: {reason}. "
+                "Consuming stopped until this process is restarted"
             )
         self._dead_letters.send(message, reason)
         crash_points.reach("consumer.after-dead-letter-before-commit")
@@ -500,7 +500,7 @@ class GroupConsumer:
         for (topic, number), offset in self._next.items():
             consumer.seek(TopicPartition(topic, number, offset))
 
-    def _wait_out(self, consumer: Consumer, error: DependencyDown, stop: threading.Event) -> None:
+    def _pause_until_recovered(self, consumer: Consumer, error: DependencyDown, stop: threading.Event) -> None:
         """Read nothing until the store answers, but stay a member."""
         self._problem = str(error)
         log.warning("paused: %s", error)

@@ -21,7 +21,7 @@ from redis.lock import Lock
 from servicekit.consuming import reads
 from servicekit.consuming.generations import LABEL, OLDEST_SHAPE, Generation
 from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Step, StoreFull
-from servicekit.consuming.reads import Look, Ranking, Reference
+from servicekit.consuming.reads import Ranking, ReadResult, Reference
 
 TIMEOUT_SECONDS = 2.0
 # How many times a change is retried when another writer changes the same document.
@@ -285,9 +285,9 @@ class ProjectionStore:
 
     # Reading.
 
-    def look(
+    def read(
         self, kind: str, wanted: Sequence[str] | Ranking, *, reference: Reference | None = None, whole: bool = False
-    ) -> Look:
+    ) -> ReadResult:
         """Documents by ids or places, each with the one it refers to. `whole`: with all separately stored parts."""
         ask: dict[str, Any] = {"name": self._name, "fresh": str(Generation(self._shape, 1)), "kind": kind}
         ask["parts"] = self._apart if whole else ()
@@ -304,7 +304,7 @@ class ProjectionStore:
             ask["ids"] = list(wanted)
         with _guarded():
             answer = self._reader.read(ask)
-        take_apart = reads.take_apart if len(answer) <= reads.REMEMBERED_LENGTH else reads.take_apart.__wrapped__
+        take_apart = reads.take_apart if len(answer) <= reads.CACHED_LENGTH_MAX else reads.take_apart.__wrapped__
         return take_apart(answer, self._shape, ask["parts"], refers=reference is not None)
 
     def documents(self, kind: str, aggregate_ids: Sequence[str]) -> list[Document | None]:

@@ -16,32 +16,32 @@ from servicekit.consuming.positions import DependencyDown, NewerShape, Partition
 from servicekit.consuming.projecting import configured_projection, live_store
 from servicekit.consuming.store import ProjectionStore
 from servicekit.consuming.topics import Topic, Topics
+from servicekit.runtime.periodic import Periodic
 
 log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 5.0
 NOTE, REPLACED = "topic-ids", "replaced-topics"
 
 
-class TopicWatch:
+class TopicWatch(Periodic):
     """A component of a worker."""
 
     name = "topics"
 
     def __init__(self, topics: Topics, partitions: Sequence[Partition], store: ProjectionStore) -> None:
+        super().__init__(INTERVAL_SECONDS, errors=(KafkaException, DependencyDown, NewerShape, PositionMoved))
         self._topics, self._partitions, self._store = topics, partitions, store
         self._problem: str | None = None
 
     def problem(self) -> str | None:
         return self._problem
 
-    def run(self, stop: threading.Event) -> None:
-        while not stop.is_set():
-            try:
-                self.check()
-            except (KafkaException, DependencyDown, NewerShape, PositionMoved) as error:
-                # The consumer reports outages.
-                log.debug("the topics were not checked: %s", error)
-            stop.wait(INTERVAL_SECONDS)
+    def run_once(self, stop: threading.Event) -> None:
+        self.check()
+
+    def on_error(self, error: Exception) -> None:
+        # The consumer already reports outages.
+        log.debug("the topics were not checked: %s", error)
 
     def check(self) -> None:
         """KafkaException, and the errors of the store."""

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from django.db.models import Model
 from django.utils import timezone
 
-from servicekit.db.sqlite_lock import turn
+from servicekit.db.sqlite_lock import write_lock
 
 PRUNE_SECONDS = 60.0
 PRUNE_ROWS = 1000
@@ -20,7 +20,7 @@ class Pruning:
         self._keep, self._times, self._using = keep, times, using
         self._pruned_at = time.monotonic()
 
-    def turn(self) -> None:
+    def prune_if_due(self) -> None:
         """Now and then PRUNE_ROWS of each model; while there are more, with each call."""
         if time.monotonic() - self._pruned_at < PRUNE_SECONDS:
             return
@@ -35,5 +35,5 @@ def _remove(model: type[Model], field: str, old: datetime, using: str | None) ->
     keys = list(rows.filter(**{f"{field}__lt": old}).values_list("pk", flat=True)[:PRUNE_ROWS])
     if not keys:
         return 0
-    with turn(using):
+    with write_lock(using):
         return rows.filter(pk__in=keys).delete()[0]

@@ -61,7 +61,7 @@ _queues: dict[Path, _Queue] = {}
 
 
 @contextmanager
-def turn(using: str | None = None) -> Iterator[None]:
+def write_lock(using: str | None = None) -> Iterator[None]:
     """Use it around a transaction that writes. Other databases and nested transactions do not need it.
 
     OperationalError when the turn does not come in time.

@@ -1,1 +1,17 @@
-"""The inbox: functions that turn events into rows, in the transaction that records the event as handled."""
+"""The inbox: handlers that turn events into rows of Django models, with one effect for each event.
+
+Decorate a function with `handles` in the module `consumers` of an installed app, and run `manage.py worker`. The handler's
+writes, the event's id and the consumer's position are committed in one transaction, so a crash or a duplicate repeats nothing.
+"""
+
+from typing import TYPE_CHECKING
+
+from servicekit._exports import lazy_exports
+
+__all__ = ["RetryLater", "handles", "progressed"]
+
+if TYPE_CHECKING:
+    from servicekit.inbox.handling import RetryLater, handles
+    from servicekit.inbox.positions import progressed
+else:
+    __getattr__ = lazy_exports(__name__, handling="RetryLater handles", positions="progressed")

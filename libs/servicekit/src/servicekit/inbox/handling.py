@@ -20,7 +20,7 @@ from servicekit.consuming.positions import Step
 from servicekit.consuming.retries import RetryLater as RetryLater  # noqa: PLC0414 - handlers import it from here
 from servicekit.consuming.retries import RetryPolicy
 from servicekit.consuming.runner import GroupConsumer
-from servicekit.db.sqlite_lock import turn
+from servicekit.db.sqlite_lock import write_lock
 from servicekit.envelope import Envelope, topic_of
 from servicekit.inbox import deduplication
 from servicekit.inbox.calling import SAVEPOINT_ADVICE, HandlerFailed, call, check_handler
@@ -152,7 +152,7 @@ class BatchInbox(Inbox):
     """With the setting INBOX_IN_BATCHES: see `servicekit.consuming.batches`. A function may run again after a rollback."""
 
     def apply_all(self, steps: Sequence[Step], envelopes: Sequence[Envelope]) -> None:
-        self._transact(steps, envelopes, turn(database()))
+        self._transact(steps, envelopes, write_lock(database()))
 
 
 def _check_transaction(key: str) -> None:

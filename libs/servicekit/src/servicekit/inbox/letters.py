@@ -22,7 +22,7 @@ from servicekit.inbox.handling import Inbox
 from servicekit.inbox.models import ClosedLetter, ConsumedPosition, database
 from servicekit.inbox.outages import guarded
 
-SILENCE_SECONDS = 15.0
+READ_TIMEOUT_SECONDS = 15.0
 
 
 @dataclass(frozen=True)
@@ -72,10 +72,10 @@ class Letters:
             read = set(ConsumedPosition.objects.using(database()).values_list("topic", flat=True))
             closed = set(ClosedLetter.objects.using(database()).values_list("digest", flat=True))
         topics = {topic for topic in read.union(self._inbox.topics) if self._inbox.reads(topic) and not topic.startswith("^")}
-        origins = {dead_letter_topic(topic, self._group): topic for topic in topics}
+        original_topics = {dead_letter_topic(topic, self._group): topic for topic in topics}
         try:
-            for message in self._read(self._ranges(sorted(origins))):
-                letter = _letter(message, origins[str(message.topic())])
+            for message in self._read(self._ranges(sorted(original_topics))):
+                letter = _letter(message, original_topics[str(message.topic())])
                 if letter.digest not in closed:
                     yield letter
         except KafkaException as error:
@@ -95,8 +95,8 @@ class Letters:
                 position, heard_at = offsets.start, time.monotonic()
                 while position < offsets.stop:
                     if (message := consumer.poll(POLL_SECONDS)) is None:
-                        if time.monotonic() - heard_at > SILENCE_SECONDS:
-                            raise DependencyDown(f"{partition[0]}-{partition[1]} sent nothing for {SILENCE_SECONDS:g} s")
+                        if time.monotonic() - heard_at > READ_TIMEOUT_SECONDS:
+                            raise DependencyDown(f"{partition[0]}-{partition[1]} sent nothing for {READ_TIMEOUT_SECONDS:g} s")
                         continue
                     if is_end(message):
                         break

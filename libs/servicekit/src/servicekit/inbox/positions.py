@@ -8,13 +8,11 @@ from django.dispatch import Signal
 
 from servicekit.consuming.positions import Partition, PositionMoved, Progress, Step
 from servicekit.db.pruning import Pruning
-from servicekit.inbox import outages
 from servicekit.inbox.models import ConsumedEvent, ConsumedPosition, database
-from servicekit.inbox.outages import guarded as guarded  # noqa: PLC0414 - a public alias
+from servicekit.inbox.outages import guarded
 
 # An event that arrives again later takes effect again, which can happen if no relay ran for this long.
 KEEP = timedelta(days=30)
-MISTAKE = outages.MISTAKE
 # Sent by the consumer about once a second, with `progress`: how far it is in each of its partitions.
 progressed = Signal()
 
@@ -76,4 +74,4 @@ class TablePositions:
     def mark_ends(self, partitions: Iterable[Partition]) -> None:
         """The lag of rows is not reported. The call comes every second, which is often enough to remove old rows."""
         with guarded():
-            self._pruning.turn()
+            self._pruning.prune_if_due()

@@ -1,1 +1,19 @@
-"""The outbox: events are written in the transaction that changes the rows, and sent afterwards by the relay."""
+"""The transactional outbox: an event or a Celery task is sent if, and only if, the transaction that wrote it commits.
+
+`publish` and `enqueue` only insert a row into the table `outbox_event`, in the caller's transaction. The relay, which runs in
+`manage.py worker`, sends the rows afterwards and marks them as sent. Delivery is at least once, so consumers must be idempotent.
+
+To follow an event through the code, read the modules `publishing`, `relay`, `delivery` and `refusals` in this order.
+"""
+
+from typing import TYPE_CHECKING
+
+from servicekit._exports import lazy_exports
+
+__all__ = ["NewEvent", "enqueue", "now", "publish", "unit_of_work"]
+
+if TYPE_CHECKING:
+    from servicekit.outbox.publishing import NewEvent, now, publish, unit_of_work
+    from servicekit.outbox.tasks import enqueue
+else:
+    __getattr__ = lazy_exports(__name__, publishing="NewEvent now publish unit_of_work", tasks="enqueue")

@@ -6,7 +6,7 @@ import uuid
 
 from django.db import Error, IntegrityError, connections, transaction
 
-from servicekit.db.sqlite_lock import turn
+from servicekit.db.sqlite_lock import write_lock
 from servicekit.outbox import databases
 from servicekit.outbox.models import RelayLease
 
@@ -25,7 +25,7 @@ def hold(holder: uuid.UUID, using: str | None = None) -> bool:
     if 0 <= now - _renewed_ms.get(holder, 0) < RENEW_AFTER_MS:
         return True
     alias = using or databases.main()
-    with turn(alias):
+    with write_lock(alias):
         is_held = _take(holder, now, alias)
     if not is_held:
         _renewed_ms.pop(holder, None)

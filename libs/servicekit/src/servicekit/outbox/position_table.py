@@ -17,13 +17,13 @@ from django.db import transaction
 from django.db.models import F, Max, QuerySet
 from django.utils import timezone
 
-from servicekit.db.sqlite_lock import turn
+from servicekit.db.sqlite_lock import write_lock
 from servicekit.outbox.faults import AGREES, NOT_EXAMINED, Fault
 from servicekit.outbox.models import LogPosition, LogStanding, OutboxEvent
 from servicekit.runtime.project import service_name
 
 HEADER = "outbox"
-_ORIGIN = re.compile(r"(.+)/([0-9a-f]{32})/([0-9]{1,18})")
+_HEADER_VALUE = re.compile(r"(.+)/([0-9a-f]{32})/([0-9]{1,18})")
 Partition = tuple[str, int]
 
 
@@ -42,7 +42,7 @@ _REMEDIES = {
 }
 
 
-class Origin(NamedTuple):
+class SourceHeader(NamedTuple):
     """Where a record comes from; its header HEADER says it."""
 
     service: str
@@ -52,11 +52,11 @@ class Origin(NamedTuple):
     @classmethod
     def of(cls, headers: Iterable[tuple[str, bytes | str | None]]) -> Self | None:
         value = dict(headers).get(HEADER)
-        found = _ORIGIN.fullmatch(value.decode(errors="replace")) if isinstance(value, bytes) else None
+        found = _HEADER_VALUE.fullmatch(value.decode(errors="replace")) if isinstance(value, bytes) else None
         return cls(found[1], found[2], int(found[3])) if found is not None else None
 
 
-def is_kept() -> bool:
+def is_enabled() -> bool:
     return bool(getattr(settings, "REPUBLISH", None))
 
 
@@ -67,7 +67,7 @@ def digest(value: bytes | None) -> str:
 def standing() -> LogStanding:
     found = LogStanding.objects.first()
     if found is None:
-        with turn():
+        with write_lock():
             LogStanding.objects.bulk_create(
                 [LogStanding(database=uuid.uuid4(), created_at=timezone.now())], ignore_conflicts=True
             )
@@ -129,7 +129,7 @@ def _position(partition: Partition, *, exists: bool = False) -> QuerySet[LogPosi
 
 @contextmanager
 def _locked() -> Iterator[LogStanding]:
-    with turn(), transaction.atomic():
+    with write_lock(), transaction.atomic():
         yield LogStanding.objects.select_for_update().get()
 
 
@@ -138,14 +138,14 @@ def notice(seen: LogStanding, fault: Fault, evidence: str, *, is_new: bool = Fal
     is_worse = not seen.fault or list(Fault).index(fault) > list(Fault).index(Fault(seen.fault))
     if is_worse or is_new:
         named = {"fault": fault, "evidence": evidence} if is_worse else {}
-        with turn():
+        with write_lock():
             same = LogStanding.objects.filter(revision=seen.revision)
             same.update(**named, noticed_at=timezone.now(), revision=F("revision") + 1)
 
 
 def note_examined(seen: LogStanding) -> None:
     if not seen.is_examined:
-        with turn():
+        with write_lock():
             LogStanding.objects.update(is_examined=True)
 
 
@@ -177,6 +177,6 @@ def cover(begins: Mapping[Partition, int]) -> None:
 
 def clear(seen: LogStanding) -> None:
     """A republish has ended, and nothing was noticed since `seen` was read."""
-    with turn():
+    with write_lock():
         faulty = LogStanding.objects.filter(revision=seen.revision).exclude(fault="")
         faulty.update(fault="", evidence="", noticed_at=None, revision=F("revision") + 1)

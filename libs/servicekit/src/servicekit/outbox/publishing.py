@@ -13,7 +13,7 @@ from typing import Any
 from django.conf import settings
 from django.db import transaction
 
-from servicekit.db.sqlite_lock import turn
+from servicekit.db.sqlite_lock import write_lock
 from servicekit.envelope import BadEvent, Envelope, encode, topic_of
 from servicekit.outbox import databases, keys
 from servicekit.outbox.changes import changes
@@ -60,7 +60,7 @@ def now() -> datetime:
 @contextmanager
 def unit_of_work(using: str | None = None) -> Iterator[None]:
     """One transaction on the database `using`, as `transaction.atomic`, with the places where a test may kill it."""
-    with turn(using), transaction.atomic(using):
+    with write_lock(using), transaction.atomic(using):
         yield
         crash_points.reach("service.before-commit")
     crash_points.reach("service.after-commit")

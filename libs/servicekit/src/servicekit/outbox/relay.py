@@ -25,27 +25,27 @@ from django.utils import timezone
 
 from servicekit.db import plain_sql
 from servicekit.db.pruning import Pruning
-from servicekit.db.sqlite_lock import turn
+from servicekit.db.sqlite_lock import write_lock
 from servicekit.outbox import databases, position_table, refusals, tasks
 from servicekit.outbox.delivery import Delivery
 from servicekit.outbox.lease import RENEW_AFTER_MS, hold, release
 from servicekit.outbox.models import IdempotencyKey, OutboxEvent
 from servicekit.outbox.task_sender import TaskSender
-from servicekit.outbox.waking import RelayBell, wake_relay
+from servicekit.outbox.waking import WakeupListener, wake_relay
 from servicekit.runtime import crash_points, kafka_config
-from servicekit.runtime.linger import Gathering
+from servicekit.runtime.linger import Linger
 from servicekit.runtime.project import bootstrap_servers, kafka_options, outbox_creates_topics, service_name
 
 log = logging.getLogger(__name__)
 BATCH_ROWS = 500
 POLL_SECONDS = 0.5
-# When the outbox has been empty for a while and the bell works, the relay wakes only to renew its lease.
+# When the outbox has been empty for a while and the listener works, the relay wakes only to renew its lease.
 IDLE_AFTER_SECONDS, IDLE_POLL_SECONDS = 10.0, RENEW_AFTER_MS / 1000
 FLUSH_SECONDS = 30.0
 STOP_FLUSH_SECONDS = 1.0
 BACK_OFF_SECONDS = (0.1, 0.5, 1.0, 2.0)
 # How long sent events and idempotency keys are kept.
-KEEP = KEEP_SENT = timedelta(days=1)
+KEEP = timedelta(days=1)
 DELIVERY_TIMEOUT_MS = 10_000
 # How long a topic may be unknown before it counts as missing. Beyond the delivery time-out it would look like an outage.
 MISSING_AFTER_MS = 2000
@@ -121,23 +121,23 @@ class Relay:
 
     def run(self, stop: threading.Event) -> None:
         self._stop = stop
-        bell, gathering = RelayBell(), Gathering(BATCH_ROWS)
+        listener, linger = WakeupListener(), Linger(BATCH_ROWS)
         threading.Thread(target=_wake_at, args=(stop,), name="relay stop", daemon=True).start()
         while not stop.is_set():
-            if count := self._turn(stop):
-                stop.wait(gathering.pause_seconds(count))
+            if count := self._run_once(stop):
+                stop.wait(linger.pause_seconds(count))
             elif not self._has_table:
                 stop.wait(TABLE_POLL_SECONDS)
             else:
                 is_idle = time.monotonic() - self._idle_since > IDLE_AFTER_SECONDS
-                bell.wait(IDLE_POLL_SECONDS if is_idle and bell.is_reliable else POLL_SECONDS)
-        bell.close()
+                listener.wait(IDLE_POLL_SECONDS if is_idle and listener.is_reliable else POLL_SECONDS)
+        listener.close()
         self._finish_tasks()
         if self._has_table:
             release(self._holder, self._alias)
         connections[self._alias].close()
 
-    def _turn(self, stop: threading.Event) -> int:
+    def _run_once(self, stop: threading.Event) -> int:
         """Send one batch; the number of rows read. Errors are reported, and retried after a pause."""
         idle_since, self._idle_since = min(self._idle_since, time.monotonic()), math.inf
         try:
@@ -147,7 +147,7 @@ class Relay:
                 self._problem, self._refused, self._failures = None, [], 0
                 return 0
             count = self.drain_once(TASK_WAIT_SECONDS)
-            self._pruning.turn()
+            self._pruning.prune_if_due()
         except (Error, DeliveryFailed) as error:
             self._problem = str(error)
             log.warning("the relay restarts at the oldest unsent event: %s", error)
@@ -215,7 +215,7 @@ class Relay:
             self._refused = refusals.summary(self._alias)
             return 0
         crash_points.reach("outbox.before-send")
-        sending = position_table.Sending() if position_table.is_kept() else None
+        sending = position_table.Sending() if position_table.is_enabled() else None
         if enqueued:
             self._sender.start(enqueued)
         delivery = self._send(events, sending)
@@ -240,7 +240,7 @@ class Relay:
         if delivery.acknowledged:
             crash_points.reach("outbox.after-send-before-mark")
         if delivery.acknowledged or delivery.refused:
-            with turn(self._alias), transaction.atomic(self._alias):
+            with write_lock(self._alias), transaction.atomic(self._alias):
                 sent = OutboxEvent.objects.using(self._alias).filter(id__in=delivery.acknowledged)
                 sent.update(sent_at=timezone.now(), refusal="", retry_at=None)
                 refusals.mark(delivery.refused, self._alias)

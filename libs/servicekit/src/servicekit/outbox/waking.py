@@ -54,7 +54,7 @@ def wake_relay() -> None:
     _waker.wake()
 
 
-class RelayBell:
+class WakeupListener:
     """The relay's side: waits for a wake-up."""
 
     def __init__(self) -> None:

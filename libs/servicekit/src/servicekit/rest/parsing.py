@@ -17,7 +17,7 @@ from rest_framework.serializers import Serializer
 from servicekit.rest.problems import BadInput
 
 # Most readers send the same queries.
-REMEMBERED, REMEMBERED_LENGTH = 512, 200
+CACHE_SIZE, CACHED_LENGTH_MAX = 512, 200
 # Reading a number takes time with the square of its length. Python has this bound too, unless it is switched off.
 DIGITS_MAX = 4300
 
@@ -25,7 +25,7 @@ DIGITS_MAX = 4300
 def query_of(request: HttpRequest | Request, serializer: type[Serializer[Any]]) -> Mapping[str, Any]:
     """The query's parameters as the serializer reads them, with its defaults. ValidationError."""
     text = request.META.get("QUERY_STRING", "")
-    read = _read if len(text) <= REMEMBERED_LENGTH else _read.__wrapped__
+    read = _read if len(text) <= CACHED_LENGTH_MAX else _read.__wrapped__
     return read(text, serializer)
 
 
@@ -39,7 +39,7 @@ def body_of(request: Request, serializer: type[Serializer[Any]]) -> Mapping[str,
     return dict(given.validated_data)
 
 
-@lru_cache(REMEMBERED)
+@lru_cache(CACHE_SIZE)
 def _read(text: str, serializer: type[Serializer[Any]]) -> Mapping[str, Any]:
     return MappingProxyType(_reader(serializer).run_validation(QueryDict(text).dict()))
 

@@ -22,7 +22,7 @@ KEY = "board_web:revoked-tokens"
 # Between two checks of the list by services/web, and between two attempts of a service to reach Valkey.
 INTERVAL_SECONDS = 3.0
 # A change is published on the channel of the key's name. A service that hears nothing for so long reads the list all the same.
-SILENCE_SECONDS = 6.0
+REFRESH_SECONDS = 6.0
 TIMEOUT_SECONDS = 1.0
 # At maxmemory Valkey refuses a plain SET, and revoked tokens would stay valid. A script with the flag allow-oom may still write.
 # The list takes about 25 bytes for each account that had a revocation within the last week.
@@ -81,7 +81,7 @@ class Revocations:
                 changes.subscribe(KEY)
                 while True:
                     # The first message confirms the subscription: what changed before it is read then.
-                    changes.get_message(timeout=SILENCE_SECONDS)
+                    changes.get_message(timeout=REFRESH_SECONDS)
                     self.refresh()
             time.sleep(INTERVAL_SECONDS)
             self.refresh()

@@ -53,12 +53,12 @@ class KafkaAccess:
             stop.wait(RETRY_SECONDS if self._problem else INTERVAL_SECONDS)
 
     def check(self) -> None:
-        problem = self._look()
+        problem = self._find_problem()
         if problem is not None and problem != self._problem:
             log.error("%s", problem)
         self._problem = problem
 
-    def _look(self) -> str | None:
+    def _find_problem(self) -> str | None:
         try:
             missing = missing_rights(self._servers, self._file.security, self._needed)
         except ClientFileError:

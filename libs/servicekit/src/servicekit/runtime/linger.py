@@ -7,7 +7,7 @@ from collections.abc import Callable
 ROUND_SECONDS = 0.1
 
 
-class Gathering:
+class Linger:
     """For a loop whose rounds take up to `batch` events each. Single events never wait, and neither does a backlog."""
 
     def __init__(self, batch: int, now: Callable[[], float] = time.monotonic) -> None:

@@ -9,7 +9,7 @@ from contextlib import closing, contextmanager
 
 from django.db import DEFAULT_DB_ALIAS, connection, connections
 
-from servicekit.db.sqlite_lock import turn
+from servicekit.db.sqlite_lock import write_lock
 
 # For a lock of PostgreSQL, behind which writers queue. Shorter than its deadlock_timeout, so that no writer is ever aborted.
 LOCK_WAIT_MS = 500
@@ -19,7 +19,7 @@ OUTBOX = "outbox_event"
 @contextmanager
 def writers_held() -> Iterator[None]:
     """In this block nothing is committed that another service could depend on. OperationalError when writers keep it busy."""
-    with turn(), closing(connections.create_connection(DEFAULT_DB_ALIAS)) as gate, gate.cursor() as cursor:
+    with write_lock(), closing(connections.create_connection(DEFAULT_DB_ALIAS)) as gate, gate.cursor() as cursor:
         if gate.vendor == "sqlite":
             cursor.execute("BEGIN IMMEDIATE")
         elif OUTBOX in gate.introspection.table_names(cursor):

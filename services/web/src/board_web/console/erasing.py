@@ -2,7 +2,7 @@
 
 from datetime import datetime
 
-from servicekit.db.sqlite_lock import turn
+from servicekit.db.sqlite_lock import write_lock
 from servicekit.upkeep.erasing.batches import batches
 
 from board_web.console.models import Decision
@@ -10,5 +10,5 @@ from board_web.console.models import Decision
 
 def forget_decisions(began: datetime) -> None:
     for batch in batches(Decision.objects.filter(at__lt=began)):
-        with turn():
+        with write_lock():
             batch.delete()

@@ -5,7 +5,7 @@ from typing import Any
 
 from django.contrib.sessions.backends.db import SessionStore
 from django.contrib.sessions.models import Session
-from servicekit.db.sqlite_lock import turn
+from servicekit.db.sqlite_lock import write_lock
 from servicekit.upkeep.erasing.batches import batches
 
 from board_web.accounts.expiry import sweep
@@ -22,7 +22,7 @@ def forget_writes(began: datetime) -> None:
             found = store.decode(stored)
             kept = _without_writes_before(found, began.timestamp())
             if kept != found or not found:
-                with turn():
+                with write_lock():
                     # Unless a request has stored it again meanwhile.
                     Session.objects.filter(session_key=key, session_data=stored).update(session_data=store.encode(kept))
 

@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 from typing import Generic, TypeVar
 
 from django.db import DatabaseError, InterfaceError
-from servicekit.db.sqlite_lock import turn
+from servicekit.db.sqlite_lock import write_lock
 from servicekit.outbox.publishing import now, unit_of_work
 from servicekit.outbox.tasks import enqueue
 
@@ -51,7 +51,7 @@ class Kind(Generic[E]):
             if row is None:
                 return None
             pause = self._work(row)
-            with turn():
+            with write_lock():
                 unfinished.update(due_at=now() + pause if pause else None)
         except (DatabaseError, InterfaceError) as error:
             log.warning("%s cannot use the database, will retry: %s", self.task, type(error).__name__)

@@ -10,7 +10,7 @@ from datetime import timedelta
 from cachetools import LRUCache
 from django.conf import settings
 from django.db.models import Q
-from servicekit.db.sqlite_lock import turn
+from servicekit.db.sqlite_lock import write_lock
 from servicekit.outbox.publishing import now
 from servicekit.rest.problems import Unavailable
 
@@ -94,5 +94,5 @@ def note_seen(owner: User, picture_ids: set[str]) -> None:
     """These are in a text of this person. Those of others are ignored."""
     due = Picture.objects.filter(Q(seen_at=None) | Q(seen_at__lt=now() - SEEN_PRECISION), owner=owner, id__in=picture_ids)
     if due.exists():
-        with turn():
+        with write_lock():
             due.update(seen_at=now())

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from django.db import Error, connection, transaction
 from django.utils import timezone
 from servicekit.db.pruning import Pruning
-from servicekit.db.sqlite_lock import turn
+from servicekit.db.sqlite_lock import write_lock
 
 from board_web.accounts.models import User
 from board_web.visits.models import Visit
@@ -82,7 +82,7 @@ class Visits:
 
 
 def _write(taken: dict[tuple[int, int], Seen]) -> None:
-    with turn(), transaction.atomic():
+    with write_lock(), transaction.atomic():
         present = set(User.objects.filter(id__in={user_id for user_id, _ in taken}).values_list("id", flat=True))
         rows = [
             Visit(user_id=user_id, article_id=article_id, noted_at=timezone.now(), **seen._asdict())

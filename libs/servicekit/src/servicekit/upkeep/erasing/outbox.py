@@ -4,7 +4,7 @@ from datetime import datetime
 
 from django.utils import timezone
 
-from servicekit.db.sqlite_lock import turn
+from servicekit.db.sqlite_lock import write_lock
 from servicekit.outbox import databases, refusals
 from servicekit.outbox.models import IdempotencyKey, OutboxEvent
 from servicekit.upkeep.erasing.batches import batches
@@ -36,8 +36,8 @@ def forget(began: datetime) -> None:
     """The keys stay, so that a repeated request still creates nothing. A short text could be guessed from its hash."""
     for alias in databases.migrated():
         for events in batches(OutboxEvent.objects.using(alias).filter(sent_at__isnull=False, created_at__lt=began)):
-            with turn(alias):
+            with write_lock(alias):
                 events.delete()
         for keys in batches(IdempotencyKey.objects.using(alias).filter(created_at__lt=began).exclude(digest="")):
-            with turn(alias):
+            with write_lock(alias):
                 keys.update(digest="")

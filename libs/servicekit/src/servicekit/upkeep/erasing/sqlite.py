@@ -17,7 +17,7 @@ from contextlib import closing
 from functools import partial
 from pathlib import Path
 
-from servicekit.db.sqlite_lock import turn
+from servicekit.db.sqlite_lock import write_lock
 from servicekit.upkeep.erasing.waiting import READERS, READERS_SECONDS, NotErased, wait_until
 
 BATCH_PAGES = 1000
@@ -53,7 +53,7 @@ def _scrub_batch(database: sqlite3.Connection, path: Path, descriptor: int, firs
     """False when a reader or a writer is in the way."""
     try:
         _pragma(database, "wal_checkpoint(PASSIVE)")  # most of the work, and it holds up nobody
-        with turn(), database:
+        with write_lock(), database:
             _pragma(database, "wal_checkpoint(TRUNCATE)")
             database.execute("BEGIN IMMEDIATE")
             if path.with_name(f"{path.name}-wal").stat().st_size:

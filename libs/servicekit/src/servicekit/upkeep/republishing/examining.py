@@ -24,7 +24,7 @@ from servicekit.upkeep.republishing.tables import Publisher
 
 BATCH = 200
 # How long a command tries again: longer than the election of a leader.
-PATIENCE_SECONDS = 20.0
+RETRY_TIMEOUT_SECONDS = 20.0
 RETRY_SECONDS = 0.5
 
 
@@ -77,9 +77,9 @@ class Examiner:
         position_table.note_examined(standing)
         return True
 
-    def examine_patiently(self) -> None:
+    def examine_with_retries(self) -> None:
         """To the end, also while a broker fails. TopicMissing, KafkaException, DatabaseError."""
-        deadline = time.monotonic() + PATIENCE_SECONDS
+        deadline = time.monotonic() + RETRY_TIMEOUT_SECONDS
         while time.monotonic() < deadline:
             with suppress(KafkaException):
                 self.examine()
@@ -149,7 +149,7 @@ class Examiner:
         is_done = True
         with closing(self._read(new)) as found:
             while batch := list(islice(found, BATCH)):
-                self._check_origins(standing, [message for _, message in batch])
+                self._check_sources(standing, [message for _, message in batch])
                 reached |= {partition: int(message.offset() or 0) + 1 for partition, message in batch}
                 if seconds is not None and time.monotonic() - began > seconds:
                     is_done = False
@@ -158,17 +158,17 @@ class Examiner:
             position_table.move(standing, partition, examined=offset)
         return is_done
 
-    def _check_origins(self, standing: LogStanding, messages: Sequence[Message]) -> None:
+    def _check_sources(self, standing: LogStanding, messages: Sequence[Message]) -> None:
         own: list[tuple[int, Message]] = []
         for message in messages:
-            origin = position_table.Origin.of(headers_of(message))
-            if origin is not None and origin.service != service_name():
+            header = position_table.SourceHeader.of(headers_of(message))
+            if header is not None and header.service != service_name():
                 continue
-            if origin is not None and origin.database == standing.database.hex:
-                own.append((origin.row_id, message))
-            elif _is_before(message, standing) and (origin is not None or self._is_of_source(message)):
+            if header is not None and header.database == standing.database.hex:
+                own.append((header.row_id, message))
+            elif _is_before(message, standing) and (header is not None or self._is_of_source(message)):
                 raise Found(Fault.LOST_DATABASE, f"the event at {_address(message)} is older than the database")
-            elif origin is not None:
+            elif header is not None:
                 raise Found(Fault.OLDER_DATABASE, f"the event at {_address(message)} is from another database")
         if not own:
             return
@@ -180,7 +180,7 @@ class Examiner:
                 raise Found(Fault.OLDER_DATABASE, f"it knows nothing of its event at {_address(message)}")
 
     def _is_of_source(self, message: Message) -> bool:
-        """For records of releases that wrote no origin."""
+        """For records of releases that wrote no such header."""
         with suppress(BadEvent):
             return parse_object(message.value()).get("source") == self._publisher.source
         return False

@@ -20,7 +20,7 @@ from servicekit.consuming import marks
 from servicekit.consuming.log_ends import TopicMissing, log_ranges, reader
 from servicekit.consuming.positions import Partition
 from servicekit.consuming.records import open_record
-from servicekit.db.sqlite_lock import turn
+from servicekit.db.sqlite_lock import write_lock
 from servicekit.envelope import BadEvent, NewerVersion, UnknownType, format_time
 from servicekit.outbox import position_table
 from servicekit.outbox.faults import Fault
@@ -76,7 +76,7 @@ def republish(*, routine: bool = False, accept_loss: bool = False, progress: Pro
         raise RepublishFailed(f"{service_name()} has no setting REPUBLISH")
     try:
         with correlated(require_id()), closing(Examiner(publisher)) as examiner, closing(Summary(publisher.tables)) as summary:
-            examiner.examine_patiently()
+            examiner.examine_with_retries()
             standing = position_table.standing()
             is_only_copy = standing.fault == Fault.LOST_DATABASE and examiner.has_same_topic()
             if (standing.fault and routine) or (is_only_copy and not accept_loss):
@@ -108,7 +108,7 @@ class _Run:
         for table in self._publisher.tables:
             self._publish_table(table)
         position_table.cover(self._result.begins)
-        self._examiner.examine_patiently()
+        self._examiner.examine_with_retries()
         if position_table.standing().revision != standing.revision:
             raise RepublishFailed("the log or the database was replaced meanwhile; run it again")
         self._mark(marks.ENDED)
@@ -185,7 +185,7 @@ class _Run:
         """Otherwise the outbox would hold a second copy of the database for a day."""
         if row_ids:
             self._wait_until_sent(max(row_ids))
-            with turn():
+            with write_lock():
                 OutboxEvent.objects.filter(id__in=row_ids).delete()
 
     def _wait_until_sent(self, last_id: int) -> None:

@@ -8,7 +8,7 @@ from django.db import Error
 from django.db.models.functions import Length
 from django.utils import timezone
 
-from servicekit.db.sqlite_lock import turn
+from servicekit.db.sqlite_lock import write_lock
 from servicekit.outbox import databases
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.refusals import reason_of, refused
@@ -63,7 +63,7 @@ class Command(BaseCommand):
         # Before the row goes: this is the only copy. SQLite lets a damaged row have any type in this column.
         self.stdout.write(bytes(value).decode(errors="backslashreplace") if isinstance(value, bytes | memoryview) else str(value))
         self.stdout.flush()
-        with turn(alias):
+        with write_lock(alias):
             refused(alias).filter(id=event_id).only("id").delete()
 
 
@@ -76,5 +76,5 @@ def _chosen(alias: str | None) -> list[str]:
 
 
 def _retry(alias: str) -> int:
-    with turn(alias):
+    with write_lock(alias):
         return refused(alias).update(retry_at=timezone.now())

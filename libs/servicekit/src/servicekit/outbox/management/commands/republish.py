@@ -51,7 +51,7 @@ class Command(BaseCommand):
             raise CommandError(f"{service_name()} has no setting REPUBLISH")
         try:
             with closing(Examiner(publisher)) as examiner:
-                examiner.examine_patiently()
+                examiner.examine_with_retries()
         except (KafkaException, TopicMissing) as error:
             raise CommandError(f"the log cannot be read: {error}") from error
         if fault := position_table.describe(position_table.standing()):

@@ -1,0 +1,53 @@
+"""A base class for the components of a worker that do the same work at a fixed interval."""
+
+import logging
+import threading
+from abc import ABC, abstractmethod
+
+from django.db import Error, connections
+
+# A component that pauses at least this long closes its database connections first, so that they do not sit idle.
+LONG_PAUSE_SECONDS = 60.0
+
+
+class Periodic(ABC):
+    """Calls `run_once` until the worker stops, and pauses for `interval_seconds` between two calls.
+
+    The first call comes after `initial_delay_seconds`. Database errors and the exception classes in `errors` count as temporary:
+    they are passed to `on_error`, and the work is tried again after the usual pause. Any other exception ends the worker.
+    """
+
+    name: str
+
+    def __init__(
+        self, interval_seconds: float, *, initial_delay_seconds: float = 0.0, errors: tuple[type[Exception], ...] = ()
+    ) -> None:
+        self._interval_seconds, self._initial_delay_seconds = interval_seconds, initial_delay_seconds
+        self._errors: tuple[type[Exception], ...] = (Error, *errors)
+
+    @abstractmethod
+    def run_once(self, stop: threading.Event) -> bool | None:
+        """Do the work, and return True if more is waiting, to be called again without a pause. Long work should check `stop`."""
+
+    def on_error(self, error: Exception) -> None:
+        """Report a temporary error. By default this logs a warning, with the logger of the subclass's module."""
+        logger = logging.getLogger(type(self).__module__)
+        logger.warning("%s failed, and runs again in %g s: %s", self.name, self._interval_seconds, error)
+
+    def problem(self) -> str | None:
+        """Return why the worker is not ready. By default, failures of periodic work leave it ready."""
+        return None
+
+    def run(self, stop: threading.Event) -> None:
+        """Run until `stop` is set."""
+        pause_seconds = self._initial_delay_seconds
+        while not stop.wait(pause_seconds):
+            try:
+                pause_seconds = 0.0 if self.run_once(stop) else self._interval_seconds
+            except self._errors as error:
+                self.on_error(error)
+                # A connection may be broken. Django opens a new one at the next query.
+                connections.close_all()
+                pause_seconds = self._interval_seconds
+            if pause_seconds >= LONG_PAUSE_SECONDS:
+                connections.close_all()

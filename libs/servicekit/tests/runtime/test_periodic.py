@@ -1,0 +1,58 @@
+"""Periodic work: when it pauses, which errors it survives, and when it closes its database connections."""
+
+import threading
+
+import pytest
+from django.db import InterfaceError, OperationalError
+from servicekit.runtime import periodic
+
+
+class Scripted(periodic.Periodic):
+    """Each call returns or raises the next outcome. `steps` has the calls, the pauses and the closing of connections."""
+
+    name = "sweeper"
+
+    def __init__(self, outcomes, *arguments, **options):
+        super().__init__(*arguments, **options)
+        self.outcomes, self.steps = list(outcomes), []
+
+    def run_once(self, stop):
+        self.steps.append("run")
+        if isinstance(outcome := self.outcomes.pop(0), Exception):
+            raise outcome
+        return outcome
+
+
+@pytest.fixture
+def steps_of(monkeypatch):
+    def run(component):
+        class Stop(threading.Event):
+            def wait(self, timeout=None):
+                component.steps.append(timeout)
+                return not component.outcomes
+
+        with monkeypatch.context() as patch:
+            patch.setattr(periodic.connections, "close_all", lambda: component.steps.append("close"))
+            component.run(Stop())
+        return component.steps
+
+    return run
+
+
+def test_it_pauses_unless_more_work_waits(steps_of):
+    assert steps_of(Scripted([True, False, None], 5, initial_delay_seconds=2)) == [2, "run", 0, "run", 5, "run", 5]
+
+
+@pytest.mark.parametrize("error", [OperationalError("gone"), InterfaceError("gone"), OSError("gone")])
+def test_a_temporary_error_is_logged_and_retried_with_new_connections(steps_of, caplog, error):
+    assert steps_of(Scripted([True, error, None], 5, errors=(OSError,))) == [0, "run", 0, "run", "close", 5, "run", 5]
+    assert caplog.messages == ["sweeper failed, and runs again in 5 s: gone"]
+
+
+def test_another_error_ends_it(steps_of):
+    with pytest.raises(OSError, match="a bug"):
+        steps_of(Scripted([OSError("a bug")], 5))
+
+
+def test_connections_are_closed_before_a_long_pause(steps_of):
+    assert steps_of(Scripted([True, None], 3600)) == [0, "run", 0, "run", "close", 3600]
