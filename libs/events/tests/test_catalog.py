@@ -28,8 +28,8 @@ def test_the_schema_is_a_closed_object_about_its_subject(event_type: str, versio
     schema = catalog.schema(event_type, version)
     Draft202012Validator.check_schema(schema)
     assert schema["additionalProperties"] is False
-    assert set(schema["required"]) == set(schema["properties"])
-    assert catalog.CATALOG[event_type].subject_field in schema["properties"]
+    assert set(schema["required"]) <= set(schema["properties"])
+    assert catalog.CATALOG[event_type].subject_field in schema["required"]
 
 
 @pytest.mark.parametrize(("event_type", "version"), KNOWN)

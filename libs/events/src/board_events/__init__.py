@@ -1,4 +1,7 @@
-"""The events of the board: a catalog of types, a JSON Schema and a golden sample for each."""
+"""The contract between the board's services: event types, topics, JSON Schemas, and the fields of a post and a comment.
 
-# Naming one of these events validates it.
+Importing this package registers its event types with `servicekit.envelope`. From then on their data is validated whenever an
+event is encoded or decoded.
+"""
+
 from board_events import catalog as catalog

@@ -1,13 +1,16 @@
-"""Events of the article service, on article-topic. Owned by that service.
+"""The names of the events about articles (posts), on article-topic. The article service publishes all but `article.viewed`.
 
-`article.created`, `article.updated`, `article.deleted` carry the article's own version as `aggregateversion`; likes are a
-separate aggregate (`article-likes`), with absolute counts and a version that grows with each change.
+An article consists of several aggregates, each with a version counter of its own. An event carries the whole new state of one
+aggregate and its version, so a consumer keeps the highest version and can ignore duplicates and late events.
 
-`article.hidden` means that nobody but its author and staff may read the article. It can be shown again: then `article.updated`
-has a newer version and all of it. A move to another board is one of these two with another `board_id`.
+- `article` is the text and the board: `article.created`, `article.updated`, `article.hidden` and `article.deleted`. Only the
+  author and staff may read a hidden article, so `article.hidden` has no text. When it is shown again, `article.updated` has all
+  of it. A move to another board is one of these two events with another `board_id`.
+- `article-likes` is the number of likes: `article.liked`, `article.unliked` and `article.likes-counted`.
+- `article-moderation` is whether the article is locked and pinned: `article.moderated`.
+- `article-views` is the number of views: `article.viewed`.
 
-Whether the article is locked and pinned is a third aggregate (`article-moderation`); `article.moderated` carries both.
-`article.decided` is a row of the log of decisions: who decided what, and why. Its subject is the decision.
+`article.decided` is an entry of the moderation log: who decided what, and why. Its subject is the decision, not the article.
 """
 
 SOURCE = "board/article"
@@ -19,5 +22,5 @@ DECISION, DECIDED = "decision", "article.decided"
 # Published by the web service, which counts them.
 VIEWED = "article.viewed"
 LIKED, UNLIKED = "article.liked", "article.unliked"
-# Published by a republish only: how many like the article, without who.
+# Only a republish sends this. It has the number of likes, and does not say who likes the article.
 LIKES_COUNTED = "article.likes-counted"

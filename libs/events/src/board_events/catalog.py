@@ -1,7 +1,10 @@
-"""All event types: their topics, subjects, versions and schemas.
+"""The catalog of all event types: the topic, the subject, the schemas and the upcasters of each.
 
-Validation is stricter than Python's library by default: a pattern does not ignore a newline at the end, 1.0 is not an integer,
-and `date-time` formats are checked.
+`CATALOG` maps the name of a type to its `servicekit.envelope.Kind`. The schema of version N of a type is the file
+`schemas/TYPE.vN.json`. README.md of this package says which changes of a schema are compatible.
+
+Validation is stricter than the default of `jsonschema`: a pattern has to match the whole string (Python's `$` would allow a final
+newline), 1.0 is not an integer, and the format `date-time` is checked.
 """
 
 import json
@@ -15,19 +18,28 @@ from typing import Any
 from jsonschema import Draft202012Validator, FormatChecker, ValidationError
 from jsonschema.protocols import Validator
 from jsonschema.validators import extend
-from servicekit.envelope import KINDS, SOURCES, Kind
+from servicekit.envelope import KINDS, SOURCES, Kind, Upcaster
 
 from board_events import article, comment, user
 from board_events.topics import ARTICLE_TOPIC, COMMENT_TOPIC, PARTITIONS, USER_TOPIC
 
+# The types that have more than one version. The first function converts data of version 1 to version 2, the second converts that
+# to version 3, and so on. Decoding applies them, so a consumer only ever sees the newest version.
+UPCASTERS: dict[str, tuple[Upcaster, ...]] = {}
+
 
 def _kinds(topic: str, subject: str, *types: str) -> dict[str, Kind]:
-    return {one: Kind(topic, PARTITIONS, subject, partial(validator, one)) for one in types}
+    kinds = {}
+    for name in types:
+        upcasters = UPCASTERS.get(name, ())
+        versions = tuple(range(1, len(upcasters) + 2))
+        kinds[name] = Kind(topic, PARTITIONS, subject, partial(validator, name), versions, upcasters)
+    return kinds
 
 
 @cache
 def schema(event_type: str, version: int) -> dict[str, Any]:
-    """The JSON Schema of one version of one type's data."""
+    """Return the JSON Schema for the data of an event type in one version. Raises FileNotFoundError if there is none."""
     text = files("board_events").joinpath(f"schemas/{event_type}.v{version}.json").read_text(encoding="utf-8")
     found: dict[str, Any] = json.loads(text)
     return found
@@ -35,12 +47,13 @@ def schema(event_type: str, version: int) -> dict[str, Any]:
 
 @cache
 def validator(event_type: str, version: int) -> Validator:
+    """Return the cached validator for `schema(event_type, version)`."""
     made: Validator = _Strict(schema(event_type, version), format_checker=_FORMATS)
     return made
 
 
 def _pattern(validator: Validator, pattern: str, text: Any, schema: Any) -> Iterator[ValidationError]:
-    """All patterns of the catalog have both anchors."""
+    """Match the whole string. Every pattern in the schemas has both anchors, so other validators read it the same way."""
     if isinstance(text, str) and not re.fullmatch(pattern, text):
         yield ValidationError(f"{text!r} does not match {pattern!r}")
 

@@ -1,15 +1,15 @@
-"""Events of the comment service, on comment-topic. Owned by that service.
+"""The names of the events about comments, on comment-topic. The comment service publishes them.
 
-The aggregate is all comments of one article (`article-comments`): its version grows with each created, changed or
-deleted comment, and every event carries the absolute count.
+All comments of one article are one aggregate, `article-comments`, and the article's id is the record's key. The version grows
+with each created, edited or deleted comment, and every event carries the total number of comments.
 
-A comment that staff hide is `comment.deleted` to its readers, and `comment.created` again when it is restored.
-`comment.decided` is a row of the log of decisions: who decided what, and why. Its subject is the decision.
+When staff hide a comment, consumers get `comment.deleted`. When staff restore it, they get `comment.created` again.
+`comment.decided` is an entry of the moderation log: who decided what, and why. Its subject is the decision.
 """
 
 SOURCE = "board/comment"
 COMMENTS = "article-comments"
 CREATED, UPDATED, DELETED = "comment.created", "comment.updated", "comment.deleted"
 DECISION, DECIDED = "decision", "comment.decided"
-# Published by a republish only: how many comments there are, and when the newest was written, even if it is deleted.
+# Only a republish sends this. It has the number of comments and the time of the newest one, even if that one is deleted.
 COUNTED = "comment.counted"

@@ -1,10 +1,10 @@
-"""Events of user accounts, on user-topic. Owned by the web service, which stores the accounts.
+"""The names of the events about accounts, on user-topic. The web service stores the accounts and publishes these events.
 
-`user.updated` has the account's whole standing after a decision: staff or not, and its suspension, which ends by itself at
-`suspended_until`.
-`user.deleted` has a newer version than every other event of the account, and only its id: readers forget the name.
-`user.decided` is a row of web's log of decisions that changes no account: staff have dismissed the reports of members. Its
-subject is the decision.
+- `user.updated` has the account's state after a decision of staff: whether it is staff, and whether it is suspended. A suspension
+  ends at `suspended_until`, without another event.
+- `user.deleted` has a higher version than every other event of the account, and no name. Consumers must forget the name.
+- `user.decided` is an entry of the moderation log that changes no account: staff have dismissed members' reports. Its subject is
+  the decision.
 """
 
 SOURCE = "board/web"

@@ -21,7 +21,7 @@ from django.core.serializers.json import DjangoJSONEncoder
 if TYPE_CHECKING:
     from jsonschema.protocols import Validator
 
-__all__ = ["KINDS", "BadEvent", "Envelope", "Kind", "NewerVersion", "UnknownType", "decode", "encode", "format_time"]
+__all__ = ["KINDS", "BadEvent", "Envelope", "Kind", "NewerVersion", "UnknownType", "Upcaster", "decode", "encode", "format_time"]
 
 SPEC_VERSION = "1.0"
 # By this header of a record the Kafka binding of CloudEvents knows that the value is the whole event ("structured mode").
@@ -33,6 +33,8 @@ _NOT_JSON = (TypeError, ValueError, RecursionError)
 # Of the path in an error message. Data that contains itself has no end.
 _PATH_DEPTH_MAX = 8
 _REQUIRED_BY_CLOUDEVENTS = ("specversion", "id", "source", "type")
+# Converts the data of an event to the next version of its schema.
+Upcaster = Callable[[dict[str, Any]], dict[str, Any]]
 
 
 @dataclass(frozen=True)
@@ -47,6 +49,8 @@ class Kind:
     validator: "Callable[[int], Validator]"
     # The supported versions of the data.
     versions: tuple[int, ...] = (1,)
+    # The first converts data of `versions[0]` to `versions[1]`, and so on. Decoding applies them.
+    upcasters: tuple[Upcaster, ...] = ()
 
     def __iter__(self) -> Iterator[int]:
         """The versions, for programs that read an entry of `board_events.catalog.CATALOG` as a tuple of them."""
@@ -58,6 +62,21 @@ class Kind:
 
     def schema(self, version: int) -> Mapping[str, Any]:
         return cast("Mapping[str, Any]", self.validator(version).schema)
+
+    def upcast(self, version: int, data: dict[str, Any]) -> tuple[int, dict[str, Any]]:
+        """Convert valid data of `version` as far as the upcasters go. Returns the version that it has then, and the data.
+
+        Raises BadEvent if an upcaster fails or returns data that the next schema refuses. A consumer then sets the event aside
+        as a dead letter, which can be replayed when the upcaster is corrected.
+        """
+        for index in range(self.versions.index(version), len(self.upcasters)):
+            version = self.versions[index + 1]
+            try:
+                data = self.upcasters[index](data)
+                _check_data(self, version, data)
+            except Exception as error:
+                raise BadEvent("data", f"the upcaster to version {version} failed: {error!r}") from error
+        return version, data
 
 
 KINDS: dict[str, Kind] = {}
@@ -188,6 +207,8 @@ def from_fields(fields: dict[str, Any], types: Container[str], defaults: Mapping
         fields = {**absent, "data": {}, **defaults, **{name: found for name, found in fields.items() if found is not None}}
     data = fields["data"] if kind is None else _described(kind, fields, fields.get("data"))
     frame: dict[str, Any] = {name: fields.get(name) for name in (*_TEXTS, *NUMBERS) if name not in ("specversion", "time")}
+    if kind is not None and kind.upcasters:
+        frame["dataversion"], data = kind.upcast(frame["dataversion"], data)
     # Other producers may have an attribute of this name.
     republished = _time(str(fields["republished"]), "republished") if kind and fields.get("republished") else None
     return Envelope(**frame, time=_time(fields["time"]), data=data, republished=republished)

@@ -16,7 +16,7 @@ from django.conf import settings
 from django.db.models import Model
 from django.utils.module_loading import import_string
 
-from servicekit.envelope import SOURCES
+from servicekit.envelope import KINDS, SOURCES
 from servicekit.outbox.publishing import NewEvent, now
 
 # For how many days the first count of a row is published again. Rankings by day are kept for fewer.
@@ -94,12 +94,17 @@ class Logged:
         self._table, self.parts = table, parts
         self.is_corrected = self.is_gone = False
 
+    def _fact_of(self, event: NewEvent) -> Fact:
+        """Events of the log were upcast when they were read, so a new event is upcast too before it is compared with them."""
+        kind = KINDS.get(event.type)
+        return self._table.fact(event.type, kind.upcast(event.dataversion, event.data)[1] if kind else event.data)
+
     def version_for(self, *events: NewEvent) -> int:
         """The version that readers of the log will take these events in: their own, unless it has a higher or another history."""
         assert isinstance(events[0].aggregate, tuple)
         own = version = events[0].aggregate[1]
         for event in events:
-            fact = self._table.fact(event.type, event.data)
+            fact = self._fact_of(event)
             said = self.parts.get(fact.part)
             if said is not None and (said.version > own or (said.version == own and said.digest != fact.digest)):
                 version, self.is_corrected = max(version, said.version + 1), True
@@ -107,7 +112,7 @@ class Logged:
 
     def note_deletion(self, deletion: NewEvent) -> bool:
         """The database has no such row. Returns whether that is news to the log."""
-        fact = self._table.fact(deletion.type, deletion.data)
+        fact = self._fact_of(deletion)
         self.is_gone = fact.part in self.parts and self.parts[fact.part].digest != fact.digest
         return self.is_gone
 
