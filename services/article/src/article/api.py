@@ -2,6 +2,7 @@
 
 from typing import TYPE_CHECKING, Any
 
+from board_events.fields import POST_TEXTS
 from board_rules.decisions.api import ReasonInput
 from board_rules.excerpts import excerpt
 from board_rules.posting import limits
@@ -92,8 +93,8 @@ class ArticleUpdateInput(WriterInput):
     )
 
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
-        if not attrs.keys() & {"title", "content"}:
-            raise serializers.ValidationError("title or content is needed", "required")
+        if attrs.keys().isdisjoint(POST_TEXTS):
+            raise serializers.ValidationError(f"{' or '.join(POST_TEXTS)} is needed", "required")
         return attrs
 
 
@@ -104,7 +105,7 @@ class ArticleUpdateScheme(OpenApiSerializerExtension):  # type: ignore[no-untype
 
     def map_serializer(self, auto_schema: Any, direction: str) -> dict[str, Any]:
         schema = auto_schema._map_serializer(self.target, direction, bypass_extensions=True)
-        return {**schema, "anyOf": [{"required": ["title"]}, {"required": ["content"]}]}
+        return {**schema, "anyOf": [{"required": [name]} for name in POST_TEXTS]}
 
 
 class LikesOutput(serializers.Serializer[Any]):

@@ -1,6 +1,7 @@
 """Rows as events: the only place that knows both shapes."""
 
 from board_events import article as types
+from board_events.fields import post_texts
 from board_rules.decisions.models import Decision
 from servicekit.envelope import format_time
 from servicekit.outbox.publishing import NewEvent
@@ -23,8 +24,7 @@ def _content(event_type: str, article: Article) -> NewEvent:
     data = {
         "article_id": str(article.id),
         "board_id": str(article.board_id),
-        "title": article.title,
-        "content": article.content,
+        **post_texts(vars(article)),
         "writer_id": str(article.writer_id),
         "created_at": format_time(article.created_at),
         "modified_at": format_time(article.modified_at),

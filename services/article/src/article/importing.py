@@ -6,6 +6,7 @@ The same rows and events as if they had been written here at those times; only `
 from collections.abc import Iterable
 from typing import Any
 
+from board_events.fields import OPTIONAL_POST_TEXTS
 from rest_framework import serializers
 from servicekit.outbox.publishing import publish, unit_of_work
 from servicekit.rest.fields import IdField
@@ -29,6 +30,12 @@ class ArticleInput(serializers.Serializer[Any]):
     writer_id = IdField()
     created_at = serializers.DateTimeField()
     likes = LikeInput(many=True, required=False)
+
+    def get_fields(self) -> dict[str, Any]:
+        """Also accept the optional texts of a post, each up to the length of its column."""
+        limits = {name: getattr(Article._meta.get_field(name), "max_length", None) for name in OPTIONAL_POST_TEXTS}
+        texts = {name: serializers.CharField(max_length=size, allow_blank=True, required=False) for name, size in limits.items()}
+        return super().get_fields() | texts
 
 
 def articles_import(records: Iterable[dict[str, Any]]) -> int:

@@ -5,6 +5,7 @@ from datetime import datetime
 from typing import Any
 
 from board_events import article as types
+from board_events.fields import POST_TEXTS
 from servicekit.upkeep.republishing.tables import Fact, Logged, Publisher, Restated, Table, first_count, is_recent, set_versions
 
 from article import events
@@ -28,7 +29,7 @@ class Articles(Table):
             return Fact(article_id, types.LIKES, data["like_count"], is_count=True)
         if event_type == types.MODERATED:
             return Fact(article_id, types.MODERATION, [data["locked"], data["pinned"]])
-        said = [data.get(name) for name in ("board_id", "title", "content", "modified_at", "reason")]
+        said = [data.get(name) for name in ("board_id", *POST_TEXTS, "modified_at", "reason")]
         keep = {"board_id": data["board_id"], "created_at": data["created_at"]}
         return Fact(article_id, types.ARTICLE, None if event_type == types.DELETED else said, keep)
 

@@ -2,6 +2,7 @@
 
 from typing import TYPE_CHECKING
 
+from board_events.fields import POST_TEXTS, post_texts
 from board_rules.decisions import log
 from board_rules.decisions.models import Decision
 from board_rules.posting import limits
@@ -50,14 +51,17 @@ def board_create(*, by: Caller, slug: str, name_ko: str, name_en: str, staff_onl
         raise FieldConflict("slug", f"board {slug} already exists", "unique") from error
 
 
-def article_create(*, board_id: int, title: str, content: str, by: Caller, request_key: str | None = None) -> Article:
+def article_create(
+    *, board_id: int, title: str, content: str, by: Caller, request_key: str | None = None, **optional_texts: str
+) -> Article:
     """A new article, or the one that a request with this key created before.
 
     FieldConflict when there is no such board, PermissionDenied when it is for staff, Throttled when the caller posts too much.
     """
+    texts = post_texts({"title": title, "content": content, **_known(optional_texts)})
     article_id, time = next_id(), now()
     with unit_of_work():
-        given = (board_id, title, content)
+        given = (board_id, *texts.values())
         before = claim(request_key, caller_id=by.id, new_id=article_id, given=given, find=article_find)
         if before is not None:
             return before
@@ -70,18 +74,23 @@ def article_create(*, board_id: int, title: str, content: str, by: Caller, reque
         article = Article.objects.create(
             id=article_id,
             board_id=board_id,
-            title=title,
-            content=content,
             writer_id=by.id,
             created_at=time,
             modified_at=time,
+            **texts,
         )
         publish(events.created(article), time=time)
     return article
 
 
 def article_update(
-    *, article_id: int, by: Caller, title: str | None = None, content: str | None = None, version: int | None = None
+    *,
+    article_id: int,
+    by: Caller,
+    title: str | None = None,
+    content: str | None = None,
+    version: int | None = None,
+    **optional_texts: str,
 ) -> Article:
     """Change what is given, by the author; only in this version when one is given.
 
@@ -95,13 +104,21 @@ def article_update(
             raise ArticleLocked(f"article {article_id} was locked by staff")
         if version is not None and article.version != version:
             raise VersionChanged(article)
-        article.title = article.title if title is None else title
-        article.content = article.content if content is None else content
+        for name, text in {"title": title, "content": content, **_known(optional_texts)}.items():
+            if text is not None:
+                setattr(article, name, text)
         article.version += 1
         article.modified_at = now()
         article.save()
         publish(events.updated(article), time=article.modified_at)
     return article
+
+
+def _known(texts: dict[str, str]) -> dict[str, str]:
+    """Return the texts. Raises TypeError for an undeclared name, which would otherwise be dropped without a word."""
+    if unknown := texts.keys() - set(POST_TEXTS):
+        raise TypeError(f"{', '.join(sorted(unknown))}: not a text of a post; declare it in board_events.fields")
+    return texts
 
 
 def article_delete(*, article_id: int, by: Caller, reason: str = "") -> None:
@@ -125,8 +142,11 @@ def article_empty(*, article_id: int, by: Caller) -> None:
         article = article_for_update(article_id)
         if article.writer_id != by.id:
             raise PermissionDenied("only its author may empty an article")
-        if (article.title, article.content) != (EMPTY_TITLE, ""):
-            article.title, article.content, article.modified_at = EMPTY_TITLE, "", now()
+        emptied = dict.fromkeys(POST_TEXTS, "") | {"title": EMPTY_TITLE}
+        if any(getattr(article, name) != text for name, text in emptied.items()):
+            for name, text in emptied.items():
+                setattr(article, name, text)
+            article.modified_at = now()
             article.version += 1
             publish(events.updated(article), time=article.modified_at)
         if article.pinned:

@@ -6,6 +6,7 @@ The event of a hidden comment is always `comment.deleted`, which has no text.
 from typing import Any
 
 from board_events import comment as types
+from board_events.fields import comment_texts
 from board_rules.decisions.models import Decision
 from servicekit.envelope import format_time
 from servicekit.outbox.publishing import NewEvent
@@ -21,7 +22,7 @@ def created(comment: Comment, thread: Thread) -> NewEvent:
         "article_id": str(comment.article_id),
         "parent_id": str(comment.parent_id) if comment.parent_id is not None else None,
         "writer_id": str(comment.writer_id),
-        "content": comment.content,
+        **comment_texts(vars(comment)),
         "created_at": format_time(comment.created_at),
         "comment_count": thread.comment_count,
         "comment_version": thread.comment_version,
@@ -36,7 +37,7 @@ def updated(comment: Comment, thread: Thread) -> NewEvent:
     data: dict[str, Any] = {
         "comment_id": str(comment.id),
         "article_id": str(comment.article_id),
-        "content": comment.content,
+        **comment_texts(vars(comment)),
         "modified_at": format_time(comment.modified_at),
         "comment_count": thread.comment_count,
         "comment_version": thread.comment_version,

@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
 from board_events import comment as types
+from board_events.fields import comment_texts
 from servicekit.upkeep.republishing.tables import Fact, Logged, Publisher, Restated, Table, first_count, is_recent, set_versions
 
 from comment import events
@@ -43,7 +44,8 @@ class Comments(Table):
     types = frozenset({types.CREATED, types.UPDATED, types.DELETED})
 
     def fact(self, event_type: str, data: Mapping[str, Any]) -> Fact:
-        return Fact(int(data["comment_id"]), TEXT, data.get("content"), {"article_id": data["article_id"]})
+        texts = None if event_type == types.DELETED else comment_texts(data)
+        return Fact(int(data["comment_id"]), TEXT, texts, {"article_id": data["article_id"]})
 
     def restate(self, logged: Mapping[int, Logged]) -> Iterator[Restated]:
         articles = {one: int(in_log.parts[TEXT].keep["article_id"]) for one, in_log in logged.items() if in_log.parts}

@@ -1,5 +1,6 @@
 """Writing: each function is one transaction of rows and their event. Business rules live here, HTTP does not."""
 
+from board_events.fields import COMMENT_TEXTS
 from board_rules.decisions import log
 from board_rules.decisions.models import Decision
 from board_rules.posting import limits
@@ -113,8 +114,10 @@ def erase(comment: Comment, thread: Thread) -> None:
         thread.shrink()
     thread.save()
     event = events.deleted(comment, thread)
-    comment.deleted, comment.content, comment.hidden_reason = True, "", ""
-    comment.save(update_fields=["deleted", "content", "hidden_reason"])
+    comment.deleted, comment.hidden_reason = True, ""
+    for name in COMMENT_TEXTS:
+        setattr(comment, name, "")
+    comment.save(update_fields=["deleted", "hidden_reason", *COMMENT_TEXTS])
     _sweep(comment)
     publish(event, time=now())
 

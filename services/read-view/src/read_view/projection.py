@@ -11,6 +11,7 @@ from typing import Any
 from board_events import article as article_types
 from board_events import comment as comment_types
 from board_events import user as user_types
+from board_events.fields import OPTIONAL_POST_TEXTS, POST_HEADINGS
 from board_rules.excerpts import excerpt
 from servicekit.consuming.comparing import OwnerResponses
 from servicekit.consuming.projecting import DocumentProjection, Handler
@@ -18,7 +19,7 @@ from servicekit.consuming.store import Change, Document
 from servicekit.envelope import Envelope, format_time
 
 # What is in a document has changed when this has: see `DocumentProjection`.
-SHAPE = 7
+SHAPE = 7 + len(OPTIONAL_POST_TEXTS)
 ARTICLE, USER = "article", "user"
 # The whole text of an article has a part of its own, which short lists do without.
 TEXT = "text"
@@ -30,7 +31,7 @@ MODERATION = "moderation"
 # The orders of a list: newest first; by the last comment or the creation; most likes first.
 NEW, ACTIVE, LIKED = SORTS = ("new", "active", "liked")
 ALL_BOARDS = "all"
-CONTENT_FIELDS = ("board_id", "title", "writer_id", "created_at", "modified_at")
+CONTENT_FIELDS = ("board_id", *POST_HEADINGS, "writer_id", "created_at", "modified_at")
 NOTHING: dict[str, Any] = {"version": 0}
 
 
@@ -105,12 +106,17 @@ def take_content(document: Document | None, article: dict[str, Any]) -> Document
     # The text of an older article may have been dropped: see `tasks.prune`.
     if article["version"] < version(known.get("content")) or (is_same and (TEXT in known or "content" not in article)):
         return known
-    content = {"version": article["version"], **{name: article[name] for name in CONTENT_FIELDS}}
+    content = {"version": article["version"], **_content_fields(article)}
     others = {name: part for name, part in known.items() if name != TEXT}
     if "content" not in article:
         return {**others, "content": {**content, "excerpt": article["excerpt"]}}
     text = {"version": article["version"], "content": article["content"]}
     return {**others, "content": {**content, "excerpt": excerpt(article["content"])}, TEXT: text}
+
+
+def _content_fields(source: dict[str, Any]) -> dict[str, Any]:
+    """Pick CONTENT_FIELDS. An optional text is empty where an event, a response or an older document does not have it."""
+    return {name: source.get(name, "") if name in OPTIONAL_POST_TEXTS else source[name] for name in CONTENT_FIELDS}
 
 
 def take_likes(document: Document | None, count: int, version: int) -> Document:
@@ -263,7 +269,7 @@ def summary(article_id: str, document: Document, writer: Document | None) -> dic
     content, last = document["content"], version(document.get(LAST_COMMENT))
     return {
         "id": article_id,
-        **{name: content[name] for name in CONTENT_FIELDS},
+        **_content_fields(content),
         # Documents of the oldest shape have the whole text here.
         "excerpt": content["excerpt"] if "excerpt" in content else excerpt(content["content"]),
         "writer_name": writer["account"]["name"] if writer is not None else None,

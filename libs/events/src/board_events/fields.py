@@ -1,0 +1,89 @@
+"""The fields of a post and of a comment, declared once for all services. The APIs and the events call a post an article.
+
+Code that handles everything a person wrote loops over the tuples at the end of this module: publishing, republishing, importing,
+erasing, exporting, indexing and listing. Models, serializers, schemas, forms and templates name each field themselves, and the
+`test_fields.py` of each package fails when one of them lacks a field. docs/add-a-field.md has the steps.
+
+A text that is added later is `NotRequired`, because the events in the log and the responses of a service that is not upgraded yet
+do not have it. A missing text means the same as an empty one.
+"""
+
+from collections.abc import Mapping
+from typing import Any, TypedDict
+
+
+class PostHeadings(TypedDict):
+    """The one-line texts above the content of a post. Lists have them too."""
+
+    title: str
+
+
+class PostTexts(PostHeadings):
+    """Everything that the author of a post writes."""
+
+    content: str
+
+
+class PostSummary(PostHeadings):
+    """What every response about a post has, also in a list. Ids are decimal strings, and times are RFC 3339 in UTC."""
+
+    id: str
+    board_id: str
+    writer_id: str
+    created_at: str
+    modified_at: str
+    version: int
+    like_count: int
+    like_version: int
+    locked: bool
+    pinned: bool
+    moderation_version: int
+
+
+class Post(PostSummary, PostTexts):
+    """A whole post, as the article service returns it."""
+
+    hidden_reason: str
+
+
+class CommentTexts(TypedDict):
+    """Everything that the author of a comment writes."""
+
+    content: str
+
+
+class Comment(CommentTexts):
+    """A comment, as the comment service returns it."""
+
+    id: str
+    article_id: str
+    parent_id: str | None
+    writer_id: str
+    created_at: str
+    modified_at: str | None
+    version: int
+    depth: int
+    deleted: bool
+    hidden_reason: str
+
+
+POST_HEADINGS = tuple(PostHeadings.__annotations__)
+POST_TEXTS = tuple(PostTexts.__annotations__)
+COMMENT_TEXTS = tuple(CommentTexts.__annotations__)
+# The texts that were added later. A field is never removed, so a projection adds their number to its shape number, and a new
+# text makes it read the log again.
+OPTIONAL_POST_TEXTS = tuple(name for name in POST_TEXTS if name in PostTexts.__optional_keys__)
+OPTIONAL_COMMENT_TEXTS = tuple(name for name in COMMENT_TEXTS if name in CommentTexts.__optional_keys__)
+
+
+def post_texts(values: Mapping[str, Any]) -> dict[str, str]:
+    """Pick the texts of a post from `values`, in the form that events have.
+
+    An optional text that is missing or empty is left out. So a post without it has the same event as before the field existed.
+    """
+    return {name: values[name] for name in POST_TEXTS if name not in OPTIONAL_POST_TEXTS or values.get(name)}
+
+
+def comment_texts(values: Mapping[str, Any]) -> dict[str, str]:
+    """Pick the texts of a comment from `values`. An optional text that is missing or empty is left out."""
+    return {name: values[name] for name in COMMENT_TEXTS if name not in OPTIONAL_COMMENT_TEXTS or values.get(name)}

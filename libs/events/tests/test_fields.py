@@ -1,0 +1,31 @@
+"""The schemas have the texts that `board_events.fields` declares."""
+
+import pytest
+from board_events import article, catalog, comment, fields
+
+TEXTS = {
+    **dict.fromkeys((article.CREATED, article.UPDATED), fields.PostTexts),
+    **dict.fromkeys((comment.CREATED, comment.UPDATED), fields.CommentTexts),
+}
+
+
+@pytest.mark.parametrize("event_type", TEXTS)
+def test_the_schema_has_every_text(event_type: str) -> None:
+    version = max(catalog.CATALOG[event_type].versions)
+    schema, declared = catalog.schema(event_type, version), TEXTS[event_type]
+    # Ids and times have a pattern.
+    texts = {name for name, field in schema["properties"].items() if field.get("type") == "string" and "pattern" not in field}
+    assert texts == set(declared.__annotations__), f"schemas/{event_type}.v{version}.json and fields.py name different texts"
+    assert texts - set(schema["required"]) == declared.__optional_keys__, "declare a new text as NotRequired in fields.py"
+
+
+def test_an_optional_text_of_a_post_is_a_heading() -> None:
+    assert set(fields.OPTIONAL_POST_TEXTS) <= set(fields.POST_HEADINGS), "read-view has only the headings and the content"
+
+
+def test_an_empty_optional_text_is_left_out(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(fields, "POST_TEXTS", ("title", "mood", "content"))
+    monkeypatch.setattr(fields, "OPTIONAL_POST_TEXTS", ("mood",))
+    plain = {"title": "t", "content": ""}
+    assert fields.post_texts(plain | {"id": "1"}) == fields.post_texts(plain | {"mood": ""}) == plain
+    assert fields.post_texts(plain | {"mood": "calm"}) == plain | {"mood": "calm"}

@@ -1,0 +1,18 @@
+"""Every field that `board_events.fields` declares for the lists of posts is in the projection and in the API's description."""
+
+from dataclasses import replace
+
+from board_events.fields import POST_HEADINGS, PostSummary
+from event_histories import BEGIN, History
+from read_view import api, projection
+
+
+def test_a_list_has_every_field() -> None:
+    created, headings = History("100", "1").create(BEGIN), {name: f"the {name}" for name in POST_HEADINGS}
+    summary = projection.summary("100", projection.written({}, replace(created, data=created.data | headings)), None)
+    assert set(PostSummary.__annotations__) <= set(summary), "summary() in projection.py lacks a field"
+    assert {name: summary[name] for name in POST_HEADINGS} == headings
+
+
+def test_the_serializer_describes_every_field() -> None:
+    assert set(PostSummary.__annotations__) <= set(api.SummaryOutput().fields), "SummaryOutput in api.py lacks a field"
