@@ -16,7 +16,7 @@ from reading_suite import consuming
 from repeats import soak_after
 from search import projection, rebuilding
 from search.consumer import make_consumer
-from search.tables import NEXT
+from search.tables import NEXT, SHAPE
 from searching import PARTITIONS, Index, post
 from service_suite import bearer
 from servicekit.consuming.positions import Step
@@ -107,6 +107,17 @@ def test_an_index_that_does_not_fit_the_log_starts_over(index: Index, publish: P
             future.result(30)
     article, event = post("서울")
     publish(event)
+    with worker():
+        has(index, article.article_id)
+
+
+@on_sqlite
+def test_the_worker_builds_an_index_of_an_older_shape_again(index: Index, publish: Publish, monkeypatch) -> None:
+    index.write("only the old index has this")
+    article, event = post("서울")
+    publish(event)
+    for module in ("tables", "positions"):
+        monkeypatch.setattr(f"search.{module}.SHAPE", SHAPE + 1)
     with worker():
         has(index, article.article_id)
 

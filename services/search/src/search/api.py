@@ -18,6 +18,7 @@ from servicekit.rest.parsing import query_of
 
 from search import queries, selectors
 from search.entries import ARTICLE, PLACE_MAX, Entries, Entry, filter_terms
+from search.positions import IndexPositions
 from search.ranking import BLOCK, Cursor
 from search.tables import LIVE
 
@@ -152,6 +153,7 @@ class EntriesView(APIView):
     def get(self, request: Request) -> Response:
         """The newest first."""
         query = query_of(request, EntriesQuery)
-        found = Entries(LIVE).below(query["cursor"] or PLACE_MAX, query["page_size"] + 1)
+        is_readable = IndexPositions(LIVE).has_current_shape()
+        found = Entries(LIVE).below(query["cursor"] or PLACE_MAX, query["page_size"] + 1) if is_readable else []
         items, next_cursor = page(found, query["page_size"], lambda entry: str(entry.place))
         return Response(listed([{**_fields(entry), "digest": _digest(entry)} for entry in items], next_cursor))

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
 
+from board_events.fields import OPTIONAL_COMMENT_TEXTS, OPTIONAL_POST_TEXTS
 from servicekit.db import plain_sql
 
 from search import text
@@ -39,6 +40,11 @@ class Entry(NamedTuple):
     title: str | None = None
     content: str | None = None
 
+    def optional_texts(self) -> list[str]:
+        """Return the texts besides title and content that are not empty. They are plain text, and searched like the content."""
+        names = OPTIONAL_POST_TEXTS if self.comment_id == ARTICLE else OPTIONAL_COMMENT_TEXTS
+        return [value for name in names if (value := getattr(self, name))]
+
 
 _COLUMNS = ", ".join(Entry._fields)
 _REPLACED = ", ".join(f"{name} = excluded.{name}" for name in Entry._fields[2:])
@@ -65,8 +71,9 @@ def _terms(entry: Entry) -> list[str]:
     kind = "article" if entry.comment_id == ARTICLE else "comment"
     filters = filter_terms(kind, entry.board_id, entry.writer_id)
     filters += filter_terms(None, entry.board_id, None) + filter_terms(None, None, entry.writer_id)
-    # No phrase goes on from the title into the text.
-    return [*filters, *in_title(title), *title, "|", *text.terms(text.fold(text.plain(entry.content or "")))]
+    # The term "|" keeps a phrase from matching across the end of one text and the beginning of the next.
+    optional = [term for value in entry.optional_texts() for term in (*text.terms(text.fold(text.composed(value))), "|")]
+    return [*filters, *in_title(title), *title, "|", *optional, *text.terms(text.fold(text.plain(entry.content or "")))]
 
 
 class Entries:

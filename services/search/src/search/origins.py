@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Sequence
 from typing import Any
 
+from board_events.fields import comment_texts, post_texts
 from django.conf import settings
 from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.problems import Unavailable
@@ -26,8 +27,8 @@ def confirm(found: Sequence[Entry]) -> tuple[list[Entry], dict[int, tuple[str, i
         if article is None or int(article["board_id"]) != entry.board_id:
             return False
         if entry.comment_id == ARTICLE:
-            return (article["title"], article["content"]) == (entry.title, entry.content)
-        return entry.comment_id in comments and comments[entry.comment_id]["content"] == entry.content
+            return post_texts(article) == post_texts(entry._asdict())
+        return entry.comment_id in comments and comment_texts(comments[entry.comment_id]) == comment_texts(entry._asdict())
 
     return list(filter(is_so, found)), {key: (one["title"], int(one["writer_id"])) for key, one in articles.items()}
 

@@ -3,16 +3,21 @@
 For the consumer they are `Positions`, `PositionsWithIds`, `StartsOver` and `KeepsProgress` of `servicekit.consuming`.
 """
 
+import logging
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from typing import Any
 
-from servicekit.consuming.positions import Partition, PositionMoved, Progress, Step
+from django.db import connection
+from servicekit.consuming.positions import NewerShape, Partition, PositionMoved, Progress, Step
 from servicekit.inbox.outages import guarded
 
 from search.engines import run
-from search.tables import Generation
+from search.tables import OLDEST_SHAPE, SHAPE, Generation
+
+log = logging.getLogger(__name__)
 
 
 def now_ms() -> int:
@@ -27,8 +32,15 @@ class Standing:
     percent: int
 
 
+def _shape(rows: list[dict[str, Any]]) -> int:
+    return int(rows[0].get("shape", OLDEST_SHAPE))
+
+
 class IndexPositions:
-    """All methods but `standing` raise DependencyDown."""
+    """The consumer's positions in one generation. Its methods raise DependencyDown if the database does not respond.
+
+    `standing` and `has_current_shape` serve requests, and let the database's own errors through.
+    """
 
     def __init__(self, generation: Generation) -> None:
         self._generation, self._table = generation, generation.positions
@@ -40,7 +52,29 @@ class IndexPositions:
             yield
 
     def adopt(self) -> None:
-        """There is one shape, that of the migrations."""
+        """Empty an index of an older shape, so that the consumer fills it again. Raises NewerShape if its shape is newer.
+
+        The old index cannot be updated in place: it may lack columns, and SQLite removes a text only when it is given exactly
+        the terms that the text was added with.
+        """
+        with self.writing():
+            shape = _shape(self._rows())
+            if shape > SHAPE:
+                raise NewerShape
+            if shape < SHAPE:
+                log.info("rebuilding the index, which has shape %d instead of %d", shape, SHAPE)
+                self.start_over()
+
+    def has_current_shape(self) -> bool:
+        """Whether this release can read the entries. It cannot between an upgrade and the first start of the worker."""
+        return _shape(self._rows()) == SHAPE
+
+    def _rows(self) -> list[dict[str, Any]]:
+        """Read the positions with whichever columns the table has, because they depend on its shape."""
+        with connection.cursor() as cursor:
+            cursor.execute(f"SELECT * FROM {self._table}")
+            names = [column[0] for column in cursor.description]
+            return [dict(zip(names, row, strict=True)) for row in cursor.fetchall()]
 
     def with_ids(self, partitions: Sequence[Partition]) -> dict[Partition, tuple[int, str]]:
         with guarded():
@@ -93,7 +127,10 @@ class IndexPositions:
                 self._set(partition, position, "end_offset = %s, current_ms = coalesce(%s, current_ms)", end, current_ms)
 
     def standing(self) -> Standing:
-        rows = run(f"SELECT first_offset, next_offset, end_offset, current_ms FROM {self._table}")
+        stored = self._rows()
+        if _shape(stored) != SHAPE:
+            return Standing(None, 0)
+        rows = [(row["first_offset"], row["next_offset"], row["end_offset"], row["current_ms"]) for row in stored]
         done = sum(min(position, end) - first for first, position, end, _ in rows if end > first)
         total = sum(end - first for first, _, end, _ in rows if end > first)
         times = [current_ms for *_, current_ms in rows]

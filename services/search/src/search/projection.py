@@ -9,6 +9,7 @@ from typing import Any
 
 from board_events import article as article_types
 from board_events import comment as comment_types
+from board_events.fields import COMMENT_TEXTS, POST_TEXTS
 from servicekit.consuming.positions import Step
 from servicekit.envelope import Envelope
 
@@ -23,7 +24,7 @@ def article_written(entries: Entries, data: Data) -> None:
     """Also edited, moved, or shown again."""
     before = entries.get(int(data["article_id"]), ARTICLE)
     place = entries.new_place(data["created_at"]) if before.place is None else before.place
-    texts = {name: data[name] for name in ("created_at", "title", "content")}
+    texts: Data = {name: data.get(name) for name in ("created_at", *POST_TEXTS)}
     after = Entry(
         before.article_id, ARTICLE, data["version"], False, place, int(data["board_id"]), int(data["writer_id"]), **texts
     )
@@ -54,7 +55,8 @@ def comment_written(entries: Entries, data: Data) -> None:
     """Also edited, or shown again. An edit names neither writer nor time, and may come before the event that does."""
     before = after = entries.get(int(data["article_id"]), int(data["comment_id"]))
     if data["comment_version"] > before.version:
-        after = before._replace(version=data["comment_version"], is_deleted=False, content=data["content"])
+        texts: Data = {name: data.get(name) for name in COMMENT_TEXTS}
+        after = before._replace(version=data["comment_version"], is_deleted=False, **texts)
     if "created_at" in data and after.place is None and not after.is_deleted:
         place = entries.new_place(data["created_at"])
         after = after._replace(place=place, writer_id=int(data["writer_id"]), created_at=data["created_at"])

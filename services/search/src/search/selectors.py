@@ -70,8 +70,9 @@ def search(
     by_stems: bool = False,
 ) -> Page:
     """`filters`: see `entries.filter_terms`. `by_stems`: the page before this one had `stems`. Unavailable."""
-    standing, phrases = IndexPositions(LIVE).standing(), queries.parse(typed)
-    if not phrases:
+    positions = IndexPositions(LIVE)
+    standing, phrases = positions.standing(), queries.parse(typed)
+    if not phrases or (state_of(standing) == BUILDING and not positions.has_current_shape()):
         return Page([], None, 0, False, standing)
     match, stems = _match(phrases, filters, since, until), None
     first = [] if by_stems else ranking.newest(match)
@@ -107,7 +108,8 @@ def _hits(places: Sequence[int], phrases: Sequence[queries.Phrase], standing: St
         if entry.article_id in headings:
             title, writer_id = headings[entry.article_id]
             shown = Marked(title, []) if entry.title is None else marker.whole(text.composed(title))
-            hits.append(Hit(entry, writer_id, shown, marker.excerpt(text.shown(entry.content or ""))))
+            body = " ".join([*map(text.composed, entry.optional_texts()), text.shown(entry.content or "")])
+            hits.append(Hit(entry, writer_id, shown, marker.excerpt(body)))
     return hits
 
 

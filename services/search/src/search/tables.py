@@ -5,22 +5,30 @@ Readers and the consumer always use the tables of LIVE. A rebuild fills those of
 
 from dataclasses import dataclass
 
+from board_events.fields import COMMENT_TEXTS, OPTIONAL_COMMENT_TEXTS, OPTIONAL_POST_TEXTS, POST_TEXTS
 from board_events.topics import ARTICLE_TOPIC, COMMENT_TOPIC, PARTITIONS
 from django.db import connection
 
 from search.engines import STEP_PAGES, Engine, engine, run
 
 TOPICS = [ARTICLE_TOPIC, COMMENT_TOPIC]
+# The version of the index's format. Raise the first number when you change the tables, or the terms that a text gets; a new text
+# of a post or a comment raises the sum by itself. The worker empties an index of an older shape and reads the log again.
+SHAPE = 1 + len(OPTIONAL_POST_TEXTS) + len(OPTIONAL_COMMENT_TEXTS)
+# An index whose position table has no column `shape` has this one. Migration 0001 creates such an index.
+OLDEST_SHAPE = 1
+# The columns with what people wrote. Articles and comments share them.
+TEXTS = tuple(dict.fromkeys(POST_TEXTS + COMMENT_TEXTS))
 # Constraints have no names, which would stay when their table is renamed. Texts come last: a row is read up to what is needed.
-_ENTRY = """
+_ENTRY = f"""
     article_id bigint NOT NULL, comment_id bigint NOT NULL, version bigint NOT NULL, is_deleted boolean NOT NULL,
-    place bigint UNIQUE, board_id bigint, writer_id bigint, created_at text, title text, content text,
+    place bigint UNIQUE, board_id bigint, writer_id bigint, created_at text, {", ".join(f"{name} text" for name in TEXTS)},
     PRIMARY KEY (article_id, comment_id)
 """
 _POSITION = """
     topic text NOT NULL, number integer NOT NULL, topic_id text NOT NULL DEFAULT '',
     first_offset bigint NOT NULL DEFAULT 0, next_offset bigint NOT NULL DEFAULT 0, end_offset bigint NOT NULL DEFAULT 0,
-    current_ms bigint, PRIMARY KEY (topic, number)
+    current_ms bigint, shape integer NOT NULL DEFAULT {shape}, PRIMARY KEY (topic, number)
 """
 
 
@@ -53,7 +61,7 @@ class Generation:
     def create(self) -> None:
         """Empty, and at offset 0. In a transaction, as are `drop` and `rename`."""
         run(f"CREATE TABLE {self.entries} ({_ENTRY})")
-        run(f"CREATE TABLE {self.positions} ({_POSITION})")
+        run(f"CREATE TABLE {self.positions} ({_POSITION.format(shape=SHAPE)})")
         self.engine.create()
         for topic in TOPICS:
             for number in range(PARTITIONS):

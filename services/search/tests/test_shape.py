@@ -1,0 +1,76 @@
+"""An index of today's shape is used as it is. One of an older shape is built again, and one of a newer shape is left alone."""
+
+from importlib import import_module
+
+import pytest
+from django.db import connection
+from search import positions, tables
+from search.engines import run
+from search.tables import LIVE, OLDEST_SHAPE, SHAPE
+from searching import PARTITIONS, Index
+from servicekit.consuming.positions import NewerShape, Step
+
+pytestmark = pytest.mark.full
+
+
+def set_shape(monkeypatch: pytest.MonkeyPatch, shape: int) -> None:
+    for module in (tables, positions):
+        monkeypatch.setattr(module, "SHAPE", shape)
+
+
+def migrate_again() -> None:
+    """Leave the tables that the first migration makes, which are also those of releases without shapes."""
+    migration = import_module("search.migrations.0001_initial")
+    with connection.schema_editor() as editor:
+        migration.drop(None, editor)
+        migration.create(None, editor)
+
+
+def definitions() -> dict[str, object]:
+    """The columns of the tables, without `shape`; on SQLite also the options of the full-text index."""
+    with connection.cursor() as cursor:
+        describe = connection.introspection.get_table_description
+        found = {table: [one for one in describe(cursor, table) if one.name != "shape"] for table in LIVE._tables}
+    fts = run("SELECT sql FROM sqlite_master WHERE name = 'live_terms'") if connection.vendor == "sqlite" else None
+    return found | {"fts": fts, "positions": run("SELECT topic, number FROM live_position ORDER BY 1, 2")}
+
+
+def test_the_tables_differ_from_the_migration_only_in_a_later_shape(index: Index) -> None:
+    today = definitions()
+    migrate_again()
+    assert definitions() == today or SHAPE > OLDEST_SHAPE, "the tables have changed: raise SHAPE in tables.py"
+
+
+def test_the_index_of_an_earlier_release_is_kept_only_in_the_same_shape(index: Index) -> None:
+    migrate_again()
+    store = index.indexing.store
+    store.skip(Step(*PARTITIONS[0], 0, 7))
+    store.adopt()
+    assert store.positions(PARTITIONS)[PARTITIONS[0]] == (7 if SHAPE == OLDEST_SHAPE else 0)
+    article = index.write("C++ 서울")
+    store.adopt()
+    assert index.found("c++ 서울") == [article.article_id]
+
+
+def test_an_older_shape_is_not_read_and_is_emptied(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
+    index.write("서울")
+    index.indexing.store.skip(Step(*PARTITIONS[0], 0, 7))
+    set_shape(monkeypatch, SHAPE + 1)
+    before = index.ask("서울")
+    assert (before["items"], before["index"]["state"], index.entries()) == ([], "building", [])
+    index.indexing.store.adopt()
+    assert set(index.indexing.store.positions(PARTITIONS).values()) == {0}
+    article = index.write("서울")
+    index.indexing.store.adopt()
+    assert index.found("서울") == [article.article_id]
+
+
+def test_a_newer_shape_is_left_alone(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
+    set_shape(monkeypatch, SHAPE + 1)
+    index.indexing.store.adopt()
+    article = index.write("서울")
+    set_shape(monkeypatch, SHAPE)
+    with pytest.raises(NewerShape):
+        index.indexing.store.adopt()
+    set_shape(monkeypatch, SHAPE + 1)
+    assert index.found("서울") == [article.article_id]
