@@ -31,6 +31,7 @@ DJANGO = {
     "libs/servicekit/src libs/events/src/board_rules": "sample_service.settings",
     **{f"services/{service.name}/src": f"{service.package}.settings" for service in SERVICES.values()},
 }
+TEMPLATES = sorted(str(path.relative_to(ROOT)) for path in ROOT.glob("services/*/src/*/*/templates/**/*.html"))
 SETTINGS = {
     # They are loaded, the database is never opened.
     "DATABASE_URL": "sqlite:////dev/null",
@@ -71,6 +72,7 @@ def layers() -> str:
 STEPS = (
     Step("lint (ruff)", ("ruff", "check", ".")),
     Step("format (ruff)", ("ruff", "format", "--check", ".")),
+    Step("format of the templates (djade)", ("djade", "--check", "--target-version", "5.2", *TEMPLATES)),
     Step(f"types of {', '.join(PLAIN)} (mypy --strict)", ("mypy", *PLAIN)),
     *(django_types(path, settings_module) for path, settings_module in DJANGO.items()),
     *(deployment(service) for service in SERVICES.values()),

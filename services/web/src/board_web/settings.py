@@ -55,8 +55,11 @@ MIDDLEWARE = [
 TEMPLATES = [
     {
         "BACKEND": "django.template.backends.django.DjangoTemplates",
-        "APP_DIRS": True,
-        "OPTIONS": {"context_processors": ["board_web.ui.context.page", "board_web.console.access.console"]},
+        "OPTIONS": {
+            "loaders": [("django.template.loaders.cached.Loader", ["board_web.ui.template_loader.Loader"])],
+            "builtins": ["board_web.ui.reversing"],
+            "context_processors": ["board_web.ui.context.page", "board_web.console.access.console"],
+        },
     }
 ]
 DATABASES = {"default": environment.database()}

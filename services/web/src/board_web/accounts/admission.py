@@ -12,6 +12,7 @@ from typing import Any
 
 from django.conf import settings
 from django.db.models import QuerySet
+from django.urls import reverse
 from servicekit.outbox.publishing import now, unit_of_work
 from servicekit.rest.problems import BadInput, FieldForbidden
 
@@ -71,7 +72,7 @@ def invite(*, by: User | None, days: int = DAYS_DEFAULT, note: str = "", makes_s
         if unused().count() >= INVITATIONS_MAX:
             raise BadInput("days", f"{INVITATIONS_MAX} invitations are unused; revoke some at /mod/sign-up", "too_many")
         Invitation.objects.create(digest=_digest(code), note=note, makes_staff=makes_staff, created_by=by, expires_at=end)
-    return f"/signup?invitation={code}"
+    return reverse("pages:sign-up", query={"invitation": code})
 
 
 def unused() -> QuerySet[Invitation]:

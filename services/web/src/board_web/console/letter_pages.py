@@ -5,6 +5,7 @@ from http import HTTPStatus
 from django.conf import settings
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
+from django.urls import reverse_lazy
 from servicekit.outbox import backlog, position_table
 from servicekit.outbox.faults import Fault
 from servicekit.rest.problems import Unavailable
@@ -17,7 +18,7 @@ from board_web.console.access import changed_by_staff, is_staff, readable
 from board_web.console.models import Decision
 from board_web.ui.responses import see_other
 
-PATH = "/console/dead-letters"
+PATH = reverse_lazy("console:dead-letters")
 DECISIONS_SHOWN = 20
 
 

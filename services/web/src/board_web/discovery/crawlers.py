@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from xml.etree.ElementTree import Element
 
 from django.http import HttpRequest, HttpResponse
+from django.urls import reverse
 from django.views.decorators.http import require_safe
 from servicekit.rest.pagination import PAGE_SIZE_MAX
 from servicekit.rest.problems import Unavailable
@@ -11,6 +12,7 @@ from servicekit.rest.problems import Unavailable
 from board_web.clients import board
 from board_web.discovery.documents import add, document, xml_response
 from board_web.ui.origin import origin_of
+from board_web.ui.reversing import cached_reverse
 
 _NAMESPACE = "http://www.sitemaps.org/schemas/sitemap/0.9"
 # In one part of the sitemap, of PAGE_SIZE_MAX posts each.
@@ -28,7 +30,7 @@ def robots(request: HttpRequest) -> HttpResponse:
         "User-agent: *",
         *(f"Disallow: {path}" for path in NOT_FOR_CRAWLERS),
         "",
-        f"Sitemap: {origin_of(request)}/sitemap.xml",
+        f"Sitemap: {origin_of(request)}{reverse('discovery:sitemap')}",
     ]
     return HttpResponse("\n".join(lines) + "\n", content_type="text/plain; charset=utf-8")
 
@@ -44,8 +46,9 @@ def sitemap(request: HttpRequest) -> HttpResponse:
     if not cursors:
         return _part(origin, None)
     index = Element("sitemapindex", xmlns=_NAMESPACE)
-    for name in ("newest", *reversed(cursors)):
-        add(add(index, "sitemap"), "loc", f"{origin}/sitemap-{name}.xml")
+    older = (cached_reverse("discovery:sitemap-before", cursor) for cursor in reversed(cursors))
+    for path in (reverse("discovery:sitemap-newest"), *older):
+        add(add(index, "sitemap"), "loc", origin + path)
     return xml_response(index)
 
 
@@ -57,11 +60,12 @@ def sitemap_part(request: HttpRequest, before: int | None = None) -> HttpRespons
 def _part(origin: str, cursor: str | None) -> HttpResponse:
     urls = Element("urlset", xmlns=_NAMESPACE)
     if cursor is None:
-        for path in ("/", "/popular", *(f"/b/{one['slug']}" for one in board.boards.for_people())):
+        boards = (cached_reverse("pages:board", one["slug"]) for one in board.boards.for_people())
+        for path in (reverse("pages:home"), reverse("pages:popular"), *boards):
             add(add(urls, "url"), "loc", origin + path)
     for item in _posts(cursor):
         url = add(urls, "url")
-        add(url, "loc", f"{origin}/a/{item['id']}")
+        add(url, "loc", origin + cached_reverse("pages:article", item["id"]))
         add(url, "lastmod", item["modified_at"])
     return xml_response(urls)
 

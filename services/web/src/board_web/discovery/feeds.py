@@ -6,6 +6,7 @@ An entry has the beginning of its text: feed readers keep what they have fetched
 from xml.etree.ElementTree import Element
 
 from django.http import Http404, HttpRequest, HttpResponse
+from django.urls import reverse
 from django.utils.translation import get_language
 from django.utils.translation import gettext as _
 
@@ -18,6 +19,7 @@ from board_web.pages.templatetags.board import name
 from board_web.site.current import current
 from board_web.ui import people
 from board_web.ui.origin import origin_of
+from board_web.ui.reversing import cached_reverse
 
 ENTRIES = 30
 MEDIA_TYPE = "application/atom+xml"
@@ -27,7 +29,7 @@ NEVER = "1970-01-01T00:00:00Z"
 
 @document(MEDIA_TYPE)
 def newest(request: HttpRequest) -> HttpResponse:
-    return _feed(request, "", "/", board.articles(board_id=None, page_size=ENTRIES)["items"])
+    return _feed(request, "", reverse("pages:home"), board.articles(board_id=None, page_size=ENTRIES)["items"])
 
 
 @document(MEDIA_TYPE)
@@ -35,14 +37,15 @@ def of_board(request: HttpRequest, slug: str) -> HttpResponse:
     shown = board.boards.by_slug(slug)
     if shown is None:
         raise Http404
-    return _feed(request, name(shown), f"/b/{slug}", board.articles(board_id=shown["id"], page_size=ENTRIES)["items"])
+    page = reverse("pages:board", args=[slug])
+    return _feed(request, name(shown), page, board.articles(board_id=shown["id"], page_size=ENTRIES)["items"])
 
 
 @document(MEDIA_TYPE)
 def popular(request: HttpRequest) -> HttpResponse:
     ids = [item["article_id"] for item in board.popular()[:ENTRIES]]
     found = {item["id"]: item for item in board.articles_by_id(ids)} if ids else {}
-    return _feed(request, _("Popular"), "/popular", [found[one] for one in ids if one in found])
+    return _feed(request, _("Popular"), reverse("pages:popular"), [found[one] for one in ids if one in found])
 
 
 def _feed(request: HttpRequest, title: str, page: str, items: list[Json]) -> HttpResponse:
@@ -64,7 +67,7 @@ def _feed(request: HttpRequest, title: str, page: str, items: list[Json]) -> Htt
 
 
 def _fill(entry: Element, item: Json, origin: str) -> None:
-    address = f"{origin}/a/{item['id']}"
+    address = origin + cached_reverse("pages:article", item["id"])
     add(entry, "id", address)
     add(entry, "title", one_line(item["title"]))
     add(entry, "link", rel="alternate", type="text/html", href=address)

@@ -6,7 +6,6 @@ What a page says about a result comes from the run, never from the texts.
 import logging
 from http import HTTPStatus
 from typing import Any
-from urllib.parse import urlencode
 
 from board_lessons import source, tools
 from board_lessons.drill import SINGLE, Drill
@@ -15,6 +14,7 @@ from board_lessons.steps import LESSONS
 from django.conf import settings
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
+from django.urls import reverse
 from django.utils.translation import get_language
 from django.utils.translation import gettext as _
 from django.views.decorators.http import require_http_methods, require_safe
@@ -95,7 +95,7 @@ def _page(request: HttpRequest, shown: Drill, context: dict[str, Any]) -> HttpRe
         return see_other(request.path + RUN)
     user = user_of(request)
     if user is None:
-        return see_other(f"/signup?{urlencode({'next': request.path})}")
+        return see_other(reverse("pages:sign-up", query={"next": request.path}))
     if problem := _start(request, shown, int(answer), user.name):
         return _show(request, shown, context, problem)
     return see_other(request.path + RUN)

@@ -10,6 +10,7 @@ from board_web.clients.board import Json
 from board_web.clients.http import Refused, ask
 from board_web.moderation.models import Kind
 from board_web.ui import people
+from board_web.ui.reversing import cached_reverse
 
 # What staff do -> the state that it sets or clears.
 SETS = {"hide": "hidden", "lock": "locked", "pin": "pinned"}
@@ -19,7 +20,7 @@ ACTIONS = {Kind.ARTICLE: (*SETS, *CLEARS, "move"), Kind.COMMENT: ("hide", "resto
 
 def address_of(kind: str, subject_id: int | str) -> str:
     """Where it is read."""
-    return f"/a/{subject_id}" if kind == Kind.ARTICLE else f"/c/{subject_id}"
+    return cached_reverse("pages:article" if kind == Kind.ARTICLE else "pages:comment", subject_id)
 
 
 def read(kind: Kind, subject_id: int, user: User) -> Json:

@@ -9,6 +9,7 @@ from typing import Any
 from board_rules.decisions import log
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
+from django.urls import reverse_lazy
 from django.utils.translation import gettext as _
 from django.utils.translation import ngettext
 from django.views.decorators.http import require_GET, require_http_methods, require_safe
@@ -23,9 +24,10 @@ from board_web.moderation.views.modlog import ACTIONS
 from board_web.notifications import blocks, service
 from board_web.ui import people
 from board_web.ui.responses import see_other
+from board_web.ui.reversing import cached_reverse
 from board_web.ui.signed_in import signed_in
 
-LIST, MUTES = "/notifications", "/notifications/muted"
+LIST, MUTES = reverse_lazy("notifications:list"), reverse_lazy("notifications:muted")
 ROWS = 30
 
 
@@ -86,7 +88,7 @@ def _address(item: Json, comment_id: str | None) -> str | None:
     """None for a decision that has left nothing to look at."""
     if item["action"] == "delete" or item["article_id"] is None:
         return None
-    return f"/c/{comment_id}" if comment_id else f"/a/{item['article_id']}"
+    return cached_reverse("pages:comment", comment_id) if comment_id else cached_reverse("pages:article", item["article_id"])
 
 
 @require_GET

@@ -5,6 +5,7 @@ The key is in the query, because the paths of requests are logged.
 
 from django.contrib.auth.tokens import PasswordResetTokenGenerator
 from django.core.exceptions import PermissionDenied
+from django.urls import reverse_lazy
 from servicekit.outbox.publishing import unit_of_work
 from servicekit.rest.fields import parse_id
 
@@ -12,7 +13,7 @@ from board_web import deployment
 from board_web.accounts import limits, services, standing
 from board_web.accounts.models import User
 
-PATH = "/reset"
+PATH = reverse_lazy("personal:reset")
 
 
 class LinkEnded(Exception):

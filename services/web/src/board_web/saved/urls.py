@@ -4,7 +4,8 @@ from django.urls import path
 
 from board_web.saved import views
 
+app_name = "saved"
 urlpatterns = [
-    path("saved", views.show),
-    path("a/<id:article_id>/save", views.save),
+    path("saved", views.show, name="list"),
+    path("a/<id:article_id>/save", views.save, name="save"),
 ]

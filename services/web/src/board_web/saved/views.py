@@ -4,6 +4,7 @@ from http import HTTPStatus
 
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
+from django.urls import reverse
 from django.views.decorators.http import require_http_methods, require_safe
 from servicekit.rest.fields import parse_id
 
@@ -34,8 +35,8 @@ def save(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
             return _list(request, user, None, is_full=True)
     if "before" in request.POST:
         before_id = parse_id(request.POST["before"])
-        return see_other(f"/saved?before={before_id}" if before_id else "/saved")
-    return see_other(f"/a/{article_id}#like")
+        return see_other(reverse("saved:list", query={"before": before_id} if before_id else None))
+    return see_other(reverse("pages:article", args=[article_id], fragment="like"))
 
 
 @require_safe
@@ -51,7 +52,7 @@ def _list(request: HttpRequest, user: User, before_id: int | None, *, is_full: b
     """A post that is deleted, hidden or by a blocked person keeps a row without its title: it may come back, or be removed."""
     saved = posts.saved_by(user, before_id=before_id, limit=ROWS + 1)
     if before_id is not None and not saved:
-        return see_other("/saved")
+        return see_other(reverse("saved:list"))
     ids = [str(one.article_id) for one in saved[:ROWS]]
     found, blocked = OwnWrites(request.session).complete_items(board.articles_by_id(ids) if ids else []), ids_blocked_by(user)
     shown = {one["id"]: one | {"board": board.boards.by_id(one["board_id"])} for one in found if one["writer_id"] not in blocked}

@@ -4,4 +4,5 @@ from django.urls import path
 
 from board_web.site import api
 
-urlpatterns = [path("v1/site", api.SiteView.as_view())]
+app_name = "site"
+urlpatterns = [path("v1/site", api.SiteView.as_view(), name="site")]

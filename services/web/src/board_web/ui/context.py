@@ -9,6 +9,7 @@ from django.utils.translation import get_language
 from board_web.clients.board import boards
 from board_web.live.badges import badges
 from board_web.live.parts import PARTS_ALONE
+from board_web.ui.reversing import cached_reverse
 
 # What a visitor can choose: cookie -> its values. Without the cookie: the browser's language and theme, roomy rows, keys, and the
 # place of events.
@@ -41,5 +42,5 @@ def page(request: HttpRequest) -> dict[str, Any]:
         "in_compose": bool(settings.COMPOSE_BROKERS),
         "chosen": choices_of(request),
         # Where a visitor comes back to after choosing a language or logging in. Some paths only take forms.
-        "here": request.get_full_path() if request.method == "GET" else request.GET.get("next", "/"),
+        "here": request.get_full_path() if request.method == "GET" else request.GET.get("next", cached_reverse("pages:home")),
     }

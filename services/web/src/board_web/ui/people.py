@@ -8,6 +8,7 @@ from django.utils.safestring import SafeString
 from django.utils.translation import gettext as _
 
 from board_web.accounts import selectors
+from board_web.ui.reversing import cached_reverse
 
 # The title that the article service gives to a post whose text was deleted while its comments stay.
 EMPTY_TITLE = "[deleted]"
@@ -43,4 +44,4 @@ def link(item: dict[str, Any]) -> SafeString:
     """The name of an item's writer, leading to their page if there is one."""
     if not item["has_page"]:
         return format_html("{}", item["writer"])
-    return format_html('<a class="person" href="/u/{0}">{0}</a>', item["writer"])
+    return format_html('<a class="person" href="{}">{}</a>', cached_reverse("pages:person", item["writer"]), item["writer"])

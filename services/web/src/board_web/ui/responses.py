@@ -5,6 +5,7 @@ from typing import Any
 
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.shortcuts import render
+from django.utils.functional import Promise
 
 from board_web.ui.forms import Form
 
@@ -12,9 +13,9 @@ from board_web.ui.forms import Form
 DELETED = "deleted=1"
 
 
-def see_other(address: str) -> HttpResponseRedirect:
+def see_other(address: str | Promise) -> HttpResponseRedirect:
     """A reload there sends nothing twice."""
-    return HttpResponseRedirect(address, status=HTTPStatus.SEE_OTHER)
+    return HttpResponseRedirect(str(address), status=HTTPStatus.SEE_OTHER)
 
 
 def form_page(request: HttpRequest, template: str, form: Form, **context: Any) -> HttpResponse:

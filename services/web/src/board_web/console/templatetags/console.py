@@ -18,6 +18,7 @@ from board_web.console.descriptions import clock, iso, trouble
 from board_web.console.snapshots import LAG_SECONDS, Snapshot
 from board_web.live.parts import noted
 from board_web.pages.templatetags.board import number
+from board_web.ui.reversing import cached_reverse
 
 register = template.Library()
 CACHE_ENTRIES = 2048
@@ -122,9 +123,10 @@ def _row(row: maps.Row, language: str) -> str:
     """`language` is that of the words on the tiles. The name of the topic is the only text that comes from outside."""
     topic = escape(row.topic)
     name = f'{topic.removesuffix(SUFFIX)}<span class="long">{SUFFIX}</span>' if topic.endswith(SUFFIX) else topic
-    held = "" if row.held_at is None else f' <a class="lag" href="/console/transactions">LSO&nbsp;{number(row.held_at)}</a>'
+    records, transactions = cached_reverse("console:partition", row.topic, row.index), cached_reverse("console:transactions")
+    held = "" if row.held_at is None else f' <a class="lag" href="{transactions}">LSO&nbsp;{number(row.held_at)}</a>'
     cells = (
-        f'<th scope="row"><a href="/console/topics/{topic}/{row.index}">{name}·{row.index}</a></th>',
+        f'<th scope="row"><a href="{records}">{name}·{row.index}</a></th>',
         *(_tile(tile, _words(language)) for tile in row.tiles),
         f'<td class="end">{"–" if row.end is None else number(row.end)}{held}</td>',
         *map(_reader, row.readers),

@@ -3,6 +3,7 @@
 from django.db.models import Q
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
+from django.urls import reverse
 from django.utils import timezone
 from django.utils.translation import gettext as _
 from django.views.decorators.http import require_http_methods, require_safe
@@ -29,7 +30,7 @@ def find(request: HttpRequest, user: User) -> HttpResponse:
     """By name, or among those that staff look for most."""
     name = request.GET.get("name", "")
     if person := user_by_name(name):
-        return see_other(f"/mod/u/{person.name}")
+        return see_other(reverse("moderation:account", args=[person.name]))
     suspended = User.objects.exclude(suspended_reason="").filter(Q(suspended_until=None) | Q(suspended_until__gt=timezone.now()))
     lists = {
         _("Newest accounts"): User.objects.order_by("-id")[:ACCOUNTS],
@@ -61,7 +62,8 @@ def show(request: HttpRequest, user: User, name: str) -> HttpResponse:
         return nobody(request)
     if form.is_valid():
         # Who has just resigned may no longer see this page.
-        return see_other(f"/u/{person.name}" if person == user and not person.is_staff else f"/mod/u/{person.name}")
+        page = "pages:person" if person == user and not person.is_staff else "moderation:account"
+        return see_other(reverse(page, args=[person.name]))
     context = {"person": person, "suspension": suspension, "change": change}
     return form_page(request, "moderation/account.html", form, removal=Removal.objects.filter(user=person).first(), **context)
 

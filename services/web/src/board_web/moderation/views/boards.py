@@ -4,6 +4,7 @@ from typing import Any
 
 from django import forms
 from django.http import Http404, HttpRequest, HttpResponse
+from django.urls import reverse, reverse_lazy
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 from django.views.decorators.http import require_http_methods, require_POST
@@ -19,7 +20,7 @@ from board_web.ui.signed_in import for_staff
 # As the article service has them.
 NAME_MAX = SLUG_MAX = 50
 SLUG = r"^[A-Za-z0-9]+(-[A-Za-z0-9]+)*\Z"
-SAVED = "/mod/boards?saved=1"
+SAVED = reverse_lazy("moderation:boards", query={"saved": 1})
 
 
 class BoardForm(Form):
@@ -104,7 +105,7 @@ def move(request: HttpRequest, user: User, slug: str) -> HttpResponse:
     if not form.is_valid():
         raise Http404
     board.board_change(user, _find(slug)["id"], form.cleaned_data)
-    return see_other(f"/mod/boards#board-{slug}")
+    return see_other(reverse("moderation:boards", fragment=f"board-{slug}"))
 
 
 def _find(slug: str) -> board.Json:

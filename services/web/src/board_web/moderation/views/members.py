@@ -4,6 +4,7 @@ from http import HTTPStatus
 
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
+from django.urls import reverse, reverse_lazy
 from django.utils.translation import gettext as _
 from django.views.decorators.http import require_http_methods, require_safe
 
@@ -20,7 +21,7 @@ from board_web.ui.errors import nobody
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import signed_in
 
-BLOCKS = "/settings/blocks"
+BLOCKS = reverse_lazy("moderation:blocks")
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
@@ -76,7 +77,7 @@ def block(request: HttpRequest, user: User, name: str) -> HttpResponse:
                 blocks.block(user, person)
         except blocks.TooManyBlocks:
             return _list(request, user, HTTPStatus.CONFLICT)
-    return see_other(BLOCKS if request.POST.get("next") == BLOCKS else f"/u/{person.name}")
+    return see_other(BLOCKS if request.POST.get("next") == BLOCKS else reverse("pages:person", args=[person.name]))
 
 
 @require_safe

@@ -2,6 +2,7 @@
 
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
+from django.urls import reverse
 from django.utils.translation import gettext_lazy as _
 from django.views.decorators.http import require_http_methods, require_safe
 
@@ -36,5 +37,5 @@ def edit(request: HttpRequest, user: User) -> HttpResponse:
     if form.is_valid():
         given = form.cleaned_data
         current.save(name=given["site_name"], tagline=given["tagline"], rules=given["content"].rstrip())
-        return see_other("/mod/site?saved=1")
+        return see_other(reverse("moderation:site", query={"saved": 1}))
     return form_page(request, "moderation/site.html", form)

@@ -4,6 +4,7 @@ import re
 
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
+from django.urls import reverse_lazy
 from django.utils.translation import gettext as _
 from django.views.decorators.http import require_http_methods, require_POST, require_safe
 from servicekit.rest.fields import parse_id
@@ -23,7 +24,7 @@ from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import for_staff
 
 CASES = 20
-QUEUE = "/mod"
+QUEUE = reverse_lazy("moderation:queue")
 # In the address of a decision's page: staff came from the queue, and go back to it.
 FROM_QUEUE = "queue"
 # What has become of a reported text, for the template _case.html. UNKNOWN: its service is down.

@@ -75,8 +75,7 @@ def article_rows(items: list[dict[str, Any]], with_boards: bool) -> SafeString:
         _render(
             "pages/_row.html",
             _shown(item, ROW),
-            short_time(item["created_at"], now, language),
-            name(item["board"]) if with_boards else None,
+            (("time", short_time(item["created_at"], now, language)), ("board_name", name(item["board"]) if with_boards else "")),
             language,
         )
         for item in items
@@ -132,8 +131,8 @@ def _entry(entry: Entry, reader: Any, is_closed: bool, time: SafeString, languag
         ("may_report", reader.is_authenticated and not is_mine and not reader.is_staff),
         ("may_moderate", reader.is_staff),
     )
-    more = answers, entry.earlier, entry.replies
-    return _render("pages/_comment.html", _shown(entry.comment, COMMENT) + allowed, time, more, language)
+    arguments = ("time", time), ("replies_to", answers), ("earlier_parent_id", entry.earlier), ("reply_count", entry.replies)
+    return _render("pages/_comment.html", _shown(entry.comment, COMMENT) + allowed, arguments, language)
 
 
 def _shown(item: dict[str, Any], names: tuple[str, ...]) -> Shown:
@@ -141,9 +140,9 @@ def _shown(item: dict[str, Any], names: tuple[str, ...]) -> Shown:
 
 
 @memoized(CACHE_BYTES)
-def _render(path: str, shown: Shown, time: SafeString, more: Any, language: str) -> SafeString:
-    """`language` is that of the texts in the template."""
-    context = {"item": dict(shown), "time": time, "more": more, "has_console": settings.CONSOLE_IS_PUBLIC}
+def _render(path: str, shown: Shown, arguments: Shown, language: str) -> SafeString:
+    """Render a template with the fields `shown` as its `item`, and with `arguments`. `language` is part of the cache key."""
+    context = {"item": dict(shown), **dict(arguments), "has_console": settings.CONSOLE_IS_PUBLIC}
     return mark_safe(get_template(path).render(context))
 
 

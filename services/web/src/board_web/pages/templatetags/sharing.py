@@ -13,6 +13,7 @@ from board_web.markup.direction import one_line
 from board_web.memoize import memoized
 from board_web.site.current import current
 from board_web.ui.origin import origin_of
+from board_web.ui.reversing import cached_reverse
 
 register = template.Library()
 CACHE_BYTES = 1 << 20
@@ -46,7 +47,7 @@ def _post_head(site_name: str, origin: str, post: tuple[str, str, str, str]) -> 
     if picture := shown and picture_addresses.parse(shown[1]):
         width, height = map(str, picture.page_size)
         said |= {"og:image": origin + picture.page_path, "og:image:width": width, "og:image:height": height}
-    return _tags(site_name, f"{origin}/a/{article_id}", said)
+    return _tags(site_name, origin + cached_reverse("pages:article", article_id), said)
 
 
 @register.filter

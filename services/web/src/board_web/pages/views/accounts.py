@@ -10,6 +10,7 @@ from django.contrib.auth import login, logout, update_session_auth_hash
 from django.core.exceptions import ValidationError
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
+from django.urls import reverse
 from django.utils.http import url_has_allowed_host_and_scheme
 from django.utils.translation import gettext as _
 from django.utils.translation import gettext_lazy
@@ -40,17 +41,17 @@ REASONS = {
 }
 # A password is typed again, so these forms are shown again, not sent again.
 PASSWORD_FORMS = {
-    "/signup": ("pages/sign_up.html", SignUpForm),
-    "/login": ("pages/log_in.html", LogInForm),
-    "/settings/password": ("pages/password.html", PasswordForm),
+    "pages:sign-up": ("pages/sign_up.html", SignUpForm),
+    "pages:log-in": ("pages/log_in.html", LogInForm),
+    "pages:change-password": ("pages/password.html", PasswordForm),
 }
 
 
 def safe_next(request: HttpRequest) -> str:
     """Where the visitor came from, if that is a page of this board; else the home page."""
-    address = request.POST.get("next") or request.GET.get("next") or "/"
+    address = request.POST.get("next") or request.GET.get("next") or reverse("pages:home")
     is_ours = url_has_allowed_host_and_scheme(address, {request.get_host()}, require_https=request.is_secure())
-    return address if is_ours else "/"
+    return address if is_ours else reverse("pages:home")
 
 
 def _go_on(request: HttpRequest, user: User) -> HttpResponse:
@@ -116,7 +117,7 @@ def log_in(request: HttpRequest) -> HttpResponse:
 def log_out(request: HttpRequest) -> HttpResponse:
     if request.method == "POST":
         logout(request)
-    return see_other("/")
+    return see_other(reverse("pages:home"))
 
 
 @sensitive_post_parameters("password", "new_password")
@@ -140,7 +141,7 @@ def change_password(request: HttpRequest, user: User) -> HttpResponse:
             form.add_too_many(error)
         else:
             update_session_auth_hash(request, user)
-            return see_other("/settings?password=changed")
+            return see_other(reverse("pages:settings", query={"password": "changed"}))
     return form_page(request, "pages/password.html", form)
 
 
@@ -148,12 +149,13 @@ def csrf_failure(request: HttpRequest, reason: str = "") -> HttpResponse:
     """Django's CSRF_FAILURE_VIEW: a form from before a log-in in another tab, or one of another site. Nothing was done yet."""
     if request.headers.get("Origin") == f"https://{request.get_host()}" and not request.is_secure():
         log.warning("a form came over HTTPS, but not to this process: name the proxy in between in BOARD_PROXY")
-    if sender_of(request) != Sender.THIS_BOARD or not (request.path in PASSWORD_FORMS or "content" in request.POST):
+    view_name = request.resolver_match.view_name if request.resolver_match else ""
+    if sender_of(request) != Sender.THIS_BOARD or not (view_name in PASSWORD_FORMS or "content" in request.POST):
         return not_accepted(request)
-    if request.path not in PASSWORD_FORMS:
+    if view_name not in PASSWORD_FORMS:
         # With all cookies gone the session is as well.
         return resend_page(request, _("This page has expired."), LogInForm(prefix=PREFIX) if user_of(request) is None else None)
-    template, kind = PASSWORD_FORMS[request.path]
+    template, kind = PASSWORD_FORMS[view_name]
     form = kind(request.POST)
     form.add_error(
         None, _("This page has expired. Please try again. If it happens again, allow cookies for this site in your browser.")

@@ -4,6 +4,7 @@ from typing import Any
 
 from django import forms
 from django.http import HttpRequest, HttpResponse
+from django.urls import reverse_lazy
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 from django.views.decorators.http import require_http_methods, require_POST
@@ -16,7 +17,7 @@ from board_web.ui.forms import Form
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import for_staff
 
-PAGE = "/mod/sign-up"
+PAGE = reverse_lazy("pages:admission")
 MODES = {
     admission.OPEN: _("Open: everybody can sign up"),
     admission.BY_INVITATION: _("By invitation: only with a link from staff"),

@@ -7,6 +7,7 @@ from django.conf import settings
 from django.core.exceptions import PermissionDenied
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
+from django.urls import reverse
 from django.views.decorators.http import require_http_methods, require_safe
 from servicekit.rest.problems import Unavailable
 
@@ -48,7 +49,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
         readers.reads(request, article_id)
     if cursor and comments is not None and not comments["items"]:
         # They were deleted.
-        return see_other(f"/a/{article_id}/comments/latest")
+        return see_other(reverse("pages:latest-comment", args=[article_id]))
     add_views([article], user)
     written = [article, *(comments["items"] if comments is not None else [])]
     is_saved, blocked = saved_and_blocked(user, article_id)
@@ -112,7 +113,7 @@ def write(request: HttpRequest, user: User, slug: str) -> HttpResponse:
         else:
             OwnWrites(request.session).wrote(article)
             note_posted(user, form)
-            return see_other(f"/a/{article['id']}")
+            return see_other(reverse("pages:article", args=[article["id"]]))
     return form_page(request, "pages/write.html", form, board=shown, preview=preview_of(request, form))
 
 
@@ -138,14 +139,14 @@ def edit(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
             try:
                 OwnWrites(request.session).wrote(board.article_edit(user, article_id, **form.cleaned_data))
                 note_posted(user, form)
-                return see_other(f"/a/{article_id}")
+                return see_other(reverse("pages:article", args=[article_id]))
             except Unavailable as error:
                 form.add_refusal(error)
             except Refused as refusal:
                 newer = refusal.problem.get("current")
                 if newer is not None and all(newer[name] == form.cleaned_data[name] for name in ("title", "content")):
                     # The same form was sent twice.
-                    return see_other(f"/a/{article_id}")
+                    return see_other(reverse("pages:article", args=[article_id]))
                 if newer is not None:
                     form = EditForm(form.cleaned_data | {"version": newer["version"]})
                 form.add_refusal(refusal)
@@ -166,14 +167,17 @@ def delete(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
         if is_mine and _may_have_comments_of_others(article_id, user):
             board.article_empty(user, article_id)
             OwnWrites(request.session).wrote(board.article_source(article_id, user))
-            return see_other(f"/a/{article_id}")
+            return see_other(reverse("pages:article", args=[article_id]))
         board.article_delete(user, article_id, form.cleaned_data["reason"])
         OwnWrites(request.session).deleted(article_id)
         if not is_mine:
             reports.close(Kind.ARTICLE, article_id)
-        return see_other(f"/b/{shown['slug']}?{DELETED}" if shown is not None else "/")
+        return see_other(
+            f"{reverse('pages:board', args=[shown['slug']])}?{DELETED}" if shown is not None else reverse("pages:home")
+        )
     people.add_names([article])
-    return form_page(request, "pages/delete.html", form, title=article["title"], back=f"/a/{article_id}", is_mine=is_mine)
+    back = reverse("pages:article", args=[article_id])
+    return form_page(request, "pages/delete.html", form, title=article["title"], back=back, is_mine=is_mine)
 
 
 def _may_have_comments_of_others(article_id: int, user: User) -> bool:
@@ -197,4 +201,4 @@ def like(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
     """Who logged in to like something comes here by GET, and finds the article with its button."""
     if request.method == "POST":
         OwnWrites(request.session).liked(board.like(user, article_id, liked=request.POST.get("liked") != "0"))
-    return see_other(f"/a/{article_id}#like")
+    return see_other(reverse("pages:article", args=[article_id], fragment="like"))

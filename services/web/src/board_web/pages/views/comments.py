@@ -4,10 +4,10 @@ from contextlib import suppress
 from http import HTTPStatus
 from itertools import dropwhile, takewhile
 from typing import Any
-from urllib.parse import urlencode
 
 from django.core.exceptions import PermissionDenied
 from django.http import Http404, HttpRequest, HttpResponse
+from django.urls import reverse
 from django.utils.translation import gettext as _
 from django.views.decorators.http import require_http_methods, require_safe
 from servicekit.rest.problems import Unavailable
@@ -43,7 +43,7 @@ def show(request: HttpRequest, comment_id: int) -> HttpResponse:
         page = {one["id"]: one for one in _page(request, place)}
         parent_id = page.get(str(comment_id), {}).get("parent_id")
         if parent_id is not None and parent_id not in page:
-            return see_other(f"/c/{comment_id}/below/{parent_id}")
+            return see_other(reverse("pages:comment-below", args=[comment_id, parent_id]))
     return see_other(_address(place, f"c{comment_id}"))
 
 
@@ -53,7 +53,7 @@ def show_below(request: HttpRequest, comment_id: int, parent_id: int) -> HttpRes
     place = board.comment_place(parent_id, page_size=1, user=user_of(request))
     if any(one["id"] == str(comment_id) for one in _page(request, place)):
         return see_other(_address(place, f"c{comment_id}"))
-    return see_other(f"/c/{comment_id}?{ALONE}=1")
+    return see_other(reverse("pages:comment", args=[comment_id], query={ALONE: 1}))
 
 
 @require_safe
@@ -61,14 +61,14 @@ def show_before(request: HttpRequest, comment_id: int) -> HttpResponse:
     """The comment before this one, which is the last of an earlier page when this is the first of its own."""
     place, page = _around(request, comment_id)
     before = list(takewhile(lambda one: one["id"] != str(comment_id), page))
-    return see_other(f"/c/{before[-1]['id']}" if before else f"/a/{place['article_id']}#comments")
+    return see_other(reverse("pages:comment", args=[before[-1]["id"]]) if before else _thread_address(place["article_id"]))
 
 
 @require_safe
 def show_latest(request: HttpRequest, article_id: int) -> HttpResponse:
     """The last comment of a thread."""
     last_id = board.last_comment_id(article_id, user_of(request))
-    return see_other(f"/c/{last_id}" if last_id else f"/a/{article_id}#comments")
+    return see_other(reverse("pages:comment", args=[last_id]) if last_id else _thread_address(article_id))
 
 
 @require_safe
@@ -83,7 +83,7 @@ def show_new(request: HttpRequest, article_id: int) -> HttpResponse:
             place = board.first_comment_since(article_id, user, since=since, cursor=after, page_size=COMMENTS)
             if place["comment_id"] is not None:
                 return see_other(_address(place, f"c{place['comment_id']}", since=since))
-    return see_other(f"/a/{article_id}/comments/latest" if after else f"/a/{article_id}#comments")
+    return see_other(reverse("pages:latest-comment", args=[article_id]) if after else _thread_address(article_id))
 
 
 def _around(request: HttpRequest, comment_id: int) -> tuple[dict[str, Any], list[dict[str, Any]]]:
@@ -107,8 +107,12 @@ def _page(request: HttpRequest, place: dict[str, Any]) -> list[dict[str, Any]]:
 
 
 def _address(place: dict[str, Any], fragment: str, **said: str) -> str:
-    query = urlencode(({"after": place["cursor"]} if place["cursor"] else {}) | said)
-    return f"/a/{place['article_id']}{'?' if query else ''}{query}#{fragment}"
+    query = ({"after": place["cursor"]} if place["cursor"] else {}) | said
+    return reverse("pages:article", args=[place["article_id"]], query=query, fragment=fragment)
+
+
+def _thread_address(article_id: int | str) -> str:
+    return reverse("pages:article", args=[article_id], fragment="comments")
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
@@ -116,7 +120,7 @@ def _address(place: dict[str, Any], fragment: str, **said: str) -> str:
 def write(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
     """A comment on an article, or a reply to the comment that `parent_id` names."""
     if request.method != "POST":
-        return see_other(f"/a/{article_id}#comments")
+        return see_other(_thread_address(article_id))
     form, parent_id = CommentForm(request.POST), request.POST.get("parent_id") or None
     attach(request, user, form)
     if form.is_valid() and PREVIEW not in request.POST:
@@ -135,7 +139,7 @@ def write(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
                 form.add_refusal(error)
         else:
             note_posted(user, form)
-            return see_other(f"/c/{comment['id']}")
+            return see_other(reverse("pages:comment", args=[comment["id"]]))
     return form_page(
         request, "pages/reply.html", form, parent_id=parent_id, article_id=article_id, preview=preview_of(request, form)
     )
@@ -183,7 +187,7 @@ def edit(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
                 board.comment_edit(user, comment_id, **form.cleaned_data)
                 OwnWrites(request.session).comment_edited()
                 note_posted(user, form)
-                return see_other(f"/c/{comment_id}")
+                return see_other(reverse("pages:comment", args=[comment_id]))
             except Unavailable as error:
                 form.add_refusal(error)
             except Refused as refusal:
@@ -217,4 +221,5 @@ def delete(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
             # With replies it keeps its place, and says so itself.
             return see_other(_address(place, f"c{comment_id}"))
         return see_other(_address(place, "deleted", deleted=following[0]["id"] if following else LAST))
-    return form_page(request, "pages/delete.html", form, comment=comment, back=f"/c/{comment_id}", is_mine=is_mine)
+    back = reverse("pages:comment", args=[comment_id])
+    return form_page(request, "pages/delete.html", form, comment=comment, back=back, is_mine=is_mine)

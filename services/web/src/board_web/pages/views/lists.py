@@ -25,6 +25,7 @@ from board_web.ui import people
 from board_web.ui.errors import nobody
 from board_web.ui.own_writes import OwnWrites
 from board_web.ui.responses import see_other
+from board_web.ui.reversing import cached_reverse
 from board_web.ui.signed_in import user_of
 
 HOME_POPULAR = 5
@@ -88,7 +89,7 @@ def _page_of_home(
         place = {"before": found["next_cursor"]} | ({"below": below} if is_read else {})
     else:
         return items, None
-    return items[:HOME_NEWEST], f"/?{urlencode(place)}"
+    return items[:HOME_NEWEST], f"{cached_reverse('pages:home')}?{urlencode(place)}"
 
 
 def _with_own(own: OwnWrites, items: list[dict[str, Any]], board_id: str | None) -> list[dict[str, Any]]:

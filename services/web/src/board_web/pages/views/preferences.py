@@ -3,6 +3,7 @@
 from django.conf import settings
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
+from django.urls import reverse
 from django.views.decorators.csrf import csrf_exempt
 from django.views.decorators.http import require_http_methods, require_safe
 
@@ -23,7 +24,7 @@ def show(request: HttpRequest) -> HttpResponse:
 def choose(request: HttpRequest) -> HttpResponse:
     """Each choice is a field with the name of its cookie; an empty one goes back to what is usual."""
     if request.method != "POST":
-        return see_other("/settings")
+        return see_other(reverse("pages:settings"))
     response = see_other(safe_next(request))
     for name, values in CHOICES.items():
         value = request.POST.get(name)

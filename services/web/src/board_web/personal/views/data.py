@@ -5,6 +5,7 @@ from http import HTTPStatus
 
 from django.contrib.auth import logout
 from django.http import HttpRequest, HttpResponse
+from django.urls import reverse
 from django.utils.translation import gettext as _
 from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_http_methods, require_safe
@@ -29,7 +30,7 @@ def change_email(request: HttpRequest, user: User) -> HttpResponse:
     form = EmailForm(request.POST or None, initial={"email": user.email})
     if form.is_confirmed_by(user, request.META["REMOTE_ADDR"]):
         services.email_change(user, form.cleaned_data["email"])
-        return see_other("/settings#account")
+        return see_other(_account_settings())
     return form_page(request, "personal/email.html", form)
 
 
@@ -37,7 +38,7 @@ def change_email(request: HttpRequest, user: User) -> HttpResponse:
 @signed_in
 def download(request: HttpRequest, user: User) -> HttpResponse:
     if request.method != "POST":
-        return see_other("/settings#account")
+        return see_other(_account_settings())
     try:
         return export.download(user)  # type: ignore[return-value]  # `signed_in` only passes it on
     except Unavailable:
@@ -54,7 +55,7 @@ def too_many_downloads(request: HttpRequest, error: limits.TooMany) -> HttpRespo
 
 
 def _no_download(request: HttpRequest, text: str, status: int) -> HttpResponse:
-    return notice(request, _("Your data cannot be downloaded right now."), text, ("/settings#account", _("Settings")), status)
+    return notice(request, _("Your data cannot be downloaded right now."), text, (_account_settings(), _("Settings")), status)
 
 
 @sensitive_post_parameters("password")
@@ -72,7 +73,7 @@ def delete(request: HttpRequest, user: User) -> HttpResponse:
             form.add_error(None, _("You are the last member of staff. Make somebody else staff first."))
         else:
             logout(request)
-            return see_other("/deleted")
+            return see_other(reverse("personal:deleted"))
     return form_page(request, "personal/delete.html", form, person=user, is_own=True)
 
 
@@ -86,16 +87,20 @@ def delete_for(request: HttpRequest, user: User, name: str) -> HttpResponse:
         return nobody(request)
     if person.is_staff:
         text = _("Staff delete their own accounts in the settings. To do it for them, take their staff status away first.")
-        return notice(request, _("This account belongs to staff."), text, ("/settings#account", _("Settings")), 403)
+        return notice(request, _("This account belongs to staff."), text, (_account_settings(), _("Settings")), 403)
     form = DeleteForForm(request.POST or None)
     if form.is_confirmed_by(user, request.META["REMOTE_ADDR"]):
         with suppress(NotFound):
             leaving.account_delete(person, by=user, reason=form.cleaned_data["reason"])
-        return see_other("/deleted")
+        return see_other(reverse("personal:deleted"))
     return form_page(request, "personal/delete.html", form, person=person, is_own=False)
 
 
 @require_safe
 def deleted(request: HttpRequest) -> HttpResponse:
     text = _("Its posts, comments and likes are being removed now.")
-    return notice(request, _("The account has been deleted."), text, ("/", _("See new posts")))
+    return notice(request, _("The account has been deleted."), text, (reverse("pages:home"), _("See new posts")))
+
+
+def _account_settings() -> str:
+    return reverse("pages:settings", fragment="account")

@@ -2,6 +2,7 @@
 
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
+from django.urls import reverse_lazy
 from django.views.decorators.cache import never_cache
 from django.views.decorators.http import require_http_methods, require_safe
 from servicekit.outbox.publishing import now
@@ -14,7 +15,7 @@ from board_web.personal.views.data import too_many_downloads
 from board_web.ui.responses import see_other
 from board_web.ui.signed_in import signed_in
 
-PATH = "/settings/export"
+PATH = reverse_lazy("personal:export")
 # The page loads itself again only at first, when most files are done: it would interrupt a screen reader.
 REFRESH_SECONDS, REFRESHING_SECONDS = 2, 10
 

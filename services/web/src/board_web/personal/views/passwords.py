@@ -6,6 +6,7 @@ from django.conf import settings
 from django.core.exceptions import ValidationError
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
+from django.urls import reverse
 from django.utils.translation import get_language
 from django.utils.translation import gettext as _
 from django.views.decorators.cache import never_cache
@@ -36,8 +37,8 @@ def forgot(request: HttpRequest) -> HttpResponse:
             form.add_too_many(error)
         else:
             mail.sender.add(mail.Wish(form.cleaned_data["name_or_email"], get_language()))
-            return see_other("/forgot/sent")
-    return form_page(request, "personal/forgot.html", form, here="/")
+            return see_other(reverse("personal:forgot-sent"))
+    return form_page(request, "personal/forgot.html", form, here=reverse("pages:home"))
 
 
 @require_safe
@@ -46,7 +47,7 @@ def sent(request: HttpRequest) -> HttpResponse:
         "If this account exists and has an e-mail address, a link is on its way. "
         "If nothing arrives within a few minutes, look in your spam folder, or ask the staff for a link."
     )
-    return notice(request, _("Check your e-mail."), text, ("/login", _("Log in")))
+    return notice(request, _("Check your e-mail."), text, (reverse("pages:log-in"), _("Log in")))
 
 
 @sensitive_post_parameters("new_password")
@@ -68,7 +69,7 @@ def reset(request: HttpRequest) -> HttpResponse:
             return see_other(resetting.PATH)
         return _choose_password(request, request.session.get(KEY, ""))
     except resetting.LinkEnded:
-        return see_other("/reset/ended")
+        return see_other(reverse("personal:reset-ended"))
 
 
 def _choose_password(request: HttpRequest, key: str) -> HttpResponse:
@@ -81,20 +82,22 @@ def _choose_password(request: HttpRequest, key: str) -> HttpResponse:
             form.add_error("new_password", error)
         else:
             request.session.pop(KEY, None)
-            return see_other("/reset/done")
-    return form_page(request, "personal/reset.html", form, person=person, here="/")
+            return see_other(reverse("personal:reset-done"))
+    return form_page(request, "personal/reset.html", form, person=person, here=reverse("pages:home"))
 
 
 @require_safe
 def done(request: HttpRequest) -> HttpResponse:
     text = _("You have been logged out everywhere. Log in with your new password.")
-    return notice(request, _("Your password has been changed."), text, ("/login", _("Log in")))
+    return notice(request, _("Your password has been changed."), text, (reverse("pages:log-in"), _("Log in")))
 
 
 @require_safe
 def ended(request: HttpRequest) -> HttpResponse:
     text = _("A link works once, for 24 hours. If yours is new, check that you copied all of it.")
-    return notice(request, _("This link is no longer valid."), text, ("/forgot", _("Get a new link")), HTTPStatus.GONE)
+    return notice(
+        request, _("This link is no longer valid."), text, (reverse("personal:forgot"), _("Get a new link")), HTTPStatus.GONE
+    )
 
 
 @never_cache
