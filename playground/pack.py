@@ -33,7 +33,7 @@ def do_everything() -> None:
     tab.do("send", '["key", "text"]')
     for name in STORIES:
         tab.tell(name)
-        while '"told": null' in tab.news():
+        while '"told": null' in tab.update():
             tab.advance(1000, float("inf"))
     replay.replay("cluster-disk", 1, None, lambda now_ms: None)
 

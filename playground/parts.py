@@ -25,7 +25,7 @@ NPM_TIMEOUT_SECONDS, PACK_TIMEOUT_SECONDS = 300, 600
 REAL_WORLD = (
     *("cli/", "testing/", "clock/real.py", "network/real.py", "node/runtime.py"),
     *("storage/real.py", "storage/worker.py", "storage/page_cache.py"),
-    *("node/monitor.py", "node/figures.py", "node/process.py", "server/metrics_listener.py"),
+    *("node/monitor.py", "node/metrics_page.py", "node/process.py", "server/metrics_listener.py"),
     *("network/tls.py", "server/tls_listener.py", "server/certificates.py", "server/principal_rules.py"),
 )
 # Directories with sources, and what a browser has no use for.

@@ -33,7 +33,7 @@ DIRECTORY = "simulation"
 MINUTES_DEFAULT = 1.0
 # After so many, the next one would say the same.
 FAILURES_MAX = 10
-LOOK_SECONDS = 0.25
+POLL_SECONDS = 0.25
 PLAIN_LINE_SECONDS = 10.0
 MS_PER_HOUR = 3_600_000
 
@@ -262,7 +262,7 @@ def run_all(options: argparse.Namespace, terminal: Terminal, sums: Sums) -> Runs
                 crew.begin(task)
             if not crew.is_busy:
                 break
-            for report in crew.reports(LOOK_SECONDS):
+            for report in crew.reports(POLL_SECONDS):
                 failure = runs.took(report)
                 if runs.is_replay:
                     show_replay(terminal, report)

@@ -4,9 +4,9 @@ import math
 import random
 
 import pytest
-from tinykraft.metrics import QUANTILES, Page, RequestFigures, Summary
+from tinykraft.metrics import QUANTILES, Page, RequestMetrics, Summary
 
-from .figures import Figures
+from .scraped_metrics import ScrapedMetrics
 
 
 def summary(*values: int) -> Summary:
@@ -34,18 +34,18 @@ def test_quantiles_of_many_values() -> None:
 
 def test_quantiles_forget_and_counts_do_not() -> None:
     made = summary(100, 100, 100)
-    made.turn()
+    made.rotate()
     made.observe(3)
     assert made.quantiles()["0.50"] == 103
-    made.turn()
+    made.rotate()
     assert made.quantiles()["0.50"] == 3
-    made.turn()
+    made.rotate()
     assert math.isnan(made.quantiles()["0.50"])
     assert (made.count, made.sum) == (4, 303)
 
 
 def test_requests_are_counted_by_api() -> None:
-    requests = RequestFigures()
+    requests = RequestMetrics()
     requests["Produce"].observe(2, 5, 100)
     requests["Produce"].observe(0, 7, 50)
     requests["Fetch"].observe(0, 500, 10)
@@ -61,7 +61,7 @@ def test_the_text_is_read_back() -> None:
     page.gauge("nobody", "Nothing to tell.", {}, "follower")
     page.summary("time", "Time.", {"a": summary(1, 2), "b": Summary()}, "lane")
     page.summary("delay", "Delay.", summary(4))
-    found = Figures(page.text())
+    found = ScrapedMetrics(page.text())
     assert found.families == {"requests": "counter", "lag": "gauge", "nobody": "gauge", "time": "summary", "delay": "summary"}
     assert found["requests_total{request=Produce}"] == 3
     assert found["requests_total{request=Fetch}"] == 0

@@ -5,7 +5,7 @@ from playground.live import GROUPS, PACE, PARTITIONS, TOPIC, Live
 from playground.values import Values
 
 NO_BUDGET = float("inf")
-COMMITS_KEPT = 20
+COMMITS_RETAINED = 20
 # Two a second, for one snapshot interval and what it takes to forget the records.
 METADATA_RECORDS_MAX = 200
 
@@ -25,28 +25,28 @@ def until_whole(live: Live) -> None:
         if live.is_whole():
             return
         live.advance(100, NO_BUDGET)
-    raise AssertionError(live.cluster.look())
+    raise AssertionError(live.cluster.snapshot())
 
 
 def now(live: Live) -> Values:
-    found = live.news()["now"]
+    found = live.update()["now"]
     assert isinstance(found, dict)
     return found
 
 
 def test_three_brokers_share_the_work(live: Live) -> None:
-    looked = now(live)
-    assert [broker["state"] for broker in looked["brokers"]] == ["ready"] * 3
-    assert {partition["leader"] for partition in looked["partitions"]} == {1, 2, 3}
-    assert {group["name"] for group in looked["groups"]} == set(GROUPS)
-    assert all(group["coordinator"] and len(group["offsets"]) == PARTITIONS for group in looked["groups"])
+    snapshot = now(live)
+    assert [broker["state"] for broker in snapshot["brokers"]] == ["ready"] * 3
+    assert {partition["leader"] for partition in snapshot["partitions"]} == {1, 2, 3}
+    assert {group["name"] for group in snapshot["groups"]} == set(GROUPS)
+    assert all(group["coordinator"] and len(group["offsets"]) == PARTITIONS for group in snapshot["groups"])
 
 
 def test_a_killed_leader_is_replaced_and_the_page_hears_when(live: Live) -> None:
     before, taken = live.cluster.leader(TOPIC, 0), now(live)["acknowledged"]
     live.do("kill", before)
     live.advance(3000, NO_BUDGET)
-    news = live.news()
+    news = live.update()
     assert news["now"]["partitions"][0]["leader"] not in (None, before)
     assert (news["now"]["acknowledged"] > taken, news["now"]["lost"], news["broken"]) == (True, 0, None)
     times = [change["at_ms"] for change in news["changes"]]
@@ -62,8 +62,8 @@ def test_each_thing_one_can_do_to_a_broker_can_be_undone(live: Live, deed: str) 
         live.do(deed, node_id)
         live.advance(4000, NO_BUDGET)
         until_whole(live)
-    looked = now(live)
-    assert (looked["lost"], live.broken) == (0, None)
+    snapshot = now(live)
+    assert (snapshot["lost"], live.broken) == (0, None)
 
 
 def test_a_cut_wire_shows_at_both_ends(live: Live) -> None:
@@ -76,7 +76,7 @@ def test_a_cut_wire_shows_at_both_ends(live: Live) -> None:
 def test_a_record_is_followed_to_everybody(live: Live) -> None:
     live.do("send", "minji", "hello")
     live.advance(5000, NO_BUDGET)
-    journey = live.news()["journey"]
+    journey = live.update()["journey"]
     steps = [(step["what"], step["who"]) for step in journey["steps"]]
     assert steps[0][0] == "sent"
     assert {who for what, who in steps if what == "has"} == {"1", "2", "3"}
@@ -91,7 +91,7 @@ def test_a_record_that_is_sent_to_a_dead_leader_arrives(live: Live) -> None:
         live.do("kill", live.cluster.leader(TOPIC, index) or 1)
         live.do("send", f"key {index}", "hello")
         live.advance(8000, NO_BUDGET)
-        assert "acknowledged" in [step["what"] for step in live.news()["journey"]["steps"]]
+        assert "acknowledged" in [step["what"] for step in live.update()["journey"]["steps"]]
         until_whole(live)
 
 
@@ -100,7 +100,7 @@ def brief(monkeypatch: pytest.MonkeyPatch) -> Live:
     """Records are kept for 20 seconds, and some commits; there are more of both than usual."""
     monkeypatch.setattr("playground.live.KEPT", {"segment.ms": "10000", "retention.ms": "20000"})
     monkeypatch.setattr("playground.live.PACE", PACE._replace(pause_ms_max=1000))
-    monkeypatch.setattr("simulation.ledger.COMMITS_KEPT", COMMITS_KEPT)
+    monkeypatch.setattr("simulation.oracle.COMMITS_RETAINED", COMMITS_RETAINED)
     live = Live()
     live.advance(60_000, NO_BUDGET)
     return live
@@ -110,7 +110,7 @@ def brief(monkeypatch: pytest.MonkeyPatch) -> Live:
 @pytest.mark.full
 def test_it_can_stay_open_for_hours(brief: Live, off: int | None) -> None:
     """What retention has deleted is forgotten by everybody who checks, also while a broker is off."""
-    ledger, audit = brief.house.ledger, brief.house.ledger.audit
+    oracle, audit = brief.under_test.oracle, brief.under_test.oracle.audit
     if off is not None:
         brief.do("kill", off)
     brief.advance(60_000, NO_BUDGET)
@@ -119,11 +119,11 @@ def test_it_can_stay_open_for_hours(brief: Live, off: int | None) -> None:
     assert taken > 1000
     for index in range(PARTITIONS):
         key = (brief.topic_id, index)
-        for known in (ledger.partition(*key).known, audit.committed[key], audit._batches[key]):
+        for known in (oracle.partition(*key).known, audit.committed[key], audit._batches[key]):
             assert 0 < len(known) < taken / 4
     # The metadata log begins anew behind each snapshot.
     assert 0 < len(audit._history) < METADATA_RECORDS_MAX
-    assert all(0 < len(commits.sent) < 2 * COMMITS_KEPT for commits in ledger.commits.values())
+    assert all(0 < len(commits.sent) < 2 * COMMITS_RETAINED for commits in oracle.commits.values())
     assert brief.broken is None
 
 
@@ -144,5 +144,5 @@ def test_a_record_that_nobody_takes_is_given_up(live: Live) -> None:
         live.do("kill", node_id)
     live.do("send", "minji", "hello")
     live.advance(100_000, NO_BUDGET)
-    assert [step["what"] for step in live.news()["journey"]["steps"]][-1] == "given-up"
+    assert [step["what"] for step in live.update()["journey"]["steps"]][-1] == "given-up"
     until_whole(live)

@@ -4,7 +4,7 @@
 
 const MEMORY = "https://memory.invalid/";
 const STEP_MS = 100; // waking up costs more than the few milliseconds of work that a step is
-const LOOK_MS = 300; // how often the page is told when there is nothing new but records
+const POLL_MS = 300; // how often the page is told when there is nothing new but records
 const BUDGET_MS = 100; // of this machine, for one step: a slow one falls behind instead of freezing
 const BEHIND_MS = 250; // a tab that was hidden goes on where it was
 
@@ -86,7 +86,7 @@ class Clock {
     const whole = Math.floor(this.due);
     this.due -= whole;
     const hasNews = whole > 0 && this.tab.advance(whole, BUDGET_MS);
-    if (hasNews || now - this.told >= LOOK_MS) this.report(now);
+    if (hasNews || now - this.told >= POLL_MS) this.report(now);
     const took = performance.now() - now;
     this.busy += took;
     setTimeout(() => this.tick(), Math.max(0, STEP_MS - took));
@@ -94,7 +94,7 @@ class Clock {
 
   report(now) {
     this.told = now;
-    tell({ news: JSON.parse(this.tab.news()), load: this.busy / Math.max(1, now - this.since) });
+    tell({ update: JSON.parse(this.tab.update()), load: this.busy / Math.max(1, now - this.since) });
     if (now - this.since > 1000) [this.since, this.busy] = [now, 0];
   }
 

@@ -1,7 +1,7 @@
 // Examples of the documentation, which run against three brokers in the worker. They stand in the page as the build has written them.
 "use strict";
 
-const PATIENCE_MS = 20000;
+const TIMEOUT_MS = 20000;
 
 function setUpExamples(say) {
   const status = (text) => ($("status").textContent = text);
@@ -23,7 +23,7 @@ function setUpExamples(say) {
       same.textContent = "";
       await engine.ready;
       // One that never ends holds the worker: it is started anew.
-      const watch = setTimeout(() => engine.restart(), PATIENCE_MS);
+      const watch = setTimeout(() => engine.restart(), TIMEOUT_MS);
       const printed = await engine.example(number + 1, code.value, example.dataset.seed);
       clearTimeout(watch);
       output.textContent = printed ?? say("does-not-end");

@@ -28,7 +28,7 @@ class LivePage {
       loaded: () => this.status(say("electing")),
       ready: () => this.ready(),
       failed: (why) => this.status(say("failed", { why: lastLine(why) })),
-      news: (news, { load }) => this.show(news, load),
+      update: (update, { load }) => this.show(update, load),
     });
     $("kill-leader").onclick = () => this.killLeader();
     $("restore").onclick = () => this.engine.do("restore");

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 import pytest
-from simulation.ledger import InvariantBroken
+from simulation.oracle import InvariantBroken
 from simulation.scripted import run
 from simulation.trace import replay_command
 

@@ -1,4 +1,4 @@
-"""A whole cluster with clients under faults, seed by seed: everything that was promised holds (`cluster_ledger`, `audit`)."""
+"""A whole cluster with clients under faults, seed by seed: everything that was promised holds (`cluster_oracle`, `audit`)."""
 
 from statistics import median
 

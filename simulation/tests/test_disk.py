@@ -6,7 +6,7 @@ import pytest
 from simulation.admin import Admin
 from simulation.alone import BROKER, SETTINGS
 from simulation.consumer import Consumer
-from simulation.ledger import Ledger
+from simulation.oracle import Oracle
 from simulation.producer import Producer
 from simulation.script import Script
 from simulation.world import Host, Simulation
@@ -21,10 +21,10 @@ class Lab:
 
     def __init__(self) -> None:
         self.simulation = Simulation("disk")
-        self.ledger = Ledger(self.simulation.note)
-        self.simulation.watchers.append(self.ledger)
+        self.oracle = Oracle(self.simulation.note)
+        self.simulation.watchers.append(self.oracle)
         self.host: Host = self.simulation.add_host(BROKER, 1, SETTINGS)
-        self.admin = Admin(self.simulation, self.ledger, "admin", BROKER)
+        self.admin = Admin(self.simulation, self.oracle, "admin", BROKER)
         self.made: dict[str, UUID] = {}
         self.host.start()
         self.make_topic("article-topic")
@@ -32,7 +32,7 @@ class Lab:
         topic_id = self.made["article-topic"]
         self.producer = Producer(
             self.simulation,
-            self.ledger,
+            self.oracle,
             "producer",
             BROKER,
             topic="article-topic",
@@ -41,7 +41,7 @@ class Lab:
             idempotent=True,
         )
         topics = {"article-topic": (topic_id, 1)}
-        self.consumer = Consumer(self.simulation, self.ledger, "consumer", BROKER, group="mail", topics=topics)
+        self.consumer = Consumer(self.simulation, self.oracle, "consumer", BROKER, group="mail", topics=topics)
         self.run(5 * SECOND_MS)
 
     def make_topic(self, name: str) -> None:
@@ -55,11 +55,11 @@ class Lab:
 
     @property
     def acknowledged(self) -> int:
-        return sum(len(partition.acknowledged) for partition in self.ledger.partitions.values())
+        return sum(len(partition.acknowledged) for partition in self.oracle.partitions.values())
 
     @property
     def read(self) -> int:
-        return sum(len(offsets) for offsets in self.ledger.processed.get("mail", {}).values())
+        return sum(len(offsets) for offsets in self.oracle.processed.get("mail", {}).values())
 
 
 @pytest.mark.full
@@ -69,19 +69,19 @@ def test_a_full_disk_refuses_writes_serves_reads_and_recovers_by_itself() -> Non
     lab.run(SECOND_MS)
     before = lab.acknowledged
     assert before > 10
-    late = Consumer(lab.simulation, lab.ledger, "late", BROKER, group="late", topics=lab.consumer.topics)
+    late = Consumer(lab.simulation, lab.oracle, "late", BROKER, group="late", topics=lab.consumer.topics)
     lab.run(20 * SECOND_MS)
     assert lab.acknowledged == before
     assert set(lab.producer.refused) == {ErrorCode.KAFKA_STORAGE_ERROR}
     assert lab.read == before, "what stands there is read"
     assert late.doing != "records", "a new member cannot be written down"
-    assert lab.host.lives == 1
+    assert lab.host.incarnations == 1
     lab.host.storage.capacity_bytes = None
     lab.run(20 * SECOND_MS)
     assert lab.acknowledged > before + 10
     assert lab.read > before
-    assert lab.ledger.processed["late"]
-    assert (lab.host.lives, lab.host.fatal) == (1, [])
+    assert lab.oracle.processed["late"]
+    assert (lab.host.incarnations, lab.host.fatal) == (1, [])
 
 
 @pytest.mark.full
@@ -94,7 +94,7 @@ def test_a_full_disk_refuses_a_topic_until_there_is_room() -> None:
     lab.host.storage.capacity_bytes = None
     lab.run(20 * SECOND_MS)
     assert "comment-topic" in lab.made
-    assert (lab.host.lives, lab.host.fatal) == (1, [])
+    assert (lab.host.incarnations, lab.host.fatal) == (1, [])
 
 
 @pytest.mark.full
@@ -109,7 +109,7 @@ def test_a_partition_without_room_is_made_when_there_is_some() -> None:
     assert "comment-topic" in lab.made
     producer = Producer(
         lab.simulation,
-        lab.ledger,
+        lab.oracle,
         "second",
         BROKER,
         topic="comment-topic",
@@ -121,8 +121,8 @@ def test_a_partition_without_room_is_made_when_there_is_some() -> None:
     assert set(producer.refused) == {ErrorCode.KAFKA_STORAGE_ERROR}
     lab.host.storage.capacity_bytes = None
     lab.run(10 * SECOND_MS)
-    assert lab.ledger.partitions[lab.made["comment-topic"], 0].acknowledged
-    assert (lab.host.lives, lab.host.fatal) == (1, [])
+    assert lab.oracle.partitions[lab.made["comment-topic"], 0].acknowledged
+    assert (lab.host.incarnations, lab.host.fatal) == (1, [])
 
 
 @pytest.mark.full
@@ -138,7 +138,7 @@ def test_producers_do_not_wait_for_a_slow_fsync_and_administrators_do() -> None:
     assert "comment-topic" not in lab.made, "it is not answered before it is durable"
     lab.run(10 * SECOND_MS)
     assert "comment-topic" in lab.made
-    assert lab.host.lives == 1
+    assert lab.host.incarnations == 1
 
 
 def test_a_failed_fsync_ends_the_node_and_names_the_file() -> None:

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 import pytest
-from simulation.ledger import InvariantBroken
+from simulation.oracle import InvariantBroken
 from simulation.scripted.cluster_scenario import ScriptedCluster
 from simulation.world import DATA
 
@@ -19,7 +19,7 @@ def test_other_metadata_and_other_committed_offsets_are_noticed() -> None:
     for name in [name for name in follower.storage.inside(directory) if name.endswith(".log")]:
         follower.storage.remove(f"{directory}/{name}")
     with pytest.raises(InvariantBroken, match="would load different values"):
-        run.house.ledger.finish()
+        run.under_test.oracle.finish()
     metadata = follower.broker.metadata
     metadata.image = replace(metadata.image, topics={})
     with pytest.raises(InvariantBroken, match="have different metadata at offset"):

@@ -1,7 +1,7 @@
 """What the history of transactions takes for a contradiction."""
 
 import pytest
-from simulation.ledger import InvariantBroken
+from simulation.oracle import InvariantBroken
 from simulation.transactions.history import History, Identity, Transaction
 
 PLACE = ("outputs", 0)

@@ -181,7 +181,7 @@ def a_copy_trusts_the_addresses_in_its_metadata(patch: pytest.MonkeyPatch) -> No
 
 def a_topic_is_hidden_from_one_client(patch: pytest.MonkeyPatch) -> None:
     """While brokers may lag behind, that cannot be told from a late answer."""
-    answer = metadata._answer
+    result = metadata._answer
 
     def short(request: Any, context: Any, broker: Any) -> Any:
         def respond(response: Any) -> None:
@@ -189,14 +189,14 @@ def a_topic_is_hidden_from_one_client(patch: pytest.MonkeyPatch) -> None:
                 response.topics = [topic for topic in response.topics if topic.name != "comment-topic"]
             context.respond(response)
 
-        return answer(request, replace(context, respond=respond), broker)
+        return result(request, replace(context, respond=respond), broker)
 
     patch.setattr(metadata, "_answer", short)
 
 
 def old_findings_fence(patch: pytest.MonkeyPatch) -> None:
     """A new controller fences those that its node could not reach before, without another look."""
-    patch.setattr(doors.Doors, "confirm", doors.Doors._closed)
+    patch.setattr(doors.FailureDetector, "confirm", doors.FailureDetector._closed)
 
 
 def the_last_known_leader_is_elected(patch: pytest.MonkeyPatch) -> None:

@@ -35,21 +35,21 @@ class Lab:
         data = build_batch([(None, value) for value in values], 1000, base_offset=offset, leader_epoch=epoch)
         self.segment(segment).append([data])
 
-    def look(self) -> list[tuple[list[int], int | None]]:
+    def scan(self) -> list[tuple[list[int], int | None]]:
         """Where the batches stand that came, and where it was cut."""
         changes: list[Change] = []
-        self.disk.look(changes.append)
+        self.disk.scan(changes.append)
         return [([batch.base for batch in change.came], change.cut_to) for change in changes]
 
 
 def test_what_was_read_once_is_not_told_again() -> None:
     lab = Lab()
     lab.append(0, 0, b"a", b"b")
-    assert lab.look() == [([0], None)]
-    assert lab.look() == []
+    assert lab.scan() == [([0], None)]
+    assert lab.scan() == []
     lab.append(0, 2, b"c", epoch=3)
     lab.append(3, 3, b"d")
-    assert lab.look() == [([2, 3], None)]
+    assert lab.scan() == [([2, 3], None)]
     log = lab.disk.logs[KEY]
     assert (log.start, log.end, log.records) == (0, 4, {0: b"a", 1: b"b", 2: b"c", 3: b"d"})
     assert [batch.epoch for batch in log.between(0, 4)] == [0, 3, 0]
@@ -60,14 +60,14 @@ def test_compaction_is_no_cut_and_a_cut_of_a_compacted_log_is_one(monkeypatch: p
     lab = Lab()
     for segment, offset in ((0, 0), (0, 1), (0, 2), (3, 3)):
         lab.append(segment, offset, b"%d" % offset)
-    lab.look()
+    lab.scan()
     lab.segment(0).truncate(0)
     lab.append(0, 1, b"1")
-    assert lab.look() == []
+    assert lab.scan() == []
     log = lab.disk.logs[KEY]
     assert (log.end, log.compactions, [batch.base for batch in log.between(0, 4)]) == (4, 1, [1, 3])
     lab.segment(3).truncate(0)
-    assert lab.look() == [([], 3)]
+    assert lab.scan() == [([], 3)]
 
 
 def test_a_cut_is_told_also_when_as_much_was_written_again() -> None:
@@ -75,10 +75,10 @@ def test_a_cut_is_told_also_when_as_much_was_written_again() -> None:
     lab.append(0, 0, b"a")
     size = lab.segment(0).size
     lab.append(0, 1, b"b")
-    lab.look()
+    lab.scan()
     lab.segment(0).truncate(size)
     lab.append(0, 1, b"B", epoch=1)
-    assert lab.look() == [([1], 1)]
+    assert lab.scan() == [([1], 1)]
     assert lab.disk.logs[KEY].records == {0: b"a", 1: b"B"}
 
 
@@ -86,22 +86,22 @@ def test_a_segment_is_found_whatever_else_is_in_the_directory() -> None:
     """As many files as before, and another one among them."""
     lab = Lab()
     lab.storage.open(f"{DIRECTORY}/00000000000000000000.index")
-    assert lab.look() == []
+    assert lab.scan() == []
     lab.storage.remove(f"{DIRECTORY}/00000000000000000000.index")
     lab.append(0, 0, b"a")
-    assert lab.look() == [([0], None)]
+    assert lab.scan() == [([0], None)]
     lab.storage.open(f"{DIRECTORY}/00000000000000000000.index")
-    assert lab.look() == []
+    assert lab.scan() == []
     lab.storage.remove(f"{DIRECTORY}/00000000000000000000.index")
     lab.append(1, 1, b"b")
-    assert lab.look() == [([1], None)]
+    assert lab.scan() == [([1], None)]
 
 
 def test_a_torn_tail_is_no_part_of_a_log() -> None:
     lab = Lab()
     lab.append(0, 0, b"a")
     lab.segment(0).append([bytes(200)])
-    assert lab.look() == [([0], None)]
+    assert lab.scan() == [([0], None)]
     assert lab.disk.logs[KEY].end == 1
 
 
@@ -109,22 +109,22 @@ def test_a_log_that_begins_anew_and_one_that_loses_its_beginning() -> None:
     lab = Lab()
     lab.append(0, 0, b"a")
     lab.append(1, 1, b"b")
-    lab.look()
+    lab.scan()
     lab.storage.remove(f"{DIRECTORY}/{0:020d}.log")
-    lab.look()
+    lab.scan()
     log = lab.disk.logs[KEY]
     assert (log.start, log.end, log.restarts) == (1, 2, 0)
     lab.storage.remove(f"{DIRECTORY}/{1:020d}.log")
     lab.append(9, 9, b"z")
-    assert lab.look() == [([9], None)]
+    assert lab.scan() == [([9], None)]
     assert (log.start, log.end, log.restarts) == (9, 10, 1)
 
 
 def test_a_topic_that_is_made_again_has_a_log_of_its_own() -> None:
     lab = Lab()
     lab.append(0, 0, b"a")
-    lab.look()
+    lab.scan()
     lab.storage.rename(DIRECTORY, f"{DIRECTORY}.{TOPIC.hex}-delete")
     lab.make(UUID(int=8))
-    lab.look()
+    lab.scan()
     assert {key: log.end for key, log in lab.disk.logs.items()} == {(UUID(int=8), 0): 0}

@@ -1,7 +1,7 @@
 """Without a planted bug every script of faults ends well, and what is dangerous has happened in it, whatever the seed."""
 
 import pytest
-from simulation.ledger import InvariantBroken
+from simulation.oracle import InvariantBroken
 from simulation.scripted import SCRIPTS, run
 from simulation.scripted.scenario import ScriptedScenario
 

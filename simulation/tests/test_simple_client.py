@@ -5,7 +5,7 @@ from simulation.script import Script
 from simulation.simple_client import SimpleClient, Written
 from simulation.world import Simulation
 
-PATIENCE_MS = 60_000
+TIMEOUT_MS = 60_000
 
 
 def test_it_writes_and_reads_though_a_leader_dies() -> None:
@@ -25,8 +25,8 @@ def test_it_writes_and_reads_though_a_leader_dies() -> None:
         seen.append((yield from client.read("orders", partition=0, offset=1)))
 
     cluster.start()
-    simulation.run_until(PATIENCE_MS, lambda: all(host.ready for host in cluster.hosts))
+    simulation.run_until(TIMEOUT_MS, lambda: all(host.ready for host in cluster.hosts))
     client.spawn(script())
-    assert simulation.run_until(2 * PATIENCE_MS, lambda: len(seen) == 4), client.doing
+    assert simulation.run_until(2 * TIMEOUT_MS, lambda: len(seen) == 4), client.doing
     assert seen == [Written(0, 0), Written(0, 1), ["coffee", "tea"], ["tea"]]
-    assert not cluster.ledger.partitions  # Nobody has told it anything.
+    assert not cluster.oracle.partitions  # Nobody has told it anything.

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 import simulate
 from board_cli.deployment import lock
-from simulation.ledger import InvariantBroken
+from simulation.oracle import InvariantBroken
 from simulation.scenario import KINDS, Outcome
 from sums import Sums, Version, this_version
 from tinykraft.node.coordinator_log import NodeCoordinatorLog

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from simulation.ledger import InvariantBroken
+from simulation.oracle import InvariantBroken
 from simulation.scenario import Outcome, Scenario, run
 from simulation.workers import Crew, Report, Task
 from waiting import wait_until

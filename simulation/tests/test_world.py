@@ -6,7 +6,7 @@ from collections.abc import Callable
 import pytest
 from simulation.admin import Admin
 from simulation.alone import SETTINGS
-from simulation.ledger import Ledger
+from simulation.oracle import Oracle
 from simulation.script import Script, all_of
 from simulation.trace import LINES_SHOWN, Trace
 from simulation.world import Host, Simulation
@@ -56,7 +56,7 @@ def test_hosts_live_and_die_by_themselves() -> None:
     simulation.run_until(10_000)
     assert [what for name, what in witness.seen if name == "broker-1"] == ["started", "torn", "started"]
     assert [what for name, what in witness.seen if name == "broker-2"] == ["started", "stopped", "process", "started"]
-    assert (first.lives, second.lives) == (2, 2)
+    assert (first.incarnations, second.incarnations) == (2, 2)
     assert first.storage.files().keys() & second.storage.files().keys()
 
 
@@ -93,19 +93,19 @@ def test_a_host_that_does_not_start_says_why_and_tries_again() -> None:
     first.storage.fail_writes = False
     simulation.run_until(6000)
     assert first.ready
-    assert second.lives == 1
+    assert second.incarnations == 1
 
 
 def test_clients_talk_to_the_host_they_mean() -> None:
     simulation, _, _, second = two_hosts()
-    ledger = Ledger(simulation.note)
+    oracle = Oracle(simulation.note)
     made = []
 
     def make(admin: Admin, name: str) -> Script:
         made.append((yield from admin.create_topic(name, 1, {})))
 
     for number in (1, 2):
-        admin = Admin(simulation, ledger, f"admin-{number}", f"broker-{number}")
+        admin = Admin(simulation, oracle, f"admin-{number}", f"broker-{number}")
         admin.spawn(make(admin, f"topic-{number}"))
     simulation.run_until(2000)
     assert len(made) == 2

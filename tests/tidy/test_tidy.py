@@ -32,7 +32,7 @@ SEAM = (
     "storage/worker.py",
     "network/real.py",
     # A thread that reads the keys of OAUTHBEARER.
-    "network/errand.py",
+    "network/background_job.py",
     # A thread for codecs that cannot pause. It computes, and only how long that takes depends on the machine.
     "log/decompressor.py",
     "node/runtime.py",

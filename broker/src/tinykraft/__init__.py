@@ -3,4 +3,10 @@
 The layers, from the entry points down to the ground, are listed in ARCHITECTURE.md and enforced by import-linter.
 """
 
+from tinykraft_wire.aliases import install
+
+from tinykraft._aliases import ALIASES
+
 __version__ = "0.1.0"
+
+install(ALIASES)

@@ -1,7 +1,7 @@
 """Figures of a node: how often something happened, how long it took, and the text in which Prometheus reads that.
 
 A figure belongs to the object that it describes, and is read there when somebody asks; nothing is pushed anywhere. Counters are
-plain integers. Leaves out: which figures there are, and their names (`node.figures`).
+plain integers. Leaves out: which figures there are, and their names (`node.metrics_page`).
 """
 
 import math
@@ -36,7 +36,7 @@ class Summary:
         self.sum += value
         self.buckets[_bucket(value)] += 1
 
-    def turn(self) -> None:
+    def rotate(self) -> None:
         """Begin a new period, and forget the one before the last."""
         self._forgotten += sum(self._buckets_before)
         self._buckets_before, self.buckets = self.buckets, [0] * BUCKETS
@@ -65,7 +65,7 @@ def _largest(bucket: int) -> int:
     return ((bucket - shift * 8 + 1) << shift) - 1
 
 
-class ApiFigures:
+class ApiMetrics:
     """Requests of one kind: milliseconds until they ran, milliseconds until they were answered, and all their bytes."""
 
     __slots__ = ("bytes", "queued_ms", "total_ms")
@@ -84,11 +84,11 @@ class ApiFigures:
             self.queued_ms.buckets[0] += 1
 
 
-class RequestFigures(dict[str, ApiFigures]):
+class RequestMetrics(dict[str, ApiMetrics]):
     """By API. Bound: there are as many as this node serves."""
 
-    def __missing__(self, api: str) -> ApiFigures:
-        self[api] = made = ApiFigures()
+    def __missing__(self, api: str) -> ApiMetrics:
+        self[api] = made = ApiMetrics()
         return made
 
 

@@ -87,13 +87,13 @@ class Peers:
 
         `on_done` gets the response or a `RequestFailed`: once, in a later turn of the loop, and not after `stop`.
         """
-        answer = partial(self._unless_stopped, on_done)
+        response = partial(self._unless_stopped, on_done)
         if node_id == self._config.node_id:
-            self._clock.call_soon(partial(self._unless_stopped, self._run_locally, request, answer))
+            self._clock.call_soon(partial(self._unless_stopped, self._run_locally, request, response))
         elif (line := self._lines.get((node_id, request.API_KEY)) or self._open(node_id, request.API_KEY)) is None:
-            self._clock.call_soon(partial(answer, ConnectionFailed(f"broker {node_id} is not alive")))
+            self._clock.call_soon(partial(response, ConnectionFailed(f"broker {node_id} is not alive")))
         else:
-            line.add(request, answer)
+            line.add(request, response)
 
     def follow(self, before: MetadataImage, after: MetadataImage) -> None:
         """Stop waiting for a broker that was fenced or has started again."""
@@ -171,9 +171,9 @@ class _Line:
             name, request = self._purpose.items, merged[0].request
             if name:
                 request = type(request)(**{name: [item for asked in merged for item in getattr(asked.request, name)]})
-            self._connection.submit(request, self._purpose.timeout_ms, partial(self._answered, merged))
+            self._connection.submit(request, self._purpose.timeout_ms, partial(self._on_response, merged))
 
-    def _answered(self, merged: list[_Asked], outcome: Outcome) -> None:
+    def _on_response(self, merged: list[_Asked], outcome: Outcome) -> None:
         # Not at once: a connection that has failed is dropped only after this call.
         self._clock.call_soon(self._send_next)
         if isinstance(outcome, RequestFailed):

@@ -79,9 +79,9 @@ def test_it_agrees_with_a_plain_reading_while_acls_come_and_go(default: bool) ->
         authorizer.load(*acls)
         for name in names:
             for operation in operations:
-                answer = authorizer.allows(ALICE, Permission(operation, ResourceType.TOPIC), name, quiet=True)
-                assert answer == plainly(acls, ALICE, operation, name, default=default), (acls, operation, name)
-                seen.add(answer)
+                response = authorizer.allows(ALICE, Permission(operation, ResourceType.TOPIC), name, quiet=True)
+                assert response == plainly(acls, ALICE, operation, name, default=default), (acls, operation, name)
+                seen.add(response)
     assert seen == {False, True}
 
 
@@ -140,7 +140,7 @@ def test_whether_any_topic_may_be_written(allowed: tuple[str, int], denied: tupl
 def test_an_answer_is_found_once_and_not_all_are_remembered(monkeypatch: pytest.MonkeyPatch) -> None:
     asked: list[str] = []
     monkeypatch.setattr(Rules, "operations", lambda self, principal, host, kind, name: asked.append(name))
-    monkeypatch.setattr(standard, "REMEMBERED_MAX", 2)
+    monkeypatch.setattr(standard, "CACHED_MAX", 2)
     authorizer, long = Authorizer(WRITE), "g" * 1000
     for name in ("a", "a", long, long, "b", "a", "c", "a"):
         authorizer.allows(ALICE, READ_GROUP, name)

@@ -53,14 +53,14 @@ def test_listing_by_state(cluster: Cluster, make_topic: MakeTopic, fresh: Fresh,
 
 
 def test_a_broker_that_loads_its_groups_is_asked_again(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    answers = [
+    responses = [
         ListGroupsResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS),
         ListGroupsResponse(groups=[ListedGroup(group_id="late")]),
     ]
-    asked = SimpleNamespace(ask=lambda request, kind: answers.pop(0))
+    asked = SimpleNamespace(ask=lambda request, kind: responses.pop(0))
     monkeypatch.setattr(cluster, "node", lambda node_id: asked)
     assert [group.group_id for group in list_groups(cluster)] == ["late"]
-    assert answers == []
+    assert responses == []
 
 
 def test_describing_members(cluster: Cluster, make_topic: MakeTopic, fresh: Fresh, join: Join) -> None:

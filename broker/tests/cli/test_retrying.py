@@ -2,7 +2,7 @@
 
 import pytest
 from tinykraft.cli import retrying
-from tinykraft.cli.retrying import patiently
+from tinykraft.cli.retrying import with_retries
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
 PASSING = {ErrorCode.COORDINATOR_NOT_AVAILABLE}
@@ -28,20 +28,20 @@ def short_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_errors_that_pass_are_waited_for() -> None:
-    answers = Answers(*[ErrorCode.COORDINATOR_NOT_AVAILABLE] * 3)
-    assert patiently(answers, PASSING, 60) == "done"
-    assert answers.asked == 4
+    responses = Answers(*[ErrorCode.COORDINATOR_NOT_AVAILABLE] * 3)
+    assert with_retries(responses, PASSING, 60) == "done"
+    assert responses.asked == 4
 
 
 def test_others_are_final() -> None:
-    answers = Answers(ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.INVALID_GROUP_ID)
+    responses = Answers(ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.INVALID_GROUP_ID)
     with pytest.raises(KafkaError, match="INVALID_GROUP_ID"):
-        patiently(answers, PASSING, 60)
-    assert answers.asked == 2
+        with_retries(responses, PASSING, 60)
+    assert responses.asked == 2
 
 
 def test_the_last_error_when_the_time_is_over() -> None:
-    answers = Answers(*[ErrorCode.COORDINATOR_NOT_AVAILABLE] * 1000)
+    responses = Answers(*[ErrorCode.COORDINATOR_NOT_AVAILABLE] * 1000)
     with pytest.raises(KafkaError, match="COORDINATOR_NOT_AVAILABLE"):
-        patiently(answers, PASSING, 0.01)
-    assert 1 <= answers.asked < 1000
+        with_retries(responses, PASSING, 0.01)
+    assert 1 <= responses.asked < 1000

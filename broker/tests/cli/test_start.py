@@ -11,7 +11,7 @@ import requests
 from tinykraft.cli.start import _log_level, load_config, main
 from tinykraft.config import ConfigError
 
-from ..figures import Figures
+from ..scraped_metrics import ScrapedMetrics
 
 
 @pytest.fixture(autouse=True)
@@ -135,10 +135,10 @@ def test_metrics_are_served_where_the_option_says(tmp_path: Path) -> None:
         assert process.stdout.readline().startswith("ready ")
         with requests.Session() as session:
             session.trust_env = False
-            answer = session.get(url, timeout=60)
+            response = session.get(url, timeout=60)
             assert session.get(url.removesuffix("metrics"), timeout=60).status_code == 404
-        assert answer.headers["Content-Type"] == "text/plain; version=0.0.4; charset=utf-8"
-        assert Figures(answer.text)["kafka_controller_kafkacontroller_activecontrollercount"] == 1
+        assert response.headers["Content-Type"] == "text/plain; version=0.0.4; charset=utf-8"
+        assert ScrapedMetrics(response.text)["kafka_controller_kafkacontroller_activecontrollercount"] == 1
         process.terminate()
         process.communicate(timeout=60)
         assert process.returncode == 0

@@ -5,7 +5,7 @@ import time
 import pytest
 from tinykraft.cli.cluster import Cluster
 from tinykraft.cli.failures import check
-from tinykraft.cli.retrying import patiently
+from tinykraft.cli.retrying import with_retries
 from tinykraft.testing import BrokerProcess
 from tinykraft_wire.client.retriable import RETRIABLE
 from tinykraft_wire.protocol.messages.end_txn import EndTxnRequest, EndTxnResponse
@@ -25,7 +25,7 @@ class Producer:
     def __init__(self, cluster: Cluster, name: str) -> None:
         self._cluster, self.name = cluster, name
         cluster.transaction_coordinator(name)
-        patiently(self._init, RETRIABLE)
+        with_retries(self._init, RETRIABLE)
 
     def _init(self) -> None:
         request = InitProducerIdRequest(transactional_id=self.name, transaction_timeout_ms=10 * MINUTE_MS)
@@ -44,7 +44,7 @@ class Producer:
             response = self._cluster.any().ask(request, ProduceResponse, version_max=version)
             check(response.responses[0].partition_responses[0].error_code)
 
-        patiently(ask, RETRIABLE)
+        with_retries(ask, RETRIABLE)
 
     def end(self, *, commit: bool) -> None:
         request = EndTxnRequest(transactional_id=self.name, producer_id=self.id, producer_epoch=self.epoch, committed=commit)

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 from tinykraft.config import BrokerConfig, ConfigError
-from tinykraft.config.files import parse_properties
 from tinykraft.config.sources import SHIPPED, cluster_id, combine, foreign
+from tinykraft_wire.client.properties import parse_properties
 
 TESTCONTAINERS = """
 CLUSTER_ID=4L6g3nShT-eMCtK--X86sw KAFKA_NODE_ID=1 KAFKA_BROKER_ID=1 KAFKA_PROCESS_ROLES=broker,controller

@@ -3,7 +3,6 @@
 import pytest
 from tinykraft.config.broker import BrokerConfig
 from tinykraft.config.definitions import BY_NAME
-from tinykraft.config.files import parse_properties
 from tinykraft.config.later import LATER
 from tinykraft.config.setting import ConfigError
 from tinykraft.config.sources import (
@@ -14,6 +13,7 @@ from tinykraft.config.sources import (
     from_environment,
     parse_override,
 )
+from tinykraft_wire.client.properties import parse_properties
 
 FILE = """
 # a comment

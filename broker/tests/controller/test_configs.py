@@ -38,9 +38,9 @@ def request_of(*resources: AlterConfigsResource, validate_only: bool = False) ->
 
 
 def alter(cluster: Cluster, *changes: Change, name: str = "t", kind: int = TOPIC_RESOURCE) -> tuple[str, str | None]:
-    (answer,) = cluster.decide(alter_configs, request_of(resource(name, *changes, kind=kind))).responses
-    assert (answer.resource_type, answer.resource_name) == (kind, name)
-    return ErrorCode(answer.error_code).name, answer.error_message
+    (response,) = cluster.decide(alter_configs, request_of(resource(name, *changes, kind=kind))).responses
+    assert (response.resource_type, response.resource_name) == (kind, name)
+    return ErrorCode(response.error_code).name, response.error_message
 
 
 def settings(cluster: Cluster, name: str = "t", kind: int = TOPIC_RESOURCE) -> dict[str, str]:
@@ -110,8 +110,8 @@ def test_one_bad_change_refuses_all_of_its_resource(cluster: Cluster) -> None:
     request = request_of(
         resource("t", ("retention.ms", SET, "5"), ("segment.ms", SET, "x")), resource("u", ("retention.ms", SET, "6"))
     )
-    answers = cluster.decide(alter_configs, request).responses
-    assert codes(answers, "resource_name") == [("t", "INVALID_CONFIG"), ("u", "NONE")]
+    responses = cluster.decide(alter_configs, request).responses
+    assert codes(responses, "resource_name") == [("t", "INVALID_CONFIG"), ("u", "NONE")]
     assert (settings(cluster), settings(cluster, "u")) == ({}, {"retention.ms": "6"})
 
 
@@ -119,15 +119,15 @@ def test_validating_changes_nothing(cluster: Cluster) -> None:
     request = request_of(
         resource("t", ("retention.ms", SET, "5")), resource("no", ("retention.ms", SET, "5")), validate_only=True
     )
-    answers = cluster.decide(alter_configs, request).responses
-    assert codes(answers, "resource_name") == [("no", "UNKNOWN_TOPIC_OR_PARTITION"), ("t", "NONE")]
+    responses = cluster.decide(alter_configs, request).responses
+    assert codes(responses, "resource_name") == [("no", "UNKNOWN_TOPIC_OR_PARTITION"), ("t", "NONE")]
     assert settings(cluster) == {}
 
 
 def test_a_resource_that_is_named_twice(cluster: Cluster) -> None:
     request = request_of(*[resource("t", ("retention.ms", SET, value)) for value in ("5", "6")])
-    answers = cluster.decide(alter_configs, request).responses
-    assert [(ErrorCode(one.error_code).name, one.error_message) for one in answers] == [
+    responses = cluster.decide(alter_configs, request).responses
+    assert [(ErrorCode(one.error_code).name, one.error_message) for one in responses] == [
         ("INVALID_REQUEST", "Each resource must appear at most once.")
     ] * 2
     assert settings(cluster) == {}
@@ -248,5 +248,5 @@ def test_the_whole_cluster_has_one_minimum(
 
 def test_when_nothing_can_be_appended() -> None:
     error = KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "full")
-    answers = refuse_alter(request_of(resource("t"), resource("u")), error).responses
-    assert codes(answers, "resource_name") == [("t", "KAFKA_STORAGE_ERROR"), ("u", "KAFKA_STORAGE_ERROR")]
+    responses = refuse_alter(request_of(resource("t"), resource("u")), error).responses
+    assert codes(responses, "resource_name") == [("t", "KAFKA_STORAGE_ERROR"), ("u", "KAFKA_STORAGE_ERROR")]

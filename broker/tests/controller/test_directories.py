@@ -37,8 +37,8 @@ def ask(cluster: Cluster, directory: UUID, *indexes: int, topic: UUID = TOPIC, e
 
 
 def test_the_directory_of_one_replica_is_noted(cluster: Cluster) -> None:
-    answer = ask(cluster, OWN, 0, 1, 2)
-    codes = {one.partition_index: ErrorCode(one.error_code).name for one in answer.directories[0].topics[0].partitions}
+    response = ask(cluster, OWN, 0, 1, 2)
+    codes = {one.partition_index: ErrorCode(one.error_code).name for one in response.directories[0].topics[0].partitions}
     assert codes == {0: "NONE", 1: "NOT_LEADER_OR_FOLLOWER", 2: "UNKNOWN_TOPIC_OR_PARTITION"}
     partition = cluster.image.topics["t"].partitions[0]
     assert partition.directories == (OWN, UUID(int=0))

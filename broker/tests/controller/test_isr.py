@@ -54,8 +54,8 @@ def partition(made: Cluster) -> PartitionImage:
 
 def test_an_isr_grows_and_shrinks() -> None:
     made = cluster()
-    answer = ask(made).topics[0].partitions[0]
-    assert (answer.error_code, answer.leader_id, answer.leader_epoch, answer.isr, answer.partition_epoch) == (
+    response = ask(made).topics[0].partitions[0]
+    assert (response.error_code, response.leader_id, response.leader_epoch, response.isr, response.partition_epoch) == (
         0,
         1,
         4,
@@ -63,8 +63,8 @@ def test_an_isr_grows_and_shrinks() -> None:
         9,
     )
     assert partition(made).isr == (1, 2, 3)
-    answer = ask(made, partition_epoch=9, new_isr_with_epochs=members(1)).topics[0].partitions[0]
-    assert (answer.isr, answer.partition_epoch) == ([1], 10)
+    response = ask(made, partition_epoch=9, new_isr_with_epochs=members(1)).topics[0].partitions[0]
+    assert (response.isr, response.partition_epoch) == ([1], 10)
     assert (partition(made).isr, partition(made).leader_epoch) == ((1,), 4), "nobody is elected because of that"
 
 
@@ -76,8 +76,8 @@ def test_a_leader_that_leaves_itself_out_hands_over() -> None:
 
 def test_what_is_so_already_is_confirmed() -> None:
     made = cluster()
-    answer = ask(made, new_isr_with_epochs=members(1, 2)).topics[0].partitions[0]
-    assert (answer.error_code, answer.isr, answer.partition_epoch, made.records) == (0, [1, 2], 8, [])
+    response = ask(made, new_isr_with_epochs=members(1, 2)).topics[0].partitions[0]
+    assert (response.error_code, response.isr, response.partition_epoch, made.records) == (0, [1, 2], 8, [])
 
 
 @pytest.mark.parametrize(
@@ -138,8 +138,8 @@ def test_who_leaves_under_the_minimum_stays_eligible() -> None:
 def test_a_leader_that_has_recovered_says_so() -> None:
     made = cluster(isr=[1], leader_recovery_state=RECOVERING)
     assert code(ask(made, new_isr_with_epochs=members(1, 2), leader_recovery_state=RECOVERING)) is ErrorCode.INVALID_REQUEST
-    answer = ask(made, new_isr_with_epochs=members(1, 2)).topics[0].partitions[0]
-    assert (answer.error_code, answer.leader_recovery_state) == (0, RECOVERED)
+    response = ask(made, new_isr_with_epochs=members(1, 2)).topics[0].partitions[0]
+    assert (response.error_code, response.leader_recovery_state) == (0, RECOVERED)
     assert (partition(made).isr, partition(made).leader_recovery_state) == ((1, 2), RECOVERED)
 
 
@@ -154,6 +154,6 @@ def test_each_partition_is_decided_on_its_own() -> None:
         PartitionData(partition_index=1, leader_epoch=0, partition_epoch=0, new_isr_with_epochs=members(1, 2)),
     ]
     request = AlterPartitionRequest(broker_id=1, broker_epoch=1, topics=[TopicData(topic_id=TOPIC, partitions=asked)])
-    answers = made.decide(alter_partition, request).topics[0].partitions
-    assert [ErrorCode(one.error_code).name for one in answers] == ["FENCED_LEADER_EPOCH", "NONE"]
+    responses = made.decide(alter_partition, request).topics[0].partitions
+    assert [ErrorCode(one.error_code).name for one in responses] == ["FENCED_LEADER_EPOCH", "NONE"]
     assert made.image.topics["t"].partitions[1].isr == (1, 2)

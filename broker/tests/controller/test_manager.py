@@ -99,11 +99,11 @@ def test_what_was_answered_is_there_after_a_crash(mode: str) -> None:
         for number in range(6):
             made.submit(create(topic(f"t{number}", 2)))
             made.settle(number % 3)
-        answered = [one.name for response in made.responses for one in response.topics]
+        responded = [one.name for response in made.responses for one in response.topics]
         made.crash(seed, "torn" if mode == "torn" else "process")
         made.lead()
         found = names(made)
-        assert set(answered) <= set(found), f"seed {seed}"
+        assert set(responded) <= set(found), f"seed {seed}"
         assert all(len(made.metadata.image.topics[name].partitions) == 2 for name in found), "no half of a topic"
 
 
@@ -256,11 +256,11 @@ def test_a_closed_door_does_not_fence_a_broker_that_still_sends_heartbeats() -> 
     made.begin(1, 2)
     made.manager.doubt(2)
     made.hear(2)
-    made.manager.door_closed(2)
+    made.manager.node_down(2)
     made.settle()
     assert made.fenced() == []
     made.manager.doubt(2)
-    made.manager.door_closed(2)
+    made.manager.node_down(2)
     made.settle()
     assert made.fenced() == [2]
 
@@ -305,8 +305,8 @@ def balanced(made: Controller) -> None:
     members = [BrokerState(broker_id=one, broker_epoch=image.brokers[one].epoch) for one in (1, 2)]
     wish = PartitionData(leader_epoch=found.leader_epoch, partition_epoch=found.partition_epoch, new_isr_with_epochs=members)
     wished = TopicData(topic_id=image.topics["t"].topic_id, partitions=[wish])
-    answer = made.ask(AlterPartitionRequest(broker_id=2, broker_epoch=image.brokers[2].epoch, topics=[wished]))
-    assert [one.error_code for one in answer.topics[0].partitions] == [ErrorCode.NONE]
+    response = made.ask(AlterPartitionRequest(broker_id=2, broker_epoch=image.brokers[2].epoch, topics=[wished]))
+    assert [one.error_code for one in response.topics[0].partitions] == [ErrorCode.NONE]
     assert (made.partition("t").leader, made.partition("t").isr) == (2, (1, 2))
     made.live(6000, 1, 2)
 

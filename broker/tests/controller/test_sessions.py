@@ -82,9 +82,9 @@ def test_who_waits_for_an_answer_is_not_silent() -> None:
     assert again is held
     assert (sessions.expired(10 * TIMEOUT_MS), sessions.next_deadline()) == ([], None)
     assert sessions.is_valid(1, 5, 10 * TIMEOUT_MS), "nobody else gets its id meanwhile"
-    sessions.answered(held, 20 * TIMEOUT_MS)
+    sessions.response_sent(held, 20 * TIMEOUT_MS)
     assert sessions.expired(30 * TIMEOUT_MS) == [], "another answer is under way"
-    sessions.answered(held, 31 * TIMEOUT_MS)
+    sessions.response_sent(held, 31 * TIMEOUT_MS)
     assert sessions.expired(32 * TIMEOUT_MS - 1) == []
     assert sessions.expired(32 * TIMEOUT_MS) == [1]
 
@@ -96,5 +96,5 @@ def test_an_answer_to_a_life_that_is_over_says_nothing_about_the_next() -> None:
     assert held is not None
     sessions.close(1)
     sessions.open(1, 6, 0)
-    sessions.answered(held, TIMEOUT_MS)
+    sessions.response_sent(held, TIMEOUT_MS)
     assert sessions.expired(TIMEOUT_MS) == [1]

@@ -354,12 +354,12 @@ def test_other_replication_factors_are_not_added() -> None:
 
 def test_everything_is_refused_by_name() -> None:
     error = KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "full")
-    answers: list[Sequence[Any]] = [
+    responses: list[Sequence[Any]] = [
         refuse_create(create(topic("a"), topic("b")), error).topics,
         refuse_delete(delete("a", "b"), error).responses,
         refuse_partitions(request_of(grow("a", 2), grow("b", 2)), error).results,
     ]
-    for results in answers:
+    for results in responses:
         assert codes(results) == [("a", "KAFKA_STORAGE_ERROR"), ("b", "KAFKA_STORAGE_ERROR")]
         assert {one.error_message for one in results} == {"full"}
 

@@ -72,20 +72,20 @@ class GroupStage:
         self._settings = dict(SETTINGS)
         # By group and name.
         self._ids: dict[tuple[str, str], str] = {}
-        self._lives = 0
+        self._incarnations = 0
         self._trace: list[str] = []
         self._since_ms = 0
         self._start()
 
     def _start(self) -> None:
         self._node = NodeClock(self.clock)
-        self._lives += 1
+        self._incarnations += 1
         self.manager = GroupManager(
-            self._node, Slices(self._node), Randomness(self._lives), BrokerConfig(self._settings), self.log
+            self._node, Slices(self._node), Randomness(self._incarnations), BrokerConfig(self._settings), self.log
         )
         self.manager.start()
         for partition in self.log.partitions:
-            self.manager.runtime.on_elected(partition, self._lives)
+            self.manager.runtime.on_elected(partition, self._incarnations)
 
     # What is said of members.
 
@@ -191,10 +191,10 @@ class GroupStage:
             group_instance_id=options.get("instance"),
         )
 
-        def answered(response: HeartbeatResponse) -> None:
+        def on_response(response: HeartbeatResponse) -> None:
             self._say(f"{name}: heartbeat {ErrorCode(response.error_code).name}")
 
-        self.manager.heartbeat(request, answered)
+        self.manager.heartbeat(request, on_response)
         return self._said()
 
     def do_leave(self, command: Command) -> list[str]:
@@ -357,7 +357,7 @@ class GroupStage:
         return self._said()
 
     def do_elect(self, command: Command) -> None:
-        self.manager.runtime.on_elected(0, self._lives)
+        self.manager.runtime.on_elected(0, self._incarnations)
 
     def do_refuse(self, command: Command) -> None:
         """The next append fails with this code."""

@@ -85,9 +85,9 @@ class World:
     def commit(self, group, index, offset, topic="t", producer=NO_PRODUCER):
         partitions = [OffsetCommitRequestPartition(partition_index=index, committed_offset=offset)]
         topics = [OffsetCommitRequestTopic(name=topic, topic_id=self.topics[topic], partitions=partitions)]
-        answers = []
-        self.manager.offset_commit(OffsetCommitRequest(group_id=group, topics=topics), 9, answers.append, producer)
-        return ErrorCode(answers[0].topics[0].partitions[0].error_code)
+        responses = []
+        self.manager.offset_commit(OffsetCommitRequest(group_id=group, topics=topics), 9, responses.append, producer)
+        return ErrorCode(responses[0].topics[0].partitions[0].error_code)
 
     def end_transaction(self, producer_id, *, committed):
         def append():
@@ -220,10 +220,12 @@ def test_offsets_expire_in_slices_and_one_that_is_committed_meanwhile_stays(grou
 
 @SHAPES
 def test_groups_are_deleted_in_slices(groups):
-    world, answers = World(groups), []
+    world, responses = World(groups), []
     request = DeleteGroupsRequest(groups_names=world.groups)
-    assert world.most_written_in_a_turn(lambda: world.manager.delete_groups(request, answers.append)) <= PER_STEP * STEPS_PER_TURN
-    assert [one.error_code for one in answers[0].results] == [ErrorCode.NONE] * groups
+    assert (
+        world.most_written_in_a_turn(lambda: world.manager.delete_groups(request, responses.append)) <= PER_STEP * STEPS_PER_TURN
+    )
+    assert [one.error_code for one in responses[0].results] == [ErrorCode.NONE] * groups
     assert (world.listed(), world.stored()) == ([], {})
 
 
@@ -237,11 +239,11 @@ def test_a_group_that_is_half_deleted_asks_clients_to_retry():
 
 
 def test_the_deletion_of_a_group_fails_when_the_leadership_is_lost():
-    world, answers = World(), []
-    world.manager.delete_groups(DeleteGroupsRequest(groups_names=["g0"]), answers.append)
+    world, responses = World(), []
+    world.manager.delete_groups(DeleteGroupsRequest(groups_names=["g0"]), responses.append)
     world.manager.on_resigned(0)
     world.run()
-    assert answers[0].results[0].error_code == ErrorCode.NOT_COORDINATOR
+    assert responses[0].results[0].error_code == ErrorCode.NOT_COORDINATOR
 
 
 def test_an_unloaded_shard_is_freed_in_slices(monkeypatch):

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from tinykraft.group.manager import partition_of
+from tinykraft.coordinator.runtime import partition_of
 
 from ..scenarios import run_scenario, scenario_files
 from .stage import GroupStage

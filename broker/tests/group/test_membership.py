@@ -33,10 +33,10 @@ class Fixture:
             "protocol_type": "consumer",
             "protocols": [JoinGroupRequestProtocol(name="range", metadata=subscription(["t"]))],
         }
-        answers: list[Any] = []
+        responses: list[Any] = []
         request = JoinGroupRequest(**{**values, **options})
-        self.membership.join(request, version, Client("the-client", "/127.0.0.1"), answers.append)
-        return answers[0] if answers else None
+        self.membership.join(request, version, Client("the-client", "/127.0.0.1"), responses.append)
+        return responses[0] if responses else None
 
 
 def test_ids_begin_with_the_client_or_the_instance() -> None:
@@ -72,10 +72,10 @@ def test_so_many_ids_may_be_out_at_once(monkeypatch: pytest.MonkeyPatch) -> None
 )
 def test_sessions_have_bounds(session_ms: int, code: str) -> None:
     fixture = Fixture(group_initial_rebalance_delay_ms="0")
-    answer = fixture.join(version=3, session_timeout_ms=session_ms)
-    assert (answer is None) == (code == "NONE")
-    if answer is not None:
-        assert ErrorCode(answer.error_code).name == code
+    response = fixture.join(version=3, session_timeout_ms=session_ms)
+    assert (response is None) == (code == "NONE")
+    if response is not None:
+        assert ErrorCode(response.error_code).name == code
         assert fixture.shard.groups == {}
 
 

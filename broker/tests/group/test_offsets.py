@@ -37,11 +37,11 @@ class Fixture:
         self.shard, self.offsets = coordinator.shard, coordinator.offsets
 
     def commit(self, *partitions: OffsetCommitRequestPartition, topic_id: uuid.UUID = FIRST, **options: Any) -> list[ErrorCode]:
-        answers: list[Any] = []
+        responses: list[Any] = []
         topics = [OffsetCommitRequestTopic(name="t", topic_id=topic_id, partitions=list(partitions))]
         request = OffsetCommitRequest(**{"group_id": "g", "topics": topics, **options})
-        self.offsets.commit(request, 9, answers.append)
-        return [ErrorCode(one.error_code) for topic in answers[0].topics for one in topic.partitions]
+        self.offsets.commit(request, 9, responses.append)
+        return [ErrorCode(one.error_code) for topic in responses[0].topics for one in topic.partitions]
 
     def fetched(self, topic_id: uuid.UUID, index: int = 0) -> Any:
         topics = [OffsetFetchRequestTopics(name="t", topic_id=topic_id, partition_indexes=[index])]

@@ -46,14 +46,14 @@ class Walk:
         self.highest = 0
         # Who was given a share in a generation.
         self.owners: dict[tuple[int, str], int] = {}
-        self.lives = 0
+        self.incarnations = 0
         self.start()
 
     def start(self) -> None:
-        self.lives += 1
+        self.incarnations += 1
         self.node = NodeClock(self.clock)
         config = BrokerConfig(SETTINGS | {"group.max.size": "5"})
-        self.manager = GroupManager(self.node, Slices(self.node), Randomness(self.lives), config, self.log)
+        self.manager = GroupManager(self.node, Slices(self.node), Randomness(self.incarnations), config, self.log)
         self.manager.start()
         self.manager.runtime.on_elected(0, 0)
 
@@ -63,17 +63,17 @@ class Walk:
 
     def reply(self, then: Any = lambda response: None) -> Any:
         """A reply that must be given exactly once, unless the broker dies."""
-        number, life = self.requests, self.lives
+        number, incarnation = self.requests, self.incarnations
         self.requests += 1
         self.asked[number] += 1
 
-        def answer(response: Any) -> None:
-            assert self.lives == life, "an answer of a dead broker"
+        def respond(response: Any) -> None:
+            assert self.incarnations == incarnation, "an answer of a dead broker"
             self.answered[number] += 1
             assert self.answered[number] == 1, "answered twice"
             then(response)
 
-        return answer
+        return respond
 
     # What clients do. Even ones are static.
 

@@ -67,10 +67,10 @@ class LogStage:
         self.log.roll(self.now)
 
     def do_flush(self, command: Command) -> str:
-        answers: list[OSError | None] = []
-        self.log.flush_soon(answers.append)
+        responses: list[OSError | None] = []
+        self.log.flush_soon(responses.append)
         self.disk.settle()
-        (error,) = answers
+        (error,) = responses
         return f"flush: {errno.errorcode[error.errno or 0] if error else f'durable up to {self.log.recovery_point}'}"
 
     def do_tick(self, command: Command) -> None:

@@ -49,13 +49,13 @@ def test_a_read_that_fails_is_an_error_of_the_look() -> None:
     disk.storage.fail_reads(SEGMENT)
     codes: list[ErrorCode] = []
 
-    def look() -> None:
+    def check() -> None:
         try:
             log.slice(5, 300, 40)
         except KafkaError as error:
             codes.append(error.code)
 
-    CachedReads(disk.files).run(look, lambda found: None)
+    CachedReads(disk.files).run(check, lambda found: None)
     disk.settle()
     assert codes == [ErrorCode.KAFKA_STORAGE_ERROR]
 
@@ -99,7 +99,7 @@ def test_the_disk_is_asked_again_in_the_next_look() -> None:
     disk.storage.fail_reads(f"{DIRECTORY}/f")
     found: list[object] = []
 
-    def look() -> object:
+    def check() -> object:
         try:
             assert disk.files.cached_reads is not None
             return disk.files.cached_reads.pread(file, 10, 0)
@@ -107,9 +107,9 @@ def test_the_disk_is_asked_again_in_the_next_look() -> None:
             return "unreadable"
 
     reads = CachedReads(disk.files)
-    reads.run(look, found.append)
+    reads.run(check, found.append)
     disk.settle()
     disk.storage.heal_reads()
-    reads.run(look, found.append)
+    reads.run(check, found.append)
     disk.settle()
     assert found == ["unreadable", b"x" * 10]

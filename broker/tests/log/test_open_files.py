@@ -5,7 +5,7 @@ import os
 from pathlib import Path
 
 import pytest
-from tinykraft.log.open_files import FLUSHES_AT_ONCE, FlushTurns, LogFile, OpenFiles
+from tinykraft.log.open_files import FLUSHES_AT_ONCE, FlushQueue, LogFile, OpenFiles
 from tinykraft.log.segment import Segment
 from tinykraft.storage.real import RealStorage
 
@@ -132,7 +132,7 @@ def test_a_file_that_is_kept_is_not_closed_for_others() -> None:
 
 
 def test_some_flush_at_a_time_and_the_others_in_their_order() -> None:
-    turns, begun = FlushTurns(), []
+    turns, begun = FlushQueue(), []
     for number in range(10):
         turns.ask(lambda number=number: begun.append(number))  # type: ignore[misc]
     assert begun == list(range(FLUSHES_AT_ONCE))
@@ -142,7 +142,7 @@ def test_some_flush_at_a_time_and_the_others_in_their_order() -> None:
 
 
 def test_turns_that_end_at_once_need_no_depth() -> None:
-    turns, begun = FlushTurns(), []
+    turns, begun = FlushQueue(), []
 
     def begin() -> None:
         begun.append(1)
@@ -157,7 +157,7 @@ def test_turns_that_end_at_once_need_no_depth() -> None:
 
 
 def test_a_turn_without_a_descriptor_waits_for_another_one_to_end() -> None:
-    turns, begun = FlushTurns(), []
+    turns, begun = FlushQueue(), []
     turns.ask(lambda: begun.append("a"))
     assert not turns.wait_for_others(lambda: None), "nobody will give one back"
     turns.ask(lambda: begun.append("b"))

@@ -17,9 +17,9 @@ from .test_partition_log import code, retained, several_segments
 
 
 def flushed(log: PartitionLog) -> list[OSError | None]:
-    answers: list[OSError | None] = []
-    log.flush_soon(answers.append)
-    return answers
+    responses: list[OSError | None] = []
+    log.flush_soon(responses.append)
+    return responses
 
 
 def test_one_fsync_is_in_flight_and_the_next_covers_all_who_came_meanwhile() -> None:
@@ -43,12 +43,12 @@ def test_many_segments_are_flushed_in_rounds() -> None:
     for _ in range(SEGMENTS_PER_FLUSH * 3):
         append(log)
     log._flushing = False
-    answers = flushed(log)
+    responses = flushed(log)
     disk.clock.step()
-    assert answers == []
+    assert responses == []
     assert 0 < log.persisted_end_offset < log.log_end_offset
     disk.settle()
-    assert (answers, log.persisted_end_offset) == ([None], log.log_end_offset)
+    assert (responses, log.persisted_end_offset) == ([None], log.log_end_offset)
     disk.settle()
     assert log.recovery_point == log.log_end_offset
 
@@ -60,9 +60,9 @@ def test_a_failed_fsync_is_the_end_of_the_directory(number: int) -> None:
     log = disk.open()
     append(log)
     disk.storage.fail_fsync, disk.storage.fsync_errno = True, number
-    answers = flushed(log)
+    responses = flushed(log)
     disk.settle()
-    assert [error and error.errno for error in answers] == [number]
+    assert [error and error.errno for error in responses] == [number]
     assert [failure.errno for failure in disk.failures] == [number]
     assert log.recovery_point == log.persisted_end_offset == 0
 
@@ -132,8 +132,8 @@ def test_a_roll_on_a_full_disk_happens_whole_or_not_at_all(left: int) -> None:
     assert (log.log_end_offset == end) == bool(refusals)
     assert set(refusals) <= {ErrorCode.KAFKA_STORAGE_ERROR}
     disk.storage.capacity_bytes = None
-    answer = append(log, producer_id=1, producer_epoch=0, base_sequence=sequence)
-    assert answer.first_offset == end
+    response = append(log, producer_id=1, producer_epoch=0, base_sequence=sequence)
+    assert response.first_offset == end
     assert [record.offset for record in records(log)] == list(range(end + 1))
     disk.settle()
     disk.crash()
@@ -153,9 +153,9 @@ def test_a_new_leader_epoch_on_a_full_disk_is_kept_for_later() -> None:
     disk.settle()
     fill_disk(disk)
     log.assign_epoch(4, 1)
-    answers = flushed(log)
+    responses = flushed(log)
     disk.settle()
-    assert (answers, log.persisted_end_offset, log.recovery_point) == ([None], 1, 0)
+    assert (responses, log.persisted_end_offset, log.recovery_point) == ([None], 1, 0)
     disk.storage.capacity_bytes = None
     flushed(log)
     disk.settle()

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from tinykraft.log.producer_state import BATCHES_KEPT, ProducedBatch, ProducerState
+from tinykraft.log.producer_state import BATCHES_RETAINED, ProducedBatch, ProducerState
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.record.batch import SEQUENCE_MAX, BatchHeader, patch, read_header
 from tinykraft_wire.record.builder import ControlType, build_control_batch
@@ -42,7 +42,7 @@ def test_a_duplicate_is_recognised_with_the_offsets_it_got() -> None:
 
 
 def test_only_the_last_five_batches_are_remembered() -> None:
-    state = with_batches(BATCHES_KEPT + 1)
+    state = with_batches(BATCHES_RETAINED + 1)
     assert code(state, header(0, 2)) is ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
     assert state.check(header(2, 2)) is not None
 
@@ -162,7 +162,7 @@ def test_resending_anything_never_appends_twice(sizes: list[int], data: st.DataO
     for size in sizes:
         sent.append((sequence, size))
         sequence += size
-        first = data.draw(st.integers(max(0, len(sent) - BATCHES_KEPT), len(sent) - 1))
+        first = data.draw(st.integers(max(0, len(sent) - BATCHES_RETAINED), len(sent) - 1))
         for start, count in sent[first:]:
             head = header(start, count, offset=len(appended))
             known = state.check(head)

@@ -18,7 +18,7 @@ from tinykraft.metadata.image import (
     TopicImage,
     _Builder,
 )
-from tinykraft.metadata.kept import kept_change
+from tinykraft.metadata.passthrough import passthrough_change
 from tinykraft.metadata.records import METADATA_VERSION_FEATURE, TYPES, decode_record
 from tinykraft.metadata.snapshot import BATCH_RECORDS, image_batches, image_records
 from tinykraft_wire.protocol.message import Record
@@ -222,7 +222,7 @@ def test_no_field_of_a_record_is_lost() -> None:
 
 
 def test_every_record_that_makes_an_image_is_looked_at_here() -> None:
-    understood = {cls for cls in TYPES.values() if hasattr(_Builder, f"_{cls.__name__}") or kept_change(cls()) is not None}
+    understood = {cls for cls in TYPES.values() if hasattr(_Builder, f"_{cls.__name__}") or passthrough_change(cls()) is not None}
     assert understood == {type(record) for record in WHOLE} | CHANGES
 
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 from tinykraft.clock.simulated import SimulatedClock
-from tinykraft.network.names import LOOKUPS_MAX, PATIENCE_MS, REMEMBERED_MAX, WAITING_MAX, Addresses, Names, OnFound
+from tinykraft.network.names import CACHED_MAX, LOOKUPS_MAX, USE_CACHED_AFTER_MS, WAITING_MAX, Addresses, Names, OnFound
 
 AGAIN = socket.gaierror(socket.EAI_AGAIN, "Temporary failure in name resolution")
 
@@ -69,7 +69,7 @@ def test_memory_answers_when_the_resolver_is_slow_or_fails(world: World) -> None
     world.answer(("10.0.0.2",))
     world.found.clear()
     world.resolve()
-    world.turn(PATIENCE_MS - 1)
+    world.turn(USE_CACHED_AFTER_MS - 1)
     assert world.found == []
     world.turn(1)
     assert world.found == [("10.0.0.2",)]
@@ -84,10 +84,10 @@ def test_a_name_may_be_forgotten_while_it_is_looked_up(world: World) -> None:
     world.resolve()
     world.answer(("10.0.0.2",))
     world.resolve()
-    for number in range(REMEMBERED_MAX):
+    for number in range(CACHED_MAX):
         world.names.resolve(f"b-{number}", lambda found: None)
         world.answer(("10.0.0.1",), f"b-{number}")
-    world.turn(PATIENCE_MS)
+    world.turn(USE_CACHED_AFTER_MS)
     assert world.found == [("10.0.0.2",)] * 2
 
 
@@ -103,10 +103,10 @@ def test_a_late_answer_renews_the_memory(world: World) -> None:
     world.resolve()
     world.answer(("10.0.0.2",))
     world.resolve()
-    world.turn(PATIENCE_MS)
+    world.turn(USE_CACHED_AFTER_MS)
     world.answer(("10.0.0.9",))
     world.resolve()
-    world.turn(PATIENCE_MS)
+    world.turn(USE_CACHED_AFTER_MS)
     assert world.found[-1] == ("10.0.0.9",)
 
 
@@ -132,11 +132,11 @@ def test_those_who_wait_and_what_is_remembered_are_bounded(world: World) -> None
     world.turn(0)
     assert [getattr(error, "errno", None) for error in world.found] == [errno.EAGAIN]
     world.found.clear()
-    for number in range(REMEMBERED_MAX + 1):
+    for number in range(CACHED_MAX + 1):
         world.resolve(f"b{number}")
         world.answer(("10.0.0.1",), f"b{number}")
     world.found.clear()
-    for number in (0, REMEMBERED_MAX):
+    for number in (0, CACHED_MAX):
         world.resolve(f"b{number}")
         world.answer(OSError(errno.EIO, "?"), f"b{number}")
     assert [type(found) for found in world.found] == [OSError, tuple]

@@ -22,7 +22,7 @@ TIMEOUT_S = 30.0
 MUCH = 32 * 2**20
 
 
-class Twin:
+class Implementation:
     """A network, and a way to run until something holds."""
 
     def __init__(self, network: Network, run_until: Callable[[Callable[[], bool]], None], settle: Callable[[], None]) -> None:
@@ -32,7 +32,7 @@ class Twin:
         self.settle = settle
 
 
-def real_twin() -> Iterator[Twin]:
+def real_implementation() -> Iterator[Implementation]:
     loop = uvloop.new_event_loop()
 
     async def until(condition: Callable[[], bool]) -> None:
@@ -42,7 +42,7 @@ def real_twin() -> Iterator[Twin]:
             await asyncio.sleep(0.001)
 
     try:
-        yield Twin(
+        yield Implementation(
             RealNetwork(loop),
             lambda condition: loop.run_until_complete(until(condition)),
             lambda: loop.run_until_complete(asyncio.sleep(0.1)),
@@ -52,20 +52,22 @@ def real_twin() -> Iterator[Twin]:
         loop.close()
 
 
-def simulated_twin(seed: int) -> Iterator[Twin]:
+def simulated_implementation(seed: int) -> Iterator[Implementation]:
     clock = SimulatedClock()
 
     def run_until(condition: Callable[[], bool]) -> None:
         while not condition():
             assert clock.step(), "nothing is due, and it has not come about"
 
-    yield Twin(SimulatedNetwork(Wires(clock, random.Random(seed)), HOST), run_until, lambda: clock.run_until(clock.now_ms + 1000))
+    yield Implementation(
+        SimulatedNetwork(Wires(clock, random.Random(seed)), HOST), run_until, lambda: clock.run_until(clock.now_ms + 1000)
+    )
 
 
 @pytest.fixture(params=soak_after(3, ["real", *(f"simulated-{seed}" for seed in range(10))]))
-def twin(request: pytest.FixtureRequest) -> Iterator[Twin]:
+def implementation(request: pytest.FixtureRequest) -> Iterator[Implementation]:
     kind, _, seed = request.param.partition("-")
-    yield from real_twin() if kind == "real" else simulated_twin(int(seed))
+    yield from real_implementation() if kind == "real" else simulated_implementation(int(seed))
 
 
 class End(asyncio.BufferedProtocol):
@@ -108,18 +110,18 @@ class End(asyncio.BufferedProtocol):
 class Pair:
     """A listener and both ends of a connection to it."""
 
-    def __init__(self, twin: Twin, buffer_bytes: int = 64 * 1024) -> None:
+    def __init__(self, implementation: Implementation, buffer_bytes: int = 64 * 1024) -> None:
         self.accepted: list[End] = []
 
         def accept() -> End:
             self.accepted.append(End(buffer_bytes))
             return self.accepted[-1]
 
-        self.listener = twin.network.listen(HOST, 0, accept)
+        self.listener = implementation.network.listen(HOST, 0, accept)
         self.listener.accept()
         self.client = End(buffer_bytes)
-        twin.network.connect(HOST, self.listener.port, lambda: self.client, _unexpected)
-        twin.run_until(lambda: bool(self.client.events) and bool(self.accepted) and bool(self.accepted[0].events))
+        implementation.network.connect(HOST, self.listener.port, lambda: self.client, _unexpected)
+        implementation.run_until(lambda: bool(self.client.events) and bool(self.accepted) and bool(self.accepted[0].events))
         self.server = self.accepted[0]
 
 
@@ -128,14 +130,14 @@ def _unexpected(error: OSError) -> None:
 
 
 @pytest.fixture
-def pair(twin: Twin) -> Iterator[Pair]:
-    made = Pair(twin)
+def pair(implementation: Implementation) -> Iterator[Pair]:
+    made = Pair(implementation)
     yield made
     made.listener.close()
     for end in (made.client, made.server):
         with contextlib.suppress(AttributeError):
             end.transport.abort()
-    twin.run_until(lambda: made.client.is_lost and made.server.is_lost)
+    implementation.run_until(lambda: made.client.is_lost and made.server.is_lost)
 
 
 class SmallFile:
@@ -156,10 +158,10 @@ class SmallFile:
 
 
 @pytest.mark.full
-def test_parts_of_files_go_past_the_transport(twin: Twin, pair: Pair, tmp_path: Path) -> None:
+def test_parts_of_files_go_past_the_transport(implementation: Implementation, pair: Pair, tmp_path: Path) -> None:
     """As the other side takes them: while it does not read, nothing more goes."""
     content = random.randbytes(MUCH)
-    file, sender = SmallFile(tmp_path / "f", content), twin.network.file_sender(pair.server.transport)
+    file, sender = SmallFile(tmp_path / "f", content), implementation.network.file_sender(pair.server.transport)
     pair.client.transport.pause_reading()
     sent, ready = 0, [True]
 
@@ -173,19 +175,19 @@ def test_parts_of_files_go_past_the_transport(twin: Twin, pair: Pair, tmp_path: 
         sender.when_ready(lambda: (ready.append(True), send())[0])
 
     send()
-    twin.settle()
+    implementation.settle()
     assert sent < MUCH
     assert ready == []
     pair.client.transport.resume_reading()
-    twin.run_until(lambda: len(pair.client.received) == MUCH)
+    implementation.run_until(lambda: len(pair.client.received) == MUCH)
     assert pair.client.received == content
     sender.close()
     pair.server.transport.write(b"and on")
-    twin.run_until(lambda: pair.client.received[MUCH:] == b"and on")
+    implementation.run_until(lambda: pair.client.received[MUCH:] == b"and on")
     file.close()
 
 
-def test_both_ends_are_told_and_know_each_other(twin: Twin, pair: Pair) -> None:
+def test_both_ends_are_told_and_know_each_other(implementation: Implementation, pair: Pair) -> None:
     assert pair.client.events == pair.server.events == ["made"]
     assert (pair.listener.host, pair.client.transport.get_extra_info("peername")[1]) == (HOST, pair.listener.port)
     for this, other in ((pair.client, pair.server), (pair.server, pair.client)):
@@ -195,7 +197,7 @@ def test_both_ends_are_told_and_know_each_other(twin: Twin, pair: Pair) -> None:
     assert pair.client.transport.is_reading()
 
 
-def test_bytes_arrive_in_order_in_both_directions(twin: Twin, pair: Pair) -> None:
+def test_bytes_arrive_in_order_in_both_directions(implementation: Implementation, pair: Pair) -> None:
     rng = random.Random(5)
     sent = [rng.randbytes(rng.randrange(1, 5000)) for _ in range(200)]
     for data in sent:
@@ -203,197 +205,199 @@ def test_bytes_arrive_in_order_in_both_directions(twin: Twin, pair: Pair) -> Non
     pair.server.transport.writelines([sent[0], bytearray(sent[1]), memoryview(sent[2])])
     pair.server.transport.writelines([])
     pair.server.transport.write(b"")
-    twin.run_until(lambda: len(pair.server.received) == sum(map(len, sent)))
+    implementation.run_until(lambda: len(pair.server.received) == sum(map(len, sent)))
     assert pair.server.received == b"".join(sent)
-    twin.run_until(lambda: len(pair.client.received) == sum(map(len, sent[:3])))
+    implementation.run_until(lambda: len(pair.client.received) == sum(map(len, sent[:3])))
     assert pair.client.received == b"".join(sent[:3])
 
 
-def test_a_small_buffer_gets_everything_piece_by_piece(twin: Twin) -> None:
-    pair = Pair(twin, buffer_bytes=7)
+def test_a_small_buffer_gets_everything_piece_by_piece(implementation: Implementation) -> None:
+    pair = Pair(implementation, buffer_bytes=7)
     data = random.Random(6).randbytes(10_000)
     pair.client.transport.write(data)
-    twin.run_until(lambda: len(pair.server.received) == len(data))
+    implementation.run_until(lambda: len(pair.server.received) == len(data))
     assert pair.server.received == data
     pair.listener.close()
     pair.client.transport.abort()
-    twin.run_until(lambda: pair.server.is_lost and pair.client.is_lost)
+    implementation.run_until(lambda: pair.server.is_lost and pair.client.is_lost)
 
 
-def test_who_does_not_read_gets_nothing_until_he_does(twin: Twin, pair: Pair) -> None:
+def test_who_does_not_read_gets_nothing_until_he_does(implementation: Implementation, pair: Pair) -> None:
     pair.server.transport.pause_reading()
     pair.server.transport.pause_reading()
     assert not pair.server.transport.is_reading()
-    twin.settle()
+    implementation.settle()
     pair.client.transport.write(b"late")
-    twin.settle()
+    implementation.settle()
     assert pair.server.received == b""
     pair.server.transport.resume_reading()
     pair.server.transport.resume_reading()
     assert pair.server.transport.is_reading()
-    twin.run_until(lambda: pair.server.received == b"late")
+    implementation.run_until(lambda: pair.server.received == b"late")
 
 
 @pytest.mark.full
-def test_a_writer_is_paused_while_the_other_does_not_read(twin: Twin, pair: Pair) -> None:
+def test_a_writer_is_paused_while_the_other_does_not_read(implementation: Implementation, pair: Pair) -> None:
     pair.server.transport.pause_reading()
     data = random.Random(7).randbytes(MUCH)
     pair.client.transport.write(data)
-    twin.settle()
+    implementation.settle()
     assert pair.client.events == ["made", "pause"]
     waiting = pair.client.transport.get_write_buffer_size()
     assert 0 < waiting < MUCH
     pair.client.transport.write(b"!")
     assert pair.client.events == ["made", "pause"], "it is told once"
     pair.server.transport.resume_reading()
-    twin.run_until(lambda: len(pair.server.received) == MUCH + 1)
+    implementation.run_until(lambda: len(pair.server.received) == MUCH + 1)
     assert pair.client.events == ["made", "pause", "resume"]
     assert pair.client.transport.get_write_buffer_size() == 0
     assert pair.server.received == data + b"!"
 
 
-def test_write_buffer_limits(twin: Twin, pair: Pair) -> None:
+def test_write_buffer_limits(implementation: Implementation, pair: Pair) -> None:
     pair.client.transport.set_write_buffer_limits(high=MUCH * 2, low=1)
     pair.server.transport.pause_reading()
     pair.client.transport.write(bytes(MUCH))
-    twin.settle()
+    implementation.settle()
     assert pair.client.events == ["made"]
     with pytest.raises(ValueError, match="high"):
         pair.client.transport.set_write_buffer_limits(high=1, low=2)
 
 
 @pytest.mark.full
-def test_closing_sends_what_was_written_first(twin: Twin, pair: Pair) -> None:
+def test_closing_sends_what_was_written_first(implementation: Implementation, pair: Pair) -> None:
     data = random.Random(8).randbytes(MUCH)
     pair.server.transport.pause_reading()
     pair.client.transport.write(data)
     pair.client.transport.close()
     pair.client.transport.close()
     assert pair.client.transport.is_closing()
-    twin.settle()
+    implementation.settle()
     assert not pair.client.is_lost, "not everything was sent"
     pair.server.transport.resume_reading()
-    twin.run_until(lambda: pair.client.is_lost and pair.server.is_lost)
+    implementation.run_until(lambda: pair.client.is_lost and pair.server.is_lost)
     assert pair.server.received == data
     assert pair.server.events == ["made", "eof", "lost"]
     assert pair.client.events[-1] == "lost"
 
 
-def test_nothing_arrives_at_an_end_that_closed(twin: Twin, pair: Pair) -> None:
+def test_nothing_arrives_at_an_end_that_closed(implementation: Implementation, pair: Pair) -> None:
     pair.client.transport.close()
     pair.server.transport.write(b"too late")
-    twin.run_until(lambda: pair.client.is_lost and pair.server.is_lost)
+    implementation.run_until(lambda: pair.client.is_lost and pair.server.is_lost)
     assert pair.client.received == b""
     pair.client.transport.resume_reading()
     pair.client.transport.pause_reading()
-    twin.settle()
+    implementation.settle()
     assert pair.client.events == ["made", "lost"]
 
 
-def test_aborting_ends_both_sides_and_does_not_wait(twin: Twin, pair: Pair) -> None:
+def test_aborting_ends_both_sides_and_does_not_wait(implementation: Implementation, pair: Pair) -> None:
     pair.server.transport.pause_reading()
     pair.client.transport.write(bytes(MUCH))
     pair.client.transport.abort()
     pair.client.transport.abort()
     assert pair.client.transport.is_closing()
     assert not pair.client.is_lost, "it is told at the next turn of the loop"
-    twin.run_until(lambda: pair.client.is_lost)
+    implementation.run_until(lambda: pair.client.is_lost)
     pair.server.transport.resume_reading()
-    twin.run_until(lambda: pair.server.is_lost)
+    implementation.run_until(lambda: pair.server.is_lost)
     assert len(pair.server.received) < MUCH
     assert pair.client.events.count("lost") == pair.server.events.count("lost") == 1
 
 
-def test_aborting_a_close_that_does_not_come_to_its_end(twin: Twin, pair: Pair) -> None:
+def test_aborting_a_close_that_does_not_come_to_its_end(implementation: Implementation, pair: Pair) -> None:
     pair.server.transport.pause_reading()
     pair.client.transport.write(bytes(MUCH))
     pair.client.transport.close()
-    twin.settle()
+    implementation.settle()
     assert not pair.client.is_lost
     pair.client.transport.abort()
-    twin.run_until(lambda: pair.client.is_lost)
+    implementation.run_until(lambda: pair.client.is_lost)
 
 
-def test_one_side_may_end_and_still_be_answered(twin: Twin, pair: Pair) -> None:
+def test_one_side_may_end_and_still_be_answered(implementation: Implementation, pair: Pair) -> None:
     pair.server.keep_open_at_eof = True
     pair.client.transport.write(b"question")
     assert pair.client.transport.can_write_eof()
     pair.client.transport.write_eof()
-    twin.run_until(lambda: pair.server.events == ["made", "eof"])
+    implementation.run_until(lambda: pair.server.events == ["made", "eof"])
     assert pair.server.received == b"question"
     pair.server.transport.write(b"answer")
     pair.server.transport.close()
-    twin.run_until(lambda: pair.client.is_lost and pair.server.is_lost)
+    implementation.run_until(lambda: pair.client.is_lost and pair.server.is_lost)
     assert pair.client.received == b"answer"
 
 
-def test_an_end_closes_itself_when_the_other_has_ended(twin: Twin, pair: Pair) -> None:
+def test_an_end_closes_itself_when_the_other_has_ended(implementation: Implementation, pair: Pair) -> None:
     pair.client.transport.write_eof()
-    twin.run_until(lambda: pair.client.is_lost and pair.server.is_lost)
+    implementation.run_until(lambda: pair.client.is_lost and pair.server.is_lost)
     assert pair.server.events == ["made", "eof", "lost"]
 
 
-def test_connections_wait_until_the_listener_accepts(twin: Twin) -> None:
+def test_connections_wait_until_the_listener_accepts(implementation: Implementation) -> None:
     server, client = End(), End()
-    listener = twin.network.listen(HOST, 0, lambda: server)
-    twin.network.connect(HOST, listener.port, lambda: client, _unexpected)
-    twin.run_until(lambda: client.events == ["made"])
+    listener = implementation.network.listen(HOST, 0, lambda: server)
+    implementation.network.connect(HOST, listener.port, lambda: client, _unexpected)
+    implementation.run_until(lambda: client.events == ["made"])
     client.transport.write(b"early")
-    twin.settle()
+    implementation.settle()
     assert server.events == []
     listener.accept()
-    twin.run_until(lambda: server.received == b"early")
+    implementation.run_until(lambda: server.received == b"early")
     listener.close()
     client.transport.close()
-    twin.run_until(lambda: client.is_lost and server.is_lost)
+    implementation.run_until(lambda: client.is_lost and server.is_lost)
 
 
-def test_a_refused_connection(twin: Twin) -> None:
-    listener = twin.network.listen(HOST, 0, End)
+def test_a_refused_connection(implementation: Implementation) -> None:
+    listener = implementation.network.listen(HOST, 0, End)
     port = listener.port
     listener.close()
     client = End()
     failures: list[OSError] = []
-    twin.network.connect(HOST, port, lambda: client, failures.append)
+    implementation.network.connect(HOST, port, lambda: client, failures.append)
     assert failures == [], "it is told at a later turn of the loop"
-    twin.run_until(lambda: bool(failures))
-    twin.settle()
+    implementation.run_until(lambda: bool(failures))
+    implementation.settle()
     assert [type(failure) for failure in failures] == [ConnectionRefusedError]
     assert client.events == []
 
 
-def test_it_says_when_the_address_is_known(twin: Twin, pair: Pair) -> None:
+def test_it_says_when_the_address_is_known(implementation: Implementation, pair: Pair) -> None:
     """And what comes before that says nothing about the other side."""
     events: list[str] = []
     client = End()
-    twin.network.connect(HOST, pair.listener.port, lambda: client, _unexpected, on_resolved=lambda: events.append("resolved"))
-    twin.run_until(lambda: bool(client.events))
+    implementation.network.connect(
+        HOST, pair.listener.port, lambda: client, _unexpected, on_resolved=lambda: events.append("resolved")
+    )
+    implementation.run_until(lambda: bool(client.events))
     assert events == ["resolved"]
     client.transport.abort()
-    twin.run_until(lambda: client.is_lost)
+    implementation.run_until(lambda: client.is_lost)
 
 
-def test_a_closed_listener_leaves_its_connections_alone(twin: Twin, pair: Pair) -> None:
+def test_a_closed_listener_leaves_its_connections_alone(implementation: Implementation, pair: Pair) -> None:
     pair.listener.close()
     pair.client.transport.write(b"still here")
-    twin.run_until(lambda: pair.server.received == b"still here")
+    implementation.run_until(lambda: pair.server.received == b"still here")
     failures: list[OSError] = []
-    twin.network.connect(HOST, pair.listener.port, End, failures.append)
-    twin.run_until(lambda: bool(failures))
+    implementation.network.connect(HOST, pair.listener.port, End, failures.append)
+    implementation.run_until(lambda: bool(failures))
 
 
-def test_an_address_is_bound_once(twin: Twin) -> None:
-    first = twin.network.listen(HOST, 0, End)
+def test_an_address_is_bound_once(implementation: Implementation) -> None:
+    first = implementation.network.listen(HOST, 0, End)
     with pytest.raises(OSError, match=f"cannot listen on {HOST}:{first.port}: Address already in use"):
-        twin.network.listen(HOST, first.port, End)
-    second = twin.network.listen(HOST, 0, End)
+        implementation.network.listen(HOST, first.port, End)
+    second = implementation.network.listen(HOST, 0, End)
     assert first.port != second.port
     first.close()
     second.close()
-    again = twin.network.listen(HOST, first.port, End)
+    again = implementation.network.listen(HOST, first.port, End)
     again.close()
 
 
-def test_an_address_of_another_machine(twin: Twin) -> None:
+def test_an_address_of_another_machine(implementation: Implementation) -> None:
     with pytest.raises(OSError, match=r"cannot listen on 192\.0\.2\.1:1234: "):
-        twin.network.listen("192.0.2.1", 1234, End)
+        implementation.network.listen("192.0.2.1", 1234, End)

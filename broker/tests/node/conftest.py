@@ -36,7 +36,7 @@ class Machine:
         self.network = SimulatedNetwork(self.wires, self.host)
         self.fatal: list[str] = []
         self.ready = 0
-        self.lives = 0
+        self.incarnations = 0
         self.settings = SHIPPED | {
             "node.id": str(number),
             "listeners": f"PLAINTEXT://{self.host}:9092,CONTROLLER://{self.host}:9093",
@@ -48,8 +48,8 @@ class Machine:
     def node(self, cluster_id: str | None = None, **settings: str) -> Broker:
         """A broker that is not started. Dots in names of settings are written as underscores."""
         config = BrokerConfig(self.settings | {name.replace("_", "."): value for name, value in settings.items()})
-        self.lives += 1
-        randomness = Randomness(100 * self.number + self.lives)
+        self.incarnations += 1
+        randomness = Randomness(100 * self.number + self.incarnations)
         return Broker(config, World(self.clock, randomness, self.storage, self.network), self.fatal.append, cluster_id)
 
     def start(self, cluster_id: str | None = None, **settings: str) -> Broker:

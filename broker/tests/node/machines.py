@@ -45,16 +45,16 @@ class Machine:
         self.fatal: list[str] = []
         self.ready = False
         self.up = False
-        self._lives = 0
+        self._incarnations = 0
         self._machines = machines
 
     def start(self) -> None:
         """Begin to start; `ready` when clients are served."""
-        self._lives += 1
+        self._incarnations += 1
         listeners = f"PLAINTEXT://{self.host}:9092,CONTROLLER://{self.host}:9093"
         own = {"node.id": str(self.node_id), "listeners": listeners, "advertised.listeners": f"PLAINTEXT://{self.host}:9092"}
         config = BrokerConfig(SHIPPED | SETTINGS | own | self._machines.settings)
-        world = World(self.clock, Randomness(10 * self.node_id + self._lives), self.storage, self.network)
+        world = World(self.clock, Randomness(10 * self.node_id + self._incarnations), self.storage, self.network)
         self.broker = Broker(config, world, self.fatal.append, CLUSTER_ID)
         self.up = True
         self.broker.start(self._on_ready)
@@ -119,12 +119,12 @@ class Machines:
 
     def ask(self, node_id: int, request: Request, timeout_ms: int = 30_000) -> Any:
         """Ask a broker as a client does."""
-        answers: list[Outcome] = []
+        responses: list[Outcome] = []
         if node_id not in self._connections:
             self._connections[node_id] = ClientConnection(self.client, self.time, self[node_id].host, 9092, "client")
-        self._connections[node_id].submit(request, timeout_ms, answers.append)
-        self.until(lambda: bool(answers))
-        return answers[0]
+        self._connections[node_id].submit(request, timeout_ms, responses.append)
+        self.until(lambda: bool(responses))
+        return responses[0]
 
     def create(self, name: str = "t", replicas: tuple[int, ...] = IDS) -> None:
         assignment = CreatableReplicaAssignment(partition_index=0, broker_ids=list(replicas))

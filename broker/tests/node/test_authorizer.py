@@ -28,13 +28,13 @@ def test_every_broker_forwards_who_asks_and_from_where() -> None:
         topics=[CreatableTopic(name="t", num_partitions=1, replication_factor=1)], timeout_ms=5000, validate_only=True
     )
     callers = [caller("alice", "10.0.0.7"), caller("alice", "::1"), caller("alice", "10.0.0.8"), caller("bob", "10.0.0.7")]
-    answers: list[CreateTopicsResponse] = []
+    responses: list[CreateTopicsResponse] = []
     for node_id in IDS:
-        answers.clear()
+        responses.clear()
         for one in callers:
-            machines[node_id].broker.channel.submit(request, 7, answers.append, one)
-        machines.until(lambda: len(answers) == len(callers))
-        assert codes([answer.topics[0] for answer in answers]) == ["NONE"] * 2 + ["TOPIC_AUTHORIZATION_FAILED"] * 2
+            machines[node_id].broker.channel.submit(request, 7, responses.append, one)
+        machines.until(lambda: len(responses) == len(callers))
+        assert codes([response.topics[0] for response in responses]) == ["NONE"] * 2 + ["TOPIC_AUTHORIZATION_FAILED"] * 2
     # A broker creates an internal topic with its own permissions.
     machines.ask(follower, FindCoordinatorRequest(coordinator_keys=["g"]))
     machines.until(lambda: "__consumer_offsets" in machines[follower].broker.metadata.image.topics)
@@ -68,9 +68,9 @@ def test_a_controller_that_has_not_loaded_the_acls_lets_the_broker_ask_again() -
         controller.config, machines.time
     )
     request = CreateTopicsRequest(topics=[CreatableTopic(name="t", num_partitions=1, replication_factor=1)], timeout_ms=5000)
-    answers: list[CreateTopicsResponse] = []
-    machines[follower].broker.channel.submit(request, 7, answers.append, caller("alice", "10.0.0.7"))
+    responses: list[CreateTopicsResponse] = []
+    machines[follower].broker.channel.submit(request, 7, responses.append, caller("alice", "10.0.0.7"))
     machines.run(1000)
     starting.follow(controller.metadata.image, controller.metadata.image)
-    machines.until(lambda: bool(answers))
-    assert codes(answers[0].topics) == ["NONE"]
+    machines.until(lambda: bool(responses))
+    assert codes(responses[0].topics) == ["NONE"]

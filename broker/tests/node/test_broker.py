@@ -5,7 +5,7 @@ import json
 import logging
 
 import pytest
-from tinykraft.group.manager import LOAD_RETRY_MS
+from tinykraft.coordinator.runtime import LOAD_RETRY_MS
 from tinykraft.log.log_manager import CLEAN_SHUTDOWN
 from tinykraft.log.properties import DirectoryError
 from tinykraft.metadata.topic_names import CONSUMER_OFFSETS

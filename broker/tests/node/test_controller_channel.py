@@ -36,25 +36,25 @@ def create(name: str, timeout_ms: int = 10_000) -> CreateTopicsRequest:
 
 def submit(machines: Machines, node_id: int, request: Request, version: int) -> list[Outcome]:
     """Where the answer to what a broker's handler asks comes."""
-    answers: list[Outcome] = []
-    machines[node_id].broker.channel.submit(request, version, answers.append)
-    return answers
+    responses: list[Outcome] = []
+    machines[node_id].broker.channel.submit(request, version, responses.append)
+    return responses
 
 
 def codes(answers: list[Outcome]) -> list[str]:
     return [
         ErrorCode(topic.error_code).name
-        for answer in answers
-        if isinstance(answer, CreateTopicsResponse)
-        for topic in answer.topics
+        for response in answers
+        if isinstance(response, CreateTopicsResponse)
+        for topic in response.topics
     ]
 
 
 @pytest.mark.parametrize("node_id", IDS)
 def test_every_broker_finds_the_controller(started: Machines, node_id: int) -> None:
-    answers = submit(started, node_id, create(f"t{node_id}"), 7)
-    assert started.until(lambda: bool(answers)) < 200
-    assert codes(answers) == ["NONE"]
+    responses = submit(started, node_id, create(f"t{node_id}"), 7)
+    assert started.until(lambda: bool(responses)) < 200
+    assert codes(responses) == ["NONE"]
     again = submit(started, node_id, create(f"t{node_id}"), 2)
     started.until(lambda: bool(again))
     assert codes(again) == ["TOPIC_ALREADY_EXISTS"], "an old version of the request is answered in it"
@@ -65,10 +65,10 @@ def test_what_a_broker_asks_for_itself(started: Machines) -> None:
     for node_id in IDS:
         known = started[node_id].registration
         assert known is not None
-        answers = submit(started, node_id, AllocateProducerIdsRequest(broker_id=node_id, broker_epoch=known.epoch), 0)
-        started.until(lambda found=answers: bool(found))  # type: ignore[misc]
-        assert isinstance(answers[0], AllocateProducerIdsResponse)
-        starts.append(answers[0].producer_id_start)
+        responses = submit(started, node_id, AllocateProducerIdsRequest(broker_id=node_id, broker_epoch=known.epoch), 0)
+        started.until(lambda found=responses: bool(found))  # type: ignore[misc]
+        assert isinstance(responses[0], AllocateProducerIdsResponse)
+        starts.append(responses[0].producer_id_start)
     assert len(set(starts)) == 3
 
 
@@ -79,13 +79,13 @@ def test_a_request_outlives_the_move_of_the_controller(machines: Machines, gone:
     controller = machines.controller
     asking = next(one for one in IDS if one != controller)
     machines.create("first")
-    answers = submit(machines, asking, create("second"), 7)
+    responses = submit(machines, asking, create("second"), 7)
     if gone == "the controller itself":
         machines[controller].kill()
     else:
         machines.wires.cut_connections(machines[asking].host, machines[controller].host)
-    machines.until(lambda: bool(answers))
-    assert codes(answers) in (["NONE"], ["TOPIC_ALREADY_EXISTS"]), "decided, once or twice, by somebody"
+    machines.until(lambda: bool(responses))
+    assert codes(responses) in (["NONE"], ["TOPIC_ALREADY_EXISTS"]), "decided, once or twice, by somebody"
     machines.until(lambda: "second" in machines[asking].broker.metadata.image.topics)
 
 
@@ -105,11 +105,13 @@ def test_without_a_controller_the_requests_own_time_counts(machines: Machines, r
     machines[3].kill()
     machines.run(5000)
     began = machines.time.now_ms
-    answers = submit(machines, 1, request_, type(request_).VERSIONS[1])
-    machines.until(lambda: bool(answers))
+    responses = submit(machines, 1, request_, type(request_).VERSIONS[1])
+    machines.until(lambda: bool(responses))
     assert 2500 <= machines.time.now_ms - began <= 3500
-    (answer,) = answers
-    parts = next((getattr(answer, name) for name in ("topics", "responses", "results") if getattr(answer, name, None)), [answer])
+    (response,) = responses
+    parts = next(
+        (getattr(response, name) for name in ("topics", "responses", "results") if getattr(response, name, None)), [response]
+    )
     assert [one.error_code for one in parts] == [ErrorCode.REQUEST_TIMED_OUT]
 
 
@@ -117,11 +119,11 @@ def test_a_broker_hears_at_once_that_nobody_decides(machines: Machines) -> None:
     machines[2].kill()
     machines[3].kill()
     machines.run(5000)
-    answers = submit(machines, 1, AllocateProducerIdsRequest(broker_id=1, broker_epoch=1), 0)
+    responses = submit(machines, 1, AllocateProducerIdsRequest(broker_id=1, broker_epoch=1), 0)
     machines.run(5000)
-    (answer,) = answers
-    assert isinstance(answer, AllocateProducerIdsResponse)
-    assert answer.error_code == ErrorCode.NOT_CONTROLLER
+    (response,) = responses
+    assert isinstance(response, AllocateProducerIdsResponse)
+    assert response.error_code == ErrorCode.NOT_CONTROLLER
 
 
 def test_a_heartbeat_waits_for_nobody_elses_answer(machines: Machines) -> None:
@@ -142,9 +144,9 @@ def test_a_heartbeat_waits_for_nobody_elses_answer(machines: Machines) -> None:
 
 
 def test_a_refusal_of_a_later_release_is_an_answer() -> None:
-    answer = _opened(AllocateProducerIdsRequest(broker_id=1, broker_epoch=1), 0, EnvelopeResponse(error_code=30_000))
-    assert isinstance(answer, AllocateProducerIdsResponse)
-    assert answer.error_code == ErrorCode.UNKNOWN_SERVER_ERROR
+    response = _opened(AllocateProducerIdsRequest(broker_id=1, broker_epoch=1), 0, EnvelopeResponse(error_code=30_000))
+    assert isinstance(response, AllocateProducerIdsResponse)
+    assert response.error_code == ErrorCode.UNKNOWN_SERVER_ERROR
 
 
 def test_an_envelope_names_a_principal_as_kafkas_controllers_need_it() -> None:

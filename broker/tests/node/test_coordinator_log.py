@@ -3,8 +3,7 @@
 import pytest
 from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
 from tinykraft.node.broker import Broker
-from tinykraft.node.coordinator_log import READ_BYTES, NodeCoordinatorLog
-from tinykraft.node.offsets_log import NodeOffsetsLog
+from tinykraft.node.coordinator_log import READ_BYTES, NodeCoordinatorLog, offsets_topic
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.record.builder import build_batch
 from tinykraft_wire.record.records import iter_records
@@ -14,7 +13,9 @@ from .conftest import Machine
 
 def offsets_log(broker: Broker) -> NodeCoordinatorLog:
     services = broker.services
-    return NodeOffsetsLog(services.config, services.clock, services.metadata, services.replicas, services.controller)
+    return NodeCoordinatorLog(
+        offsets_topic(services.config), services.config.node_id, services.metadata, services.replicas, services.controller
+    )
 
 
 def made(machine: Machine, **settings: str) -> tuple[Broker, NodeCoordinatorLog]:

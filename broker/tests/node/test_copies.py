@@ -5,7 +5,7 @@ import posixpath
 import pytest
 from tinykraft.log.properties import DirectoryError
 from tinykraft.network.simulated import SimulatedNetwork
-from tinykraft.node import origin
+from tinykraft.node import last_location
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.metadata import MetadataRequest
 
@@ -26,7 +26,7 @@ def copy_of(original: Machines, node_ids: tuple[int, ...], quorum: str, director
     for one, copy in copies.machines.items():
         copy.host = f"c{one}"
         copy.network = SimulatedNetwork(original.wires, copy.host)
-        copy._lives = 100
+        copy._incarnations = 100
         for path, content in original[one].storage.files().items():
             target = directory + path.removeprefix("/data")
             copy.storage.make_directory(posixpath.dirname(target))
@@ -95,7 +95,7 @@ def test_a_backup_is_restored_in_the_place_of_its_node(machines: Machines) -> No
 @pytest.mark.full
 @pytest.mark.parametrize("content", [b"", b"\0\xff", b"[]", b'{"directory": 1, "formatted_ms": 1, "own": 1, "others": 1}'])
 def test_a_damaged_file_is_written_again(machines: Machines, content: bytes) -> None:
-    path = f"/data/{origin.FILE}"
+    path = f"/data/{last_location.FILE}"
     written = machines[2].storage.read(path)
     machines[2].kill()
     machines[2].storage.write_atomically(path, content)
@@ -110,7 +110,7 @@ def test_a_second_process_does_not_take_the_registration_of_a_live_broker(machin
     node_id = next(one for one in IDS if one != controller)
     before = registrations(machines)
     second = copy_of(machines, (node_id,), voters(b=IDS))[node_id]
-    second.storage.remove(f"/copy/{origin.FILE}")
+    second.storage.remove(f"/copy/{last_location.FILE}")
     second.start()
     for _ in range(5):
         machines.run(700)

@@ -53,14 +53,14 @@ def test_two_of_three_die_in_the_same_moment_and_one_comes_back(
     assert took <= SERVED_MS
     # The leader hears of its new ISR last, when the other one has heard first. And the one that is back leaves the ISR once more
     # when it registers: what is written right before that is appended, and said to be.
-    answers: list[ErrorCode] = []
+    responses: list[ErrorCode] = []
 
     def is_taken() -> bool:
-        answers.append(machines.produce())
-        return answers[-1] is ErrorCode.NONE
+        responses.append(machines.produce())
+        return responses[-1] is ErrorCode.NONE
 
     assert machines.until(is_taken) <= SERVED_MS
-    written = acknowledged + sum(one in (ErrorCode.NONE, ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND) for one in answers)
+    written = acknowledged + sum(one in (ErrorCode.NONE, ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND) for one in responses)
     assert end(machines, machines.partition().leader) == written, "nothing acknowledged is lost, nothing is there twice"
     machines.start(last)
     assert machines.wait_until_in_sync() <= SERVED_MS
@@ -83,7 +83,7 @@ def test_what_was_asked_of_the_survivor_is_answered_when_another_one_is_back(mac
     assert machines.produce("u") is ErrorCode.NONE
 
 
-# Doors.
+# FailureDetector.
 
 
 def test_it_comes_back_while_it_is_being_fenced(machines: Machines) -> None:
@@ -214,8 +214,8 @@ def test_the_only_intact_replica_is_away_while_the_others_restart(machines: Mach
     cut_off(machines, first.node_id, second.node_id)
     for one in restarted:
         one.start()
-        one.broker.doors.suspect(intact)
-    machines.until(lambda: all(intact in one.broker.doors.recently_closed() for one in restarted))
+        one.broker.failure_detector.suspect(intact)
+    machines.until(lambda: all(intact in one.broker.failure_detector.recently_closed() for one in restarted))
     machines.wires.mend(first.host, second.host)
     machines.wires.mend(second.host, first.host)
     machines.until(lambda: first.ready and second.ready and intact not in machines.partition().isr)

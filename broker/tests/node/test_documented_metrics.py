@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from tinykraft.node.monitor import Monitor
 
-from ..figures import Figures
+from ..scraped_metrics import ScrapedMetrics
 from .machines import Machines
 
 DOCS = Path(__file__).resolve().parents[3] / "docs"
@@ -15,27 +15,27 @@ NAME = re.compile(r"\b(?:kafka|tinykraft|process)_\w+")
 
 
 @pytest.fixture(scope="module")
-def served() -> Figures:
+def served() -> ScrapedMetrics:
     machines = Machines()
     machines.start()
     machines.create()
     machines.produce()
     leader = machines[machines.partition().leader]
-    return Figures(Monitor(leader.broker, (leader.host, 9404)).listener.text())
+    return ScrapedMetrics(Monitor(leader.broker, (leader.host, 9404)).listener.text())
 
 
-def names(served: Figures) -> set[str]:
+def names(served: ScrapedMetrics) -> set[str]:
     return {sample.partition("{")[0] for sample in served}
 
 
-def test_the_page_names_what_is_served(served: Figures) -> None:
+def test_the_page_names_what_is_served(served: ScrapedMetrics) -> None:
     documented = set(NAME.findall((DOCS / "metrics.md").read_text()))
     summaries = {name for name, kind in served.families.items() if kind == "summary"}
     parts = {f"{name}{part}" for name in summaries for part in ("_sum", "_count")}
     assert documented == names(served) - parts
 
 
-def test_the_dashboard_asks_for_what_is_served(served: Figures) -> None:
+def test_the_dashboard_asks_for_what_is_served(served: ScrapedMetrics) -> None:
     dashboard = json.loads((DOCS / "grafana-brokers.json").read_text())
     asked = [target["expr"] for panel in dashboard["panels"] for target in panel["targets"]]
     asked += [one["query"]["query"] for one in dashboard["templating"]["list"] if one["type"] == "query"]

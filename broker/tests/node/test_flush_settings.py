@@ -88,11 +88,11 @@ def test_one_fsync_serves_many_requests(machines: Machines, acks: int) -> None:
     configure(machines, "flush.messages", "1")
     machines[LEADER].storage.fsync_delay_ms = SLOW_MS
     before = machines[LEADER].storage.fsyncs(Lane.PARTITIONS)
-    answers: list[Outcome] = []
+    responses: list[Outcome] = []
     for _ in range(40):
-        send(machines, answers, acks)
-    machines.until(lambda: len(answers) == 40)
-    assert codes(answers) == [ErrorCode.NONE] * 40
+        send(machines, responses, acks)
+    machines.until(lambda: len(responses) == 40)
+    assert codes(responses) == [ErrorCode.NONE] * 40
     assert machines[LEADER].storage.fsyncs(Lane.PARTITIONS)[1] - before[1] <= 2, "and none of a directory"
 
 
@@ -109,23 +109,23 @@ def test_a_topic_without_the_setting_does_not_wait_for_one_with_it(machines: Mac
     configure(machines, "flush.messages", "1")
     assert machines.produce("u") is ErrorCode.NONE
     machines[FOLLOWER].storage.fsync_delay_ms = 2000
-    answers: list[Outcome] = []
-    send(machines, answers, -1)
+    responses: list[Outcome] = []
+    send(machines, responses, -1)
     assert max(time_of_produce(machines, "u") for _ in range(10)) < 50
-    assert answers == []
+    assert responses == []
 
 
 def test_those_who_wait_go_on_when_the_setting_is_taken_back(machines: Machines) -> None:
     configure(machines, "flush.messages", "1")
     for one in IDS:
         machines[one].storage.delay_fsyncs(8000)
-    answers: list[Outcome] = []
-    send(machines, answers, -1)
-    send(machines, answers, 1)
+    responses: list[Outcome] = []
+    send(machines, responses, -1)
+    send(machines, responses, 1)
     machines.run(500)
-    assert answers == []
+    assert responses == []
     configure(machines, "flush.messages", NEVER)
-    assert codes(answers) == [ErrorCode.NONE] * 2
+    assert codes(responses) == [ErrorCode.NONE] * 2
 
 
 def test_flush_ms_bounds_the_age_of_what_is_not_fsynced_and_delays_nobody(machines: Machines) -> None:

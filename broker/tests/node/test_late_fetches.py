@@ -39,10 +39,10 @@ def claim(
         request.replica_state = ReplicaState(replica_id=replica_id, replica_epoch=epoch)
     else:
         request.replica_id = replica_id
-    answers: list[Any] = []
+    responses: list[Any] = []
     connection = ClientConnection(machines.client, machines.time, machines[machines.partition().leader].host, 9092, "late")
-    connection.submit(request, 2 * WAIT_MS, answers.append, version_max=version)
-    return connection, answers
+    connection.submit(request, 2 * WAIT_MS, responses.append, version_max=version)
+    return connection, responses
 
 
 def assert_prompt(machines: Machines) -> None:
@@ -69,9 +69,9 @@ def test_the_next_write_is_acknowledged_at_once(machines: Machines, version: int
         for ending in ("is answered", "waits", "is closed"):
             machines.run(1200)
             offset = led(machines).log.log_end_offset + beyond_end
-            connection, answers = claim(machines, followers(machines)[0], offset, version, session_epoch, later_by)
+            connection, responses = claim(machines, followers(machines)[0], offset, version, session_epoch, later_by)
             machines.run(WAIT_MS + 100 if ending == "is answered" else 20)
-            assert answers or ending != "is answered"
+            assert responses or ending != "is answered"
             if ending == "is closed":
                 connection.close()
                 machines.run(20)
@@ -127,6 +127,6 @@ def test_a_follower_that_fetches_and_does_not_advance_leaves_the_isr(monkeypatch
 @pytest.mark.full
 @pytest.mark.parametrize("version", [4, 7, 11])
 def test_a_version_without_a_diverging_epoch_is_told_that_it_is_out_of_range(machines: Machines, version: int) -> None:
-    _, answers = claim(machines, followers(machines)[0], led(machines).log.log_end_offset + 5, version)
-    machines.until(lambda: bool(answers))
-    assert answers[0].responses[0].partitions[0].error_code == ErrorCode.OFFSET_OUT_OF_RANGE
+    _, responses = claim(machines, followers(machines)[0], led(machines).log.log_end_offset + 5, version)
+    machines.until(lambda: bool(responses))
+    assert responses[0].responses[0].partitions[0].error_code == ErrorCode.OFFSET_OUT_OF_RANGE

@@ -3,10 +3,10 @@
 import math
 
 import pytest
-from tinykraft.node.monitor import LOOK_MS, PERIOD_MS, Monitor
+from tinykraft.node.monitor import PERIOD_MS, SAMPLE_MS, Monitor
 from tinykraft_wire.protocol.errors import ErrorCode
 
-from ..figures import Figures
+from ..scraped_metrics import ScrapedMetrics
 from .machines import IDS, Machines
 
 PORT = 9404
@@ -22,12 +22,12 @@ class Monitors:
         for monitor in self.by_id.values():
             monitor.start()
 
-    def figures(self, node_id: int) -> Figures:
+    def metrics(self, node_id: int) -> ScrapedMetrics:
         self.machines.run(1000)  # Longer than a text is kept.
-        return Figures(self.by_id[node_id].listener.text())
+        return ScrapedMetrics(self.by_id[node_id].listener.text())
 
     def all(self, name: str) -> list[float]:
-        return [self.figures(one.node_id)[name] for one in self.machines.up]
+        return [self.metrics(one.node_id)[name] for one in self.machines.up]
 
 
 @pytest.fixture
@@ -46,7 +46,7 @@ def test_a_quiet_cluster(monitors: Monitors) -> None:
     assert monitors.all("kafka_server_replicamanager_underreplicatedpartitions") == [0, 0, 0]
     assert monitors.all("kafka_server_replicafetchermanager_maxlag{clientId=Replica}") == [0, 0, 0]
     assert monitors.all("kafka_controller_kafkacontroller_activebrokercount") == [3, 3, 3]
-    found = monitors.figures(monitors.machines.partition().leader)
+    found = monitors.metrics(monitors.machines.partition().leader)
     assert found["kafka_network_requestmetrics_requests_total{request=Produce}"] == 1
     assert found["tinykraft_request_bytes_total{request=Produce}"] > 50
     assert (
@@ -67,14 +67,14 @@ def test_a_broker_dies_and_comes_back(monitors: Monitors) -> None:
     machines[victim].kill()
     machines.until(lambda: len(machines.partition().isr) == 2)
     assert machines.produce() is ErrorCode.NONE
-    found = monitors.figures(leader)
+    found = monitors.metrics(leader)
     assert found["kafka_server_replicamanager_underreplicatedpartitions"] == 1
     assert found["kafka_server_replicamanager_isrshrinks_total"] == 1
     assert found[f"tinykraft_follower_lag_ms{{follower={victim}}}"] >= 1000
     assert found["kafka_controller_kafkacontroller_fencedbrokercount"] == 1
     machines.start(victim)
     machines.wait_until_in_sync()
-    found = monitors.figures(leader)
+    found = monitors.metrics(leader)
     assert found["kafka_server_replicamanager_underreplicatedpartitions"] == 0
     assert found["kafka_server_replicamanager_isrexpands_total"] == 1
     assert found[f"tinykraft_follower_lag_ms{{follower={victim}}}"] == 0
@@ -96,10 +96,10 @@ def test_a_loop_that_was_held_up(monitors: Monitors) -> None:
     monitors.machines.run(3000)
     machine.clock.resume()
     name = "tinykraft_loop_delay_ms{quantile=0.999}"
-    assert 3000 - LOOK_MS <= monitors.figures(1)[name] <= 3000 * 9 / 8
-    assert monitors.figures(2)[name] == 0
+    assert 3000 - SAMPLE_MS <= monitors.metrics(1)[name] <= 3000 * 9 / 8
+    assert monitors.metrics(2)[name] == 0
     monitors.machines.run(2 * PERIOD_MS)
-    assert monitors.figures(1)[name] == 0
+    assert monitors.metrics(1)[name] == 0
 
 
 @pytest.mark.full
@@ -108,16 +108,16 @@ def test_a_slow_disk(monitors: Monitors) -> None:
     name = "kafka_log_logflushstats_logflushrateandtimems{lane=quorum,quantile=0.99}"
     machines[2].storage.fsync_delay_ms = 700
     machines.create()
-    assert 700 <= monitors.figures(2)[name] <= 700 * 9 / 8
-    assert monitors.figures(3)[name] < 100
+    assert 700 <= monitors.metrics(2)[name] <= 700 * 9 / 8
+    assert monitors.metrics(3)[name] < 100
     machines[2].storage.fsync_delay_ms = 1
     machines.run(2 * PERIOD_MS)
-    found = monitors.figures(2)
+    found = monitors.metrics(2)
     assert math.isnan(found[name]) or found[name] <= 1
 
 
 def test_a_stopped_monitor_leaves_no_timer(monitors: Monitors) -> None:
     monitor = monitors.by_id[1]
-    count = monitors.figures(1)["tinykraft_loop_delay_ms_count"]
+    count = monitors.metrics(1)["tinykraft_loop_delay_ms_count"]
     monitor.stop()
-    assert monitors.figures(1)["tinykraft_loop_delay_ms_count"] == count
+    assert monitors.metrics(1)["tinykraft_loop_delay_ms_count"] == count

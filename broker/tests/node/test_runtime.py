@@ -53,16 +53,16 @@ def serve_until_ready(directory: Path, then: Callable[[Broker, asyncio.Event], N
 
 
 def test_it_serves_until_it_is_told_to_stop(tmp_path: Path) -> None:
-    answered: list[bool] = []
+    responded: list[bool] = []
 
     def then(broker: Broker, stop: asyncio.Event) -> None:
         port = int(broker.bootstrap_servers.rpartition(":")[2])
         with socket.create_connection((HOST, port), TIMEOUT_S):
-            answered.append(True)
+            responded.append(True)
         stop.set()
 
     serve_until_ready(tmp_path / "data", then)
-    assert answered == [True]
+    assert responded == [True]
     assert (tmp_path / "data/.kafka_cleanshutdown").exists()
     serve_until_ready(tmp_path / "data", lambda broker, stop: stop.set())
 

@@ -11,7 +11,7 @@ from tinykraft.config import BrokerConfig, ConfigError
 from tinykraft.config.sources import SHIPPED
 from tinykraft.network.tls import NO_TLS, Side, TlsLayer
 from tinykraft.server.authentication import LOGIN_MS
-from tinykraft.server.certificates import LOOK_MS, tls_settings
+from tinykraft.server.certificates import CHECK_MS, tls_settings
 from tinykraft.server.connection_quotas import NEWCOMERS_MAX, SECURED_NEWCOMER_MS
 from tinykraft.server.tls_listener import BACKOFF_MS
 from tinykraft.testing.certificates import Certificate, CertificateAuthority
@@ -73,14 +73,14 @@ class Secured(Machines):
         return ClientConnection(self.client, self.time, f"b{node_id}", 9092, "client", security=security)
 
     def gets_in(self, settings: dict[str, str] | None) -> bool:
-        answers: list[object] = []
-        self.connect(1, settings).submit(MetadataRequest(topics=[]), 30_000, answers.append)
-        self.until(lambda: bool(answers))
-        return not isinstance(answers[0], RequestFailed)
+        responses: list[object] = []
+        self.connect(1, settings).submit(MetadataRequest(topics=[]), 30_000, responses.append)
+        self.until(lambda: bool(responses))
+        return not isinstance(responses[0], RequestFailed)
 
     def certificate(self) -> bytes | None:
         """That which broker 1 shows a moment from now."""
-        self.run(LOOK_MS)
+        self.run(CHECK_MS)
         assert self.gets_in(self.alice)
         return self.shown[-1]
 
@@ -90,8 +90,8 @@ class Secured(Machines):
     def alter(self, settings: dict[str, str | None], broker: str = "1") -> Any:
         items = [AlterableConfig(name=name, value=text, config_operation=int(text is None)) for name, text in settings.items()]
         resource = AlterConfigsResource(resource_type=4, resource_name=broker, configs=items)
-        (answer,) = self.ask(1, IncrementalAlterConfigsRequest(resources=[resource])).responses
-        return answer
+        (response,) = self.ask(1, IncrementalAlterConfigsRequest(resources=[resource])).responses
+        return response
 
 
 @pytest.fixture
@@ -143,18 +143,18 @@ def test_a_node_with_a_certificate_for_another_host_is_not_taken_for_dead(
     cluster.start(1, 2)
     cluster[3].start()
     link = cluster[1].broker.security.to_controllers
-    answers: list[object] = []
+    responses: list[object] = []
     connection = ClientConnection(cluster[1].network, cluster[1].clock, "b3", 9093, "peer", security=link)
     took_ms = 0
     for count in range(1, 4):
-        connection.submit(MetadataRequest(topics=[]), 5000, answers.append)
-        took_ms += cluster.until(lambda: len(answers) == count)  # noqa: B023
+        connection.submit(MetadataRequest(topics=[]), 5000, responses.append)
+        took_ms += cluster.until(lambda: len(responses) == count)  # noqa: B023
     assert took_ms >= BACKOFF_MS
-    assert all("not valid for 'b3'" in str(answer) for answer in answers)
+    assert all("not valid for 'b3'" in str(response) for response in responses)
     assert 1 <= caplog.text.count("TLS with b3:9093 on CONTROLLER has failed") <= 2, "once for each of the others"
-    cluster[1].broker.doors.suspect(3)
+    cluster[1].broker.failure_detector.suspect(3)
     cluster.run(3000)
-    assert not cluster[1].broker.doors.in_doubt(3)
+    assert not cluster[1].broker.failure_detector.in_doubt(3)
 
 
 @pytest.mark.full
@@ -273,8 +273,8 @@ def test_stores_are_changed_as_kafka_configs_does_it(cluster: Secured, caplog: p
         "Cannot update these configs dynamically": cluster.alter({f"{PREFIX}ssl.client.auth": "none"}),
         "trust store cannot be removed": cluster.alter({f"{PREFIX}ssl.truststore.certificates": ""}),
     }
-    for said, answer in refusals.items():
-        assert (answer.error_code, said in answer.error_message) == (ErrorCode.INVALID_REQUEST, True), answer
+    for said, response in refusals.items():
+        assert (response.error_code, said in response.error_message) == (ErrorCode.INVALID_REQUEST, True), response
     assert cluster.certificate() == before
     assert cluster.alter(change).error_code == ErrorCode.NONE
     cluster.until(lambda: bool(cluster[1].broker.metadata.image.config(4, "1")))

@@ -12,11 +12,11 @@ from tinykraft.raft.core import RaftCore
 from tinykraft.raft.election_store import ElectionState
 from tinykraft.raft.leader_state import QuorumLeader
 from tinykraft.raft.messages import (
-    AnyAnswer,
+    AnyResponse,
     BeginEpoch,
     Effect,
     EndEpoch,
-    FetchAnswer,
+    FetchResponse,
     LoadSnapshot,
     LogChange,
     OpenEpoch,
@@ -26,7 +26,7 @@ from tinykraft.raft.messages import (
     Send,
     Truncate,
     Vote,
-    VoteAnswer,
+    VoteResponse,
 )
 from tinykraft.raft.ports import Timing
 from tinykraft.raft.roles import Role
@@ -70,7 +70,7 @@ class Node:
         self.clock = NodeClock(simulation.clock)
         self.disk = Disk(never_parts=bug == "nothing is truncated")
         self.up = False
-        self.life = 0
+        self.incarnation = 0
         self.boot()
 
     @property
@@ -80,7 +80,7 @@ class Node:
     def boot(self) -> None:
         kind = OldEpochsCore if self.bug == "old epochs are committed" else RaftCore
         self.up = True
-        self.life += 1
+        self.incarnation += 1
         self.core = kind(
             self.node_id,
             self.simulation.voters,
@@ -94,7 +94,7 @@ class Node:
         self.held: list[Effect] = []
         self.unsaved: ElectionState | None = None
         self.persisting = False
-        self.tokens: dict[int, Callable[[AnyAnswer], None]] = {}
+        self.tokens: dict[int, Callable[[AnyResponse], None]] = {}
         self.waiting: dict[int, int] = {}
         self.core.start(self.now)
         self.pump()
@@ -186,22 +186,22 @@ class Node:
             if self.simulation.faulty and self.simulation.rng.random() < 0.3:
                 self.clock.call_at(self.now + self.simulation.rng.randint(0, 60), lambda: self.simulation.isolate(self.node_id))
         else:
-            answer = effect.answer
-            if isinstance(answer, FetchAnswer) and effect.read_from >= 0:
+            response = effect.answer
+            if isinstance(response, FetchResponse) and effect.read_from >= 0:
                 first = effect.read_from - self.disk.base
                 count = self.simulation.rng.choice((1, 2, 50))
                 entries = tuple(self.disk.entries[first : first + count]) if first >= 0 else ()
-                answer = FetchAnswer(
-                    answer.error,
-                    answer.epoch,
-                    answer.leader_id,
-                    answer.high_watermark,
-                    answer.log_start_offset,
+                response = FetchResponse(
+                    response.error,
+                    response.epoch,
+                    response.leader_id,
+                    response.high_watermark,
+                    response.log_start_offset,
                     records=entries,  # type: ignore[arg-type]
                 )
             respond = self.tokens.pop(effect.token, None)
             if respond is not None:
-                respond(answer)
+                respond(response)
 
     def append(self, value: object) -> int:
         self.disk.entries.append(Entry(self.core.epoch, value))
@@ -212,7 +212,7 @@ class Node:
 
     # Messages.
 
-    def request(self, token: int, request: Request, respond: Callable[[AnyAnswer], None]) -> None:
+    def request(self, token: int, request: Request, respond: Callable[[AnyResponse], None]) -> None:
         self.tokens[token] = respond
         if isinstance(request, Vote):
             self.core.observe_vote(token, request, self.now)
@@ -224,8 +224,8 @@ class Node:
             self.core.observe_fetch(token, request, self.now)
         self.pump()
 
-    def answered(self, peer: int, request: Request, answer: AnyAnswer | None) -> None:
-        change = self.core.observe_answer(peer, request, answer, self.now)
+    def answered(self, peer: int, request: Request, answer: AnyResponse | None) -> None:
+        change = self.core.observe_response(peer, request, answer, self.now)
         if change is not None:
             self.change_log(change)
             self.core.log_changed(self.now)
@@ -255,7 +255,7 @@ class Simulation:
         "nothing is truncated",
     )
 
-    def __init__(self, seed: int, size: int = 3, bug: str = "", *, doors: bool = True) -> None:
+    def __init__(self, seed: int, size: int = 3, bug: str = "", *, detector: bool = True) -> None:
         self.rng = random.Random(f"raft {seed} {size}")
         self.clock = SimulatedClock()
         # Most runs are restless: leaders are given up long before they are dead.
@@ -264,7 +264,7 @@ class Simulation:
         self.loaded = not self.rng.randrange(3)
         self.voters = tuple(range(1, size + 1))
         self.faulty = True
-        self.doors = doors
+        self.failure_detector = detector
         self.cut: dict[tuple[int, int], None] = {}
         self.seen = {"truncation": 0, "snapshot": 0, "leader": 0, "crash": 0, "committed": 0}
         self.leaders: dict[int, int] = {}
@@ -290,29 +290,29 @@ class Simulation:
         return self.rng.randint(1, 20)
 
     def ask(self, node: Node, peer: int, request: Request) -> None:
-        answered: list[bool] = []
-        life = node.life
+        responded: list[bool] = []
+        incarnation = node.incarnation
 
-        def answer(found: AnyAnswer | None) -> None:
-            if not answered and node.up and node.life == life:
-                answered.append(True)
+        def respond(found: AnyResponse | None) -> None:
+            if not responded and node.up and node.incarnation == incarnation:
+                responded.append(True)
                 node.answered(peer, request, found)
 
         for _ in range(2 if self.faulty and self.rng.random() < 0.02 else 1):
             if self.delivers(node.node_id, peer):
-                self.clock.call_at(self.clock.now_ms + self.delay(), lambda: self.deliver(node.node_id, peer, request, answer))
-        self.clock.call_at(self.clock.now_ms + REQUEST_TIMEOUT_MS, lambda: answer(None))
+                self.clock.call_at(self.clock.now_ms + self.delay(), lambda: self.deliver(node.node_id, peer, request, respond))
+        self.clock.call_at(self.clock.now_ms + REQUEST_TIMEOUT_MS, lambda: respond(None))
 
-    def deliver(self, source: int, target: int, request: Request, answer: Callable[[AnyAnswer | None], None]) -> None:
+    def deliver(self, source: int, target: int, request: Request, answer: Callable[[AnyResponse | None], None]) -> None:
         node = self.nodes[target]
         if not node.up:
-            if self.doors:
+            if self.failure_detector:
                 self.clock.call_at(self.clock.now_ms + 1, lambda: answer(None))
             return
         self.token += 1
 
-        def respond(found: AnyAnswer) -> None:
-            if isinstance(found, VoteAnswer) and found.granted and isinstance(request, Vote) and not request.pre_vote:
+        def respond(found: AnyResponse) -> None:
+            if isinstance(found, VoteResponse) and found.granted and isinstance(request, Vote) and not request.pre_vote:
                 self.saw_vote(target, request.epoch, request.candidate_id)
             if self.delivers(target, source):
                 self.clock.call_at(self.clock.now_ms + self.delay(), lambda: answer(found))
@@ -355,17 +355,17 @@ class Simulation:
             return
         self.seen["crash"] += 1
         node.crash()
-        if self.doors:
+        if self.failure_detector:
             for other in self.nodes.values():
                 if other.up and self.rng.random() < 0.8:
-                    self.tell_door(other, voter)
+                    self.tell_down(other, voter)
 
-    def tell_door(self, node: Node, closed: int) -> None:
-        life = node.life
+    def tell_down(self, node: Node, closed: int) -> None:
+        incarnation = node.incarnation
 
         def told() -> None:
-            if node.up and node.life == life:
-                node.core.door_closed(closed, node.now)
+            if node.up and node.incarnation == incarnation:
+                node.core.node_down(closed, node.now)
                 node.pump()
 
         self.clock.call_at(self.clock.now_ms + self.rng.randint(1, 200), told)

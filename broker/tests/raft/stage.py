@@ -10,19 +10,19 @@ from dataclasses import replace
 from tinykraft.clock.randomness import Randomness
 from tinykraft.raft.core import RaftCore
 from tinykraft.raft.messages import (
-    AnyAnswer,
+    AnyResponse,
     BeginEpoch,
     Effect,
     EndEpoch,
     Fetch,
-    FetchAnswer,
+    FetchResponse,
     LoadSnapshot,
     OpenEpoch,
     Request,
     Send,
     Truncate,
     Vote,
-    VoteAnswer,
+    VoteResponse,
 )
 from tinykraft.raft.ports import Timing
 from tinykraft.raft.roles import Role
@@ -57,7 +57,7 @@ class Actor:
 
     def boot(self) -> None:
         self.up = True
-        self.tokens: dict[int, Callable[[AnyAnswer], None]] = {}
+        self.tokens: dict[int, Callable[[AnyResponse], None]] = {}
         self.core = RaftCore(
             self.node_id,
             self.stage.voters,
@@ -90,17 +90,17 @@ class Actor:
         elif isinstance(effect, OpenEpoch):
             self.append(f"epoch {effect.epoch}")
         elif effect.token in self.tokens:
-            answer = effect.answer
-            if isinstance(answer, FetchAnswer) and effect.read_from >= 0:
+            response = effect.answer
+            if isinstance(response, FetchResponse) and effect.read_from >= 0:
                 found = tuple(self.disk.entries[effect.read_from - self.disk.base :])
-                answer = replace(answer, records=found)  # type: ignore[arg-type]
-            self.tokens.pop(effect.token)(answer)
+                response = replace(response, records=found)  # type: ignore[arg-type]
+            self.tokens.pop(effect.token)(response)
 
     def append(self, value: str) -> None:
         self.disk.entries.append(Entry(self.core.epoch, value))
         self.core.observe_appended(self.stage.now)
 
-    def asked(self, token: int, request: Request, respond: Callable[[AnyAnswer], None]) -> None:
+    def asked(self, token: int, request: Request, respond: Callable[[AnyResponse], None]) -> None:
         self.tokens[token] = respond
         handle: dict[type, Callable[..., None]] = {
             Vote: self.core.observe_vote,
@@ -111,8 +111,8 @@ class Actor:
         handle[type(request)](token, request, self.stage.now)
         self.pump()
 
-    def answered(self, peer: int, request: Request, answer: AnyAnswer | None) -> None:
-        change = self.core.observe_answer(peer, request, answer, self.stage.now)
+    def answered(self, peer: int, request: Request, answer: AnyResponse | None) -> None:
+        change = self.core.observe_response(peer, request, answer, self.stage.now)
         if isinstance(change, Truncate):
             self.stage.say(f"{self.node_id} truncates to {change.offset}")
             self.disk.truncate(change.offset)
@@ -128,7 +128,7 @@ class Actor:
 
 
 class Stage:
-    """Commands: nodes, tick, deliver, append, kill, start, door, cut, heal, resign, snapshot, show."""
+    """Commands: nodes, tick, deliver, append, kill, start, down, cut, heal, resign, snapshot, show."""
 
     def __init__(self) -> None:
         self.now = 0
@@ -153,12 +153,12 @@ class Stage:
         core = actor.core
         done: list[bool] = []
 
-        def finish(answer: AnyAnswer | None) -> None:
+        def finish(answer: AnyResponse | None) -> None:
             if not done and actor.up and actor.core is core:
                 done.append(True)
                 actor.answered(peer, request, answer)
 
-        def respond(answer: AnyAnswer) -> None:
+        def respond(answer: AnyResponse) -> None:
             self.queue.append((peer, actor.node_id, _said(answer), lambda: finish(answer)))
 
         def arrive() -> None:
@@ -247,10 +247,10 @@ class Stage:
         self.actors[command.number(0)].boot()
         return self.told()
 
-    def do_door(self, command: Command) -> Trace:
-        """`door 2 1`: 2 has found the door of 1 closed."""
+    def do_down(self, command: Command) -> Trace:
+        """`down 2 1`: 2 has found the door of 1 closed."""
         actor = self.actors[command.number(0)]
-        actor.core.door_closed(command.number(1), self.now)
+        actor.core.node_down(command.number(1), self.now)
         actor.pump()
         return self.told()
 
@@ -286,12 +286,12 @@ def _asked(request: Request) -> str:
     return f"{name} epoch {request.epoch}"
 
 
-def _said(answer: AnyAnswer) -> str:
+def _said(answer: AnyResponse) -> str:
     error = f" {answer.error.name}" if answer.error else ""
     who = f" (epoch {answer.epoch}, leader {answer.leader_id})"
-    if isinstance(answer, VoteAnswer):
+    if isinstance(answer, VoteResponse):
         return ("yes" if answer.granted else "no") + error + who
-    if isinstance(answer, FetchAnswer) and not error:
+    if isinstance(answer, FetchResponse) and not error:
         if answer.diverging is not None:
             return f"diverging: epoch {answer.diverging.epoch} ends at {answer.diverging.end_offset}"
         if answer.snapshot is not None:

@@ -9,20 +9,20 @@ from tinykraft.raft.core import JITTER_MS, RaftCore, RaftError
 from tinykraft.raft.election_store import ElectionState
 from tinykraft.raft.messages import (
     NOT_TOLD,
-    Answer,
     Append,
     BeginEpoch,
     EndEpoch,
     EpochEnd,
+    EpochResponse,
     Fetch,
-    FetchAnswer,
+    FetchResponse,
     LoadSnapshot,
     OpenEpoch,
     Reply,
     Send,
     Truncate,
     Vote,
-    VoteAnswer,
+    VoteResponse,
 )
 from tinykraft.raft.ports import Timing
 from tinykraft.raft.roles import Role
@@ -86,7 +86,7 @@ class Stage:
         self.stand()
         for effect in self.take()[0]:
             if isinstance(effect, Send) and effect.peer == 2:
-                self.core.observe_answer(2, effect.request, VoteAnswer(NONE, self.core.epoch, -1, True), self.now)
+                self.core.observe_response(2, effect.request, VoteResponse(NONE, self.core.epoch, -1, True), self.now)
         self.expect(Role.CANDIDATE)
         self.core.persisted(self.core.epoch, self.log.end_offset, self.now)
 
@@ -94,7 +94,7 @@ class Stage:
         self.run()
         for effect in self.take()[1]:
             if isinstance(effect, Send) and effect.peer == 2:
-                self.core.observe_answer(2, effect.request, VoteAnswer(NONE, self.core.epoch, -1, True), self.now)
+                self.core.observe_response(2, effect.request, VoteResponse(NONE, self.core.epoch, -1, True), self.now)
         self.expect(Role.LEADER)
         self.log.end_offset += 1
         self.log.last_epoch = self.core.epoch
@@ -149,9 +149,9 @@ def test_two_of_three_make_a_leader() -> None:
     stage = Stage()
     stage.run()
     votes = {e.peer: e.request for e in stage.take()[1]}
-    stage.core.observe_answer(3, votes[3], VoteAnswer(NONE, 5, -1, False), 200)
+    stage.core.observe_response(3, votes[3], VoteResponse(NONE, 5, -1, False), 200)
     assert stage.core.role is Role.CANDIDATE
-    stage.core.observe_answer(2, votes[2], VoteAnswer(NONE, 5, -1, True), 200)
+    stage.core.observe_response(2, votes[2], VoteResponse(NONE, 5, -1, True), 200)
     assert stage.core.role is Role.LEADER
     assert stage.core.leader is not None
     assert stage.core.leader.epoch_start_offset == 10
@@ -164,7 +164,7 @@ def test_two_refusals_end_an_election_and_the_next_one_is_not_at_once() -> None:
     stage = Stage()
     stage.run()
     for peer, request in {e.peer: e.request for e in stage.take()[1]}.items():
-        stage.core.observe_answer(peer, request, VoteAnswer(NONE, 5, -1, False), 200)
+        stage.core.observe_response(peer, request, VoteResponse(NONE, 5, -1, False), 200)
     assert (stage.core.role, stage.core.epoch) == (Role.PROSPECTIVE, 5)
 
 
@@ -177,13 +177,13 @@ def pauses_of_a_loser(longest_ms: int, times: int = 12) -> list[int]:
     while len(pauses) < times:
         for send in stage.take()[1]:
             if isinstance(send.request, Vote):
-                stage.core.observe_answer(send.peer, send.request, VoteAnswer(NONE, stage.core.epoch, -1, False), stage.now)
+                stage.core.observe_response(send.peer, send.request, VoteResponse(NONE, stage.core.epoch, -1, False), stage.now)
         stage.expect(Role.PROSPECTIVE)
         pauses.append(stage.core.vote_at - stage.now)
         stage.run_to(stage.core.vote_at)
         for send in stage.take()[0]:
             if isinstance(send.request, Vote) and send.peer == 2:
-                stage.core.observe_answer(2, send.request, VoteAnswer(NONE, stage.core.epoch, -1, True), stage.now)
+                stage.core.observe_response(2, send.request, VoteResponse(NONE, stage.core.epoch, -1, True), stage.now)
         stage.expect(Role.CANDIDATE)
         stage.core.persisted(stage.core.epoch, stage.log.end_offset, stage.now)
     return pauses
@@ -197,28 +197,28 @@ def test_who_loses_again_and_again_waits_longer_up_to_a_bound() -> None:
     assert set(pauses_of_a_loser(0)) == {0}
 
 
-def vote(stage: Stage, request: Vote) -> tuple[VoteAnswer, bool]:
+def vote(stage: Stage, request: Vote) -> tuple[VoteResponse, bool]:
     """The answer, and whether it waits for the disk."""
     stage.core.observe_vote(9, request, stage.now)
     at_once, after = stage.take()
     (effect,) = [e for e in at_once + after if isinstance(e, Reply)]
-    assert isinstance(effect.answer, VoteAnswer)
+    assert isinstance(effect.answer, VoteResponse)
     return effect.answer, effect in after
 
 
 def test_a_vote_waits_for_the_disk_and_is_given_once() -> None:
     stage = Stage()
-    assert vote(stage, Vote(2, 5, 4, 10, False)) == (VoteAnswer(NONE, 5, -1, True), True)
-    assert vote(stage, Vote(3, 5, 4, 10, False)) == (VoteAnswer(NONE, 5, -1, False), False)
-    assert vote(stage, Vote(2, 5, 4, 10, False)) == (VoteAnswer(NONE, 5, -1, True), True)
+    assert vote(stage, Vote(2, 5, 4, 10, False)) == (VoteResponse(NONE, 5, -1, True), True)
+    assert vote(stage, Vote(3, 5, 4, 10, False)) == (VoteResponse(NONE, 5, -1, False), False)
+    assert vote(stage, Vote(2, 5, 4, 10, False)) == (VoteResponse(NONE, 5, -1, True), True)
     assert stage.core.election == ElectionState(5, 2)
 
 
 @pytest.mark.parametrize("pre_vote", [False, True])
 @pytest.mark.parametrize(("last_epoch", "last_offset", "granted"), [(4, 10, True), (4, 9, False), (3, 99, False), (4, 11, True)])
 def test_only_a_log_that_is_as_long_gets_a_vote(last_epoch: int, last_offset: int, granted: bool, pre_vote: bool) -> None:
-    answer, _ = vote(Stage(), Vote(2, 5, last_epoch, last_offset, pre_vote))
-    assert answer.granted is granted
+    response, _ = vote(Stage(), Vote(2, 5, last_epoch, last_offset, pre_vote))
+    assert response.granted is granted
 
 
 @pytest.mark.parametrize(
@@ -233,17 +233,17 @@ def test_only_a_log_that_is_as_long_gets_a_vote(last_epoch: int, last_offset: in
 )
 def test_what_is_no_ballot_is_refused_and_moves_nothing(request_: Vote, error: ErrorCode) -> None:
     stage = Stage()
-    assert vote(stage, request_) == (VoteAnswer(error, 4, -1, False), False)
+    assert vote(stage, request_) == (VoteResponse(error, 4, -1, False), False)
 
 
 def test_a_follower_gives_pre_votes_only_while_its_leader_is_in_doubt() -> None:
     stage = Stage()
     fetch = stage.follow()
     assert vote(stage, Vote(3, 5, 4, 10, True))[0].granted
-    stage.core.observe_answer(2, fetch, FetchAnswer(NONE, 5, 2, 0), stage.now)
+    stage.core.observe_response(2, fetch, FetchResponse(NONE, 5, 2, 0), stage.now)
     stage.take()
     assert not vote(stage, Vote(3, 5, 4, 10, True))[0].granted
-    stage.core.door_closed(2, stage.now)
+    stage.core.node_down(2, stage.now)
     stage.take()
     assert vote(stage, Vote(3, 5, 4, 10, True))[0].granted
 
@@ -252,11 +252,11 @@ def test_a_leader_that_answers_a_pre_vote_is_in_doubt_no_more() -> None:
     """A fetch waits for news, and may be answered much later."""
     stage = Stage()
     stage.follow()
-    stage.core.door_closed(2, stage.now)
+    stage.core.node_down(2, stage.now)
     stage.now += JITTER_MS
     stage.core.on_deadline(stage.now)
     (asked,) = [one.request for one in stage.take()[0] if isinstance(one, Send) and one.peer == 2]
-    stage.core.observe_answer(2, asked, VoteAnswer(NONE, 5, 2, False), stage.now)
+    stage.core.observe_response(2, asked, VoteResponse(NONE, 5, 2, False), stage.now)
     assert stage.core.role is Role.FOLLOWER
     stage.take()
     assert not vote(stage, Vote(3, 5, 4, 10, True))[0].granted
@@ -277,11 +277,11 @@ def test_a_second_leader_of_an_epoch_is_refused() -> None:
     stage = Stage()
     stage.follow(2)
     stage.core.observe_begin_epoch(7, BeginEpoch(3, 5), 0)
-    assert Reply(7, Answer(ErrorCode.INVALID_REQUEST, 5, 2)) in stage.take()[0]
+    assert Reply(7, EpochResponse(ErrorCode.INVALID_REQUEST, 5, 2)) in stage.take()[0]
     stage.core.observe_begin_epoch(8, BeginEpoch(9, 6), 0)
-    assert Reply(8, Answer(ErrorCode.INCONSISTENT_VOTER_SET, 5, 2)) in stage.take()[0]
+    assert Reply(8, EpochResponse(ErrorCode.INCONSISTENT_VOTER_SET, 5, 2)) in stage.take()[0]
     stage.core.observe_begin_epoch(9, BeginEpoch(3, 4), 0)
-    assert Reply(9, Answer(ErrorCode.FENCED_LEADER_EPOCH, 5, 2)) in stage.take()[0]
+    assert Reply(9, EpochResponse(ErrorCode.FENCED_LEADER_EPOCH, 5, 2)) in stage.take()[0]
     assert stage.core.leader_id == 2
 
 
@@ -289,7 +289,7 @@ def test_a_follower_does_what_the_leader_says_and_then_asks_on() -> None:
     stage = Stage()
     fetch = stage.follow()
     assert (fetch.offset, fetch.last_epoch, fetch.epoch, fetch.high_watermark) == (10, 4, 5, 0)
-    change = stage.core.observe_answer(2, fetch, FetchAnswer(NONE, 5, 2, 12, records=b"abc"), 10)
+    change = stage.core.observe_response(2, fetch, FetchResponse(NONE, 5, 2, 12, records=b"abc"), 10)
     assert change == Append(b"abc")
     assert stage.take() == ([], [])
     stage.log.end_offset, stage.log.last_epoch = 11, 5
@@ -304,20 +304,20 @@ def test_a_follower_truncates_but_never_what_is_committed() -> None:
     stage = Stage(committed=6)
     fetch = stage.follow()
     stage.log.cut_at = 6
-    diverging = FetchAnswer(NONE, 5, 2, 12, diverging=EpochEnd(3, 6))
-    assert stage.core.observe_answer(2, fetch, diverging, 10) == Truncate(6)
+    diverging = FetchResponse(NONE, 5, 2, 12, diverging=EpochEnd(3, 6))
+    assert stage.core.observe_response(2, fetch, diverging, 10) == Truncate(6)
     stage.core.log_changed(10)
     (again,) = [e.request for e in stage.take()[1]]
     stage.log.cut_at = 5
     with pytest.raises(RaftError, match="to 5, below the high watermark 6"):
-        stage.core.observe_answer(2, again, diverging, 20)
+        stage.core.observe_response(2, again, diverging, 20)
 
 
 def test_a_follower_that_is_too_far_behind_loads_a_snapshot() -> None:
     stage = Stage()
     fetch = stage.follow()
-    answer = FetchAnswer(NONE, 5, 2, 120, snapshot=EpochEnd(4, 100))
-    assert stage.core.observe_answer(2, fetch, answer, 10) == LoadSnapshot(2, 5, EpochEnd(4, 100))
+    response = FetchResponse(NONE, 5, 2, 120, snapshot=EpochEnd(4, 100))
+    assert stage.core.observe_response(2, fetch, response, 10) == LoadSnapshot(2, 5, EpochEnd(4, 100))
     stage.log.end_offset = stage.log.start_offset = 100
     stage.core.snapshot_loaded(100)
     stage.core.log_changed(10)
@@ -327,7 +327,7 @@ def test_a_follower_that_is_too_far_behind_loads_a_snapshot() -> None:
 def test_a_leader_that_restarted_is_given_up_at_once() -> None:
     stage = Stage()
     fetch = stage.follow()
-    stage.core.observe_answer(2, fetch, FetchAnswer(ErrorCode.NOT_LEADER_OR_FOLLOWER, 5, -1), 10)
+    stage.core.observe_response(2, fetch, FetchResponse(ErrorCode.NOT_LEADER_OR_FOLLOWER, 5, -1), 10)
     stage.run_to(200)
     assert stage.core.role is Role.PROSPECTIVE
 
@@ -370,7 +370,7 @@ def test_a_new_leader_tells_no_high_watermark_before_it_has_committed() -> None:
     told = [fetched(stage, 2, 10)[0].answer]
     stage.core.persisted(5, 11, stage.now)
     told += [reply.answer for reply in fetched(stage, 2, 11)]
-    assert [answer.high_watermark for answer in told if isinstance(answer, FetchAnswer)] == [NOT_TOLD, 11]
+    assert [response.high_watermark for response in told if isinstance(response, FetchResponse)] == [NOT_TOLD, 11]
 
 
 def test_a_waiting_fetch_is_answered_by_news_and_by_time() -> None:
@@ -379,7 +379,7 @@ def test_a_waiting_fetch_is_answered_by_news_and_by_time() -> None:
     assert fetched(stage, 2, 11, max_wait_ms=500, high_watermark=0) == []
     stage.core.persisted(5, 11, stage.now)
     (reply,) = [e for e in stage.take()[0] if isinstance(e, Reply)]
-    assert isinstance(reply.answer, FetchAnswer) and reply.answer.high_watermark == 11
+    assert isinstance(reply.answer, FetchResponse) and reply.answer.high_watermark == 11
     assert fetched(stage, 2, 11, max_wait_ms=500, high_watermark=11) == []
     assert fetched(stage, 3, 11, max_wait_ms=500, high_watermark=NOT_TOLD), "Apache Kafka's knows none when it has just started"
     stage.log.end_offset = 12
@@ -402,7 +402,7 @@ def test_fetches_that_a_leader_refuses(epoch: int, replica: int, error: ErrorCod
     stage.lead()
     stage.core.observe_fetch(7, Fetch(replica, epoch, 11, 5), stage.now)
     (reply,) = [e for e in stage.take()[0] if isinstance(e, Reply)]
-    assert isinstance(reply.answer, FetchAnswer)
+    assert isinstance(reply.answer, FetchResponse)
     assert (reply.answer.error, reply.answer.epoch, reply.answer.leader_id) == (error, 5, 1)
 
 
@@ -411,7 +411,7 @@ def test_who_parts_from_the_leader_is_told_where() -> None:
     stage.lead()
     stage.log.parts = (EpochEnd(3, 7), None)
     (reply,) = fetched(stage, 2, 9)
-    assert isinstance(reply.answer, FetchAnswer)
+    assert isinstance(reply.answer, FetchResponse)
     assert (reply.answer.diverging, reply.read_from) == (EpochEnd(3, 7), -1)
     assert stage.core.leader is not None
     assert stage.core.leader.voters[2].end_offset == -1
@@ -439,7 +439,7 @@ def test_an_observer_only_fetches_and_looks_for_another_leader() -> None:
     stage.core.start(0)
     (send,) = stage.take()[1]
     assert isinstance(send.request, Fetch)
-    stage.core.observe_answer(send.peer, send.request, FetchAnswer(ErrorCode.FENCED_LEADER_EPOCH, 7, 3), 1)
+    stage.core.observe_response(send.peer, send.request, FetchResponse(ErrorCode.FENCED_LEADER_EPOCH, 7, 3), 1)
     assert (stage.core.role, stage.core.leader_id, stage.core.epoch) == (Role.FOLLOWER, 3, 7)
     stage.core.observe_vote(1, Vote(1, 9, 4, 10, False), 2)
     assert not any(isinstance(e, Reply) and getattr(e.answer, "granted", False) for part in stage.take() for e in part)

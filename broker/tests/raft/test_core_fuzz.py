@@ -8,18 +8,18 @@ from hypothesis import given
 from hypothesis import strategies as st
 from tinykraft.raft.core import RaftError
 from tinykraft.raft.messages import (
-    Answer,
     BeginEpoch,
     EndEpoch,
     EpochEnd,
+    EpochResponse,
     Fetch,
-    FetchAnswer,
+    FetchResponse,
     OpenEpoch,
     Reply,
     Send,
     Truncate,
     Vote,
-    VoteAnswer,
+    VoteResponse,
 )
 from tinykraft_wire.protocol.errors import ErrorCode
 
@@ -40,11 +40,11 @@ requests = st.one_of(
     st.builds(Fetch, nodes, epochs, offsets, epochs, offsets, st.integers(0, 500)),
 )
 answers: dict[type, st.SearchStrategy[Any]] = {
-    Vote: st.builds(VoteAnswer, errors, epochs, nodes, st.booleans()),
-    BeginEpoch: st.builds(Answer, errors, epochs, nodes),
-    EndEpoch: st.builds(Answer, errors, epochs, nodes),
+    Vote: st.builds(VoteResponse, errors, epochs, nodes, st.booleans()),
+    BeginEpoch: st.builds(EpochResponse, errors, epochs, nodes),
+    EndEpoch: st.builds(EpochResponse, errors, epochs, nodes),
     Fetch: st.builds(
-        FetchAnswer, errors, epochs, nodes, offsets, offsets, st.none() | ends, st.none(), st.sampled_from([b"", b"x"])
+        FetchResponse, errors, epochs, nodes, offsets, offsets, st.none() | ends, st.none(), st.sampled_from([b"", b"x"])
     ),
 }
 
@@ -59,7 +59,7 @@ def test_no_message_breaks_the_core(data: st.DataObject, node_id: int) -> None:
     core.start(0)
     for step in range(data.draw(st.integers(5, 40))):
         before = core.epoch, core.high_watermark
-        what = data.draw(st.sampled_from(["request", "answer", "answer", "time", "door", "persist", "resign"]))
+        what = data.draw(st.sampled_from(["request", "answer", "answer", "time", "down", "persist", "resign"]))
         stage.now += data.draw(st.integers(0, 800))
         if what == "request":
             request = data.draw(requests)
@@ -68,7 +68,7 @@ def test_no_message_breaks_the_core(data: st.DataObject, node_id: int) -> None:
         elif what == "answer" and asked:
             peer, request = asked.pop(data.draw(st.integers(0, len(asked) - 1)))
             try:
-                change = core.observe_answer(peer, request, data.draw(st.none() | answers[type(request)]), stage.now)
+                change = core.observe_response(peer, request, data.draw(st.none() | answers[type(request)]), stage.now)
             except RaftError:
                 return
             if isinstance(change, Truncate):
@@ -79,8 +79,8 @@ def test_no_message_breaks_the_core(data: st.DataObject, node_id: int) -> None:
                 core.log_changed(stage.now)
         elif what == "time":
             core.on_deadline(stage.now)
-        elif what == "door":
-            core.door_closed(data.draw(nodes), stage.now)
+        elif what == "down":
+            core.node_down(data.draw(nodes), stage.now)
         elif what == "persist":
             disk.sync(list(disk.entries))
             core.persisted(core.epoch, disk.end_offset, stage.now)

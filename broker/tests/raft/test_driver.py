@@ -123,13 +123,13 @@ def test_one_persist_is_in_flight_and_the_next_covers_all() -> None:
 def test_a_read_waits_for_what_it_saw() -> None:
     voter = Voter()
     voter.lead()
-    answered: list[str] = []
-    voter.driver.when_committed(lambda code: answered.append("at once"))
+    responded: list[str] = []
+    voter.driver.when_committed(lambda code: responded.append("at once"))
     voter.append("a")
-    voter.driver.when_committed(lambda code: answered.append("later"))
-    assert answered == ["at once"]
+    voter.driver.when_committed(lambda code: responded.append("later"))
+    assert responded == ["at once"]
     voter.settle()
-    assert answered == ["at once", "later"]
+    assert responded == ["at once", "later"]
 
 
 @pytest.mark.full
@@ -140,18 +140,18 @@ def test_what_was_answered_is_there_again(mode: str) -> None:
         rng = random.Random(seed)
         voter.lead()
         appended: list[str] = []
-        for life in range(3):
+        for incarnation in range(3):
             for number in range(rng.randrange(6)):
-                appended.append(f"{life}.{number}")
+                appended.append(f"{incarnation}.{number}")
                 voter.append(appended[-1])
                 voter.settle(rng.randrange(4))
-            answered = [name for name in appended if voter.answers.get(name) is ErrorCode.NONE]
+            responded = [name for name in appended if voter.answers.get(name) is ErrorCode.NONE]
             voter.crash(seed, "torn" if mode == "torn" else "process")
             voter.lead()
             values = [value.decode() for value in voter.listener.values]
             assert values == appended[: len(values)], f"seed {seed}"
-            assert len(values) >= (len(answered) if mode == "torn" else len(appended)), f"seed {seed}"
-            assert voter.driver.epoch > life + 1
+            assert len(values) >= (len(responded) if mode == "torn" else len(appended)), f"seed {seed}"
+            assert voter.driver.epoch > incarnation + 1
             # What is there and was never answered is committed now, as any leader would do with it.
             appended = values
             voter.answers = dict.fromkeys(values, ErrorCode.NONE)

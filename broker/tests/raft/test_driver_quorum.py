@@ -140,7 +140,7 @@ def test_a_closed_door_makes_it_quick(seed: int) -> None:
     dead.kill()
     for node in quorum.up:
         quorum.settle(random.Random(seed).randrange(60))
-        node.driver.door_closed(dead.node_id)
+        node.driver.node_down(dead.node_id)
     began = quorum.clock.now_ms
     assert quorum.leader is not dead
     assert quorum.clock.now_ms - began <= 400
@@ -152,7 +152,7 @@ def test_one_that_believes_a_door_closed_harms_nobody() -> None:
     leader, epoch = quorum.leader, quorum.leader.driver.epoch
     for _ in range(5):
         for node in quorum.followers():
-            node.driver.door_closed(leader.node_id)
+            node.driver.node_down(leader.node_id)
             quorum.settle(500)
     assert quorum.leader is leader
     assert leader.driver.epoch == epoch
@@ -366,7 +366,7 @@ def test_whatever_dies_in_whatever_order_everything_answered_is_kept(seed: int) 
     quorum = Quorum(3, seed, SMALL)
     quorum.start()
     rng = random.Random(seed)
-    answered: list[str] = []
+    responded: list[str] = []
     for number in range(60):
         for node in quorum.up:
             if node.driver.is_leader:
@@ -375,12 +375,12 @@ def test_whatever_dies_in_whatever_order_everything_answered_is_kept(seed: int) 
         if rng.random() < 0.4:
             victim = quorum.nodes[rng.choice(quorum.ids)]
             if victim.up:
-                answered += [name for name, code in victim.answers.items() if code is ErrorCode.NONE]
+                responded += [name for name, code in victim.answers.items() if code is ErrorCode.NONE]
                 victim.answers.clear()
                 victim.kill(rng.randrange(1000), rng.choice(("process", "torn")))
                 for node in quorum.up:
                     if rng.random() < 0.7:
-                        node.driver.door_closed(victim.node_id)
+                        node.driver.node_down(victim.node_id)
                 quorum.settle(rng.randrange(1500))
                 victim.open()
                 victim.driver.start()
@@ -389,12 +389,12 @@ def test_whatever_dies_in_whatever_order_everything_answered_is_kept(seed: int) 
     leader.append("end")
     quorum.settle(3000)
     for node in quorum.up:
-        answered += [name for name, code in node.answers.items() if code is ErrorCode.NONE]
+        responded += [name for name, code in node.answers.items() if code is ErrorCode.NONE]
         assert node.listener.values == leader.listener.values
         assert node.failures == []
     values = [value.decode() for value in leader.listener.values]
-    assert set(answered) <= set(values)
-    assert len(answered) > 15
+    assert set(responded) <= set(values)
+    assert len(responded) > 15
     assert len(values) == len(set(values))
 
 
@@ -429,10 +429,10 @@ def test_what_a_listener_sets_off_is_done_in_the_same_turn() -> None:
     leader = quorum.leader
     follower = quorum.followers()[0]
 
-    def knock(values: object, last_offset: int) -> None:
-        follower.driver.door_closed(leader.node_id)
+    def probe(values: object, last_offset: int) -> None:
+        follower.driver.node_down(leader.node_id)
 
-    follower.listener.handle_commit = knock  # type: ignore[method-assign]
+    follower.listener.handle_commit = probe  # type: ignore[method-assign]
     leader.append("a")
     quorum.settle(100)
     assert follower.driver.core.next_deadline() is not None

@@ -19,7 +19,7 @@ def test_what_was_granted_stays_granted_and_a_refusal_may_change() -> None:
     tally.record(2, granted=False)
     assert tally.granted_by(2)
     tally.record(3, granted=False)
-    assert tally.answered(3) and not tally.granted_by(3)
+    assert tally.has_responded(3) and not tally.granted_by(3)
     tally.record(3, granted=True)
     assert tally.granted_by(3)
 

@@ -14,8 +14,8 @@ def misfits() -> Misfits:
 
 def test_a_refusal_is_said_once_as_long_as_it_lasts(misfits: Misfits, caplog: pytest.LogCaptureFixture) -> None:
     for code in (ErrorCode.INVALID_VOTER_KEY, ErrorCode.INVALID_VOTER_KEY, ErrorCode.NONE, ErrorCode.INVALID_VOTER_KEY):
-        misfits.answered(2, code)
-    misfits.answered(3, ErrorCode.INCONSISTENT_CLUSTER_ID)
+        misfits.observe_response(2, code)
+    misfits.observe_response(3, ErrorCode.INCONSISTENT_CLUSTER_ID)
     advice = "it has another node.id; correct the address in controller.quorum.voters"
     assert caplog.messages[:2] == [f"node 2 at b:9093 responded with INVALID_VOTER_KEY: {advice}"] * 2
     assert caplog.messages[2].startswith(
@@ -26,7 +26,7 @@ def test_a_refusal_is_said_once_as_long_as_it_lasts(misfits: Misfits, caplog: py
 
 def test_what_happens_between_nodes_that_fit_is_not_said(misfits: Misfits, caplog: pytest.LogCaptureFixture) -> None:
     for code in (ErrorCode.NONE, ErrorCode.FENCED_LEADER_EPOCH, ErrorCode.NOT_LEADER_OR_FOLLOWER):
-        misfits.answered(2, code)
+        misfits.observe_response(2, code)
     assert caplog.messages == []
 
 

@@ -3,15 +3,15 @@
 import pytest
 from tinykraft.raft.messages import (
     NO_LIMIT,
-    Answer,
-    AnyAnswer,
+    AnyResponse,
     BeginEpoch,
     EndEpoch,
     EpochEnd,
+    EpochResponse,
     Fetch,
-    FetchAnswer,
+    FetchResponse,
     Vote,
-    VoteAnswer,
+    VoteResponse,
 )
 from tinykraft.raft.messages import Request as Asked
 from tinykraft.raft.wire import Wire, refusal
@@ -56,23 +56,23 @@ def test_a_question_arrives_as_it_was_asked(asked: Asked) -> None:
 @pytest.mark.parametrize(
     ("asked", "answer"),
     [
-        (ASKED[0], VoteAnswer(ErrorCode.NONE, 7, 3, True)),
-        (ASKED[1], VoteAnswer(ErrorCode.FENCED_LEADER_EPOCH, 9, -1, False)),
-        (ASKED[2], Answer(ErrorCode.NONE, 7, 1)),
-        (ASKED[3], Answer(ErrorCode.INVALID_REQUEST, 7, 1)),
-        (ASKED[4], FetchAnswer(ErrorCode.NONE, 7, 2, 41, 3, records=BATCH)),
-        (ASKED[4], FetchAnswer(ErrorCode.NONE, 7, 2, 41, 3, diverging=EpochEnd(4, 30))),
-        (ASKED[4], FetchAnswer(ErrorCode.NONE, 7, 2, 41, 3, snapshot=EpochEnd(4, 30))),
-        (ASKED[4], FetchAnswer(ErrorCode.UNKNOWN_LEADER_EPOCH, 6, 2)),
+        (ASKED[0], VoteResponse(ErrorCode.NONE, 7, 3, True)),
+        (ASKED[1], VoteResponse(ErrorCode.FENCED_LEADER_EPOCH, 9, -1, False)),
+        (ASKED[2], EpochResponse(ErrorCode.NONE, 7, 1)),
+        (ASKED[3], EpochResponse(ErrorCode.INVALID_REQUEST, 7, 1)),
+        (ASKED[4], FetchResponse(ErrorCode.NONE, 7, 2, 41, 3, records=BATCH)),
+        (ASKED[4], FetchResponse(ErrorCode.NONE, 7, 2, 41, 3, diverging=EpochEnd(4, 30))),
+        (ASKED[4], FetchResponse(ErrorCode.NONE, 7, 2, 41, 3, snapshot=EpochEnd(4, 30))),
+        (ASKED[4], FetchResponse(ErrorCode.UNKNOWN_LEADER_EPOCH, 6, 2)),
     ],
     ids=str,
 )
-def test_an_answer_arrives_as_it_was_given(asked: Asked, answer: AnyAnswer) -> None:
+def test_an_answer_arrives_as_it_was_given(asked: Asked, answer: AnyResponse) -> None:
     request = WIRE.request(2, asked)
-    records = [answer.records] if isinstance(answer, FetchAnswer) and len(answer.records) else []
+    records = [answer.records] if isinstance(answer, FetchResponse) and len(answer.records) else []
     version = type(request).VERSIONS[1]
     got = answered(OTHER.response(request, version, answer, records), version)
-    assert WIRE.answer_of(got) == answer
+    assert WIRE.response_of(got) == answer
     expected = [(answer.leader_id, *ADDRESSES[answer.leader_id])] if answer.leader_id > 0 else []
     assert [(one.node_id, one.host, one.port) for one in got.node_endpoints] == expected  # type: ignore[attr-defined]
 
@@ -82,7 +82,7 @@ def test_a_refusal_of_the_whole_request_is_no_answer(asked: Asked) -> None:
     request = WIRE.request(2, asked)
     response = answered(refusal(request, ErrorCode.INCONSISTENT_CLUSTER_ID), type(request).VERSIONS[1])
     with pytest.raises(KafkaError) as caught:
-        WIRE.answer_of(response)
+        WIRE.response_of(response)
     assert caught.value.code is ErrorCode.INCONSISTENT_CLUSTER_ID
 
 
@@ -92,12 +92,12 @@ def test_old_versions_can_be_answered(asked: Asked) -> None:
     cls = type(request)
     oldest = 12 if isinstance(asked, Fetch) else cls.VERSIONS[0]
     for version in range(oldest, cls.VERSIONS[1] + 1):
-        answer: AnyAnswer = Answer(ErrorCode.NONE, 7, 3)
+        response: AnyResponse = EpochResponse(ErrorCode.NONE, 7, 3)
         if isinstance(asked, Fetch):
-            answer = FetchAnswer(ErrorCode.NONE, 7, 3, 5, 0, diverging=EpochEnd(4, 30))
+            response = FetchResponse(ErrorCode.NONE, 7, 3, 5, 0, diverging=EpochEnd(4, 30))
         elif isinstance(asked, Vote):
-            answer = VoteAnswer(ErrorCode.NONE, 7, 3, True)
-        assert WIRE.answer_of(answered(OTHER.response(request, version, answer), version)) == answer
+            response = VoteResponse(ErrorCode.NONE, 7, 3, True)
+        assert WIRE.response_of(answered(OTHER.response(request, version, response), version)) == response
 
 
 def test_a_fetch_of_a_version_that_cannot_say_where_logs_part_is_refused() -> None:

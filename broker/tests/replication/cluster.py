@@ -294,18 +294,18 @@ class Cluster:
         if drop == "request" or not leader.up:
             carried.on_done(RequestFailed("the connection was lost"))
             return request, None
-        answers: list[FetchResponse] = []
+        responses: list[FetchResponse] = []
 
         def respond(response: Any) -> None:
-            answer = codec.decode(FetchResponse, VERSION, sent_bytes(codec.encode(response, VERSION)))
-            answers.append(answer)
-            carried.on_done(RequestFailed("the connection was lost") if drop == "answer" else answer)
+            result = codec.decode(FetchResponse, VERSION, sent_bytes(codec.encode(response, VERSION)))
+            responses.append(result)
+            carried.on_done(RequestFailed("the connection was lost") if drop == "answer" else result)
 
         context = RequestContext(VERSION, f"broker-{node_id}", "127.0.0.1", LISTENER, respond)
         reply = fetch_handler.handle(request, context, leader.services)
         if reply is not DEFERRED:
             respond(reply)
-        return request, answers[0] if answers and not drop else None
+        return request, responses[0] if responses and not drop else None
 
     def catch_up(self, *node_ids: int) -> None:
         """Fetch and decide until nobody learns anything new."""

@@ -206,8 +206,8 @@ def _fetched(node_id: int, request: FetchRequest, response: FetchResponse | None
         return [f"{words}: no answer"]
     if response.error_code:
         return [f"{words}: {ErrorCode(response.error_code).name}"]
-    answers = [data for topic in response.responses for data in topic.partitions]
-    return [f"{words}: {_answered(answers[0]) if answers else 'nothing new'}"]
+    responses = [data for topic in response.responses for data in topic.partitions]
+    return [f"{words}: {_answered(responses[0]) if responses else 'nothing new'}"]
 
 
 def _answered(data: object) -> str:

@@ -306,9 +306,9 @@ def test_a_leader_that_begins_later_is_begun_with(world: World) -> None:
 def test_a_leader_may_begin_within_a_batch(world: World) -> None:
     """DeleteRecords takes any offset, and batches are sent whole."""
     world.answer(nothing(0, error_code=ErrorCode.OFFSET_OUT_OF_RANGE, high_watermark=-1, log_start_offset=8), nothing(1))
-    answer = records(0, offset=6, count=4, high_watermark=10)
-    answer.log_start_offset = 8
-    world.answer(answer)
+    response = records(0, offset=6, count=4, high_watermark=10)
+    response.log_start_offset = 8
+    world.answer(response)
     partition = world.partitions[0]
     assert (partition.log.log_start_offset, partition.log.log_end_offset, partition.high_watermark) == (8, 10, 10)
     assert world.named() == [(0, 10, 3)]

@@ -59,8 +59,8 @@ def said(carried: tuple[FetchRequest, FetchResponse | None] | None) -> tuple[lis
     assert carried is not None
     request, response = carried
     asked = [data.partition for topic in request.topics for data in topic.partitions]
-    answers = response.responses if response is not None else []
-    return asked, [data.partition_index for topic in answers for data in topic.partitions]
+    responses = response.responses if response is not None else []
+    return asked, [data.partition_index for topic in responses for data in topic.partitions]
 
 
 def test_only_what_changed_is_looked_at(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -207,9 +207,9 @@ def test_sessions_that_wait_no_longer_are_not_remembered(cluster: Cluster) -> No
     replicas, claimed = cluster[1].replicas, FollowerSession(77, by_id=True)
     replicas.follower_waits(claimed, lambda: None, lambda: None)
     replicas.follower_left(claimed)
-    remembered = weakref.ref(claimed)
+    cached = weakref.ref(claimed)
     del claimed
-    assert remembered() is None
+    assert cached() is None
 
 
 def test_all_partitions_are_rechecked_in_turn() -> None:

@@ -9,7 +9,7 @@ from tinykraft.clock.slices import BUDGET_MS
 from tinykraft.log.file_names import DELETE_DIRECTORY, PARTITION_METADATA
 from tinykraft.metadata.image import BROKER_RESOURCE
 from tinykraft.metadata.records import encode_record
-from tinykraft.replication.manager import dynamic_broker_settings
+from tinykraft.replication.local_partitions import dynamic_broker_settings
 from tinykraft.storage.simulated import SimulatedStorage
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.metadata_records import (

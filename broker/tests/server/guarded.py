@@ -29,8 +29,8 @@ def acl(operation: str, kind: str, name: str = CLUSTER_NAME, permission: str = "
 
 
 def grant(node: Node, *acls: AclCreation) -> None:
-    answer = node.ask(CreateAclsRequest(creations=list(acls)))
-    assert set(codes(answer.results)) == {"NONE"}, answer
+    response = node.ask(CreateAclsRequest(creations=list(acls)))
+    assert set(codes(response.results)) == {"NONE"}, response
 
 
 def fetch(*topics: str, offset: int = 0, **fields: Any) -> FetchRequest:

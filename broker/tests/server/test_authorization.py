@@ -165,8 +165,8 @@ def test_a_request_in_parts_is_judged_in_every_part(node: Node) -> None:
 def test_many_acls_are_created_denials_first_and_answered_in_their_order(node: Node) -> None:
     acls = [acl("READ", "TOPIC", f"n{number}") for number in range(250)]
     acls += [acl("READ", "CLUSTER", "other"), acl("ANY", "TOPIC", "t"), acls[0], acl("ALL", "TOPIC", "last", "DENY")]
-    answer = node.ask(CreateAclsRequest(creations=acls))
-    assert codes(answer.results) == ["NONE"] * 250 + ["INVALID_REQUEST"] * 2 + ["NONE"] * 2
+    response = node.ask(CreateAclsRequest(creations=acls))
+    assert codes(response.results) == ["NONE"] * 250 + ["INVALID_REQUEST"] * 2 + ["NONE"] * 2
     assert [one.resource_name for one in node.services.metadata.image.acls.values()] == ["last", *(f"n{n}" for n in range(250))]
     names = [f"n{number}" for number in range(251)]
     filters = [

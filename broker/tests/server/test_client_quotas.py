@@ -88,9 +88,9 @@ def test_describing(node: Node, components: list[tuple[str, int, str | None]], s
         alter(node, entity, number)
     assert alter(node, {"user": "nobody"}, 99, validate_only=True) == "NONE"
     wanted = [ComponentData(entity_type=kind, match_type=how, match=name) for kind, how, name in components]
-    answer = node.ask(DescribeClientQuotasRequest(components=wanted, strict=strict))
-    assert codes([answer]) == ["NONE" if expected else "INVALID_REQUEST"]
-    assert [entry.values[0].value for entry in answer.entries or ()] == list(expected or ())
+    response = node.ask(DescribeClientQuotasRequest(components=wanted, strict=strict))
+    assert codes([response]) == ["NONE" if expected else "INVALID_REQUEST"]
+    assert [entry.values[0].value for entry in response.entries or ()] == list(expected or ())
 
 
 def test_a_quota_without_effect_is_stored_and_said_to_be_so(node: Node, caplog: pytest.LogCaptureFixture) -> None:
@@ -131,11 +131,11 @@ def test_a_consumer_gets_every_record_at_its_rate(node: Node, size: int, count: 
     alter(node, {"client-id": "c"}, 1000, CONSUMER_BYTE_RATE)
     alice, began_ms, offset, session_id, epoch = User(node), node.clock.now_ms, 0, 0, 0
     while offset < count:
-        answer = alice.ask(fetch("t", offset=offset, session_id=session_id, session_epoch=epoch, max_bytes=3000), 12)
-        assert codes([answer]) == ["NONE"]
-        assert answer.responses or answer.throttle_time_ms
-        session_id, epoch = answer.session_id, epoch + 1
-        offset += sum(len(topic.partitions[0].records) // len(batch(bytes(size))) for topic in answer.responses)
+        response = alice.ask(fetch("t", offset=offset, session_id=session_id, session_epoch=epoch, max_bytes=3000), 12)
+        assert codes([response]) == ["NONE"]
+        assert response.responses or response.throttle_time_ms
+        session_id, epoch = response.session_id, epoch + 1
+        offset += sum(len(topic.partitions[0].records) // len(batch(bytes(size))) for topic in response.responses)
     at_its_rate_ms = count * len(batch(bytes(size)))
     assert 0.75 < (node.clock.now_ms - began_ms) / at_its_rate_ms < 1.4
 
@@ -144,8 +144,8 @@ def test_a_throttled_full_fetch_opens_no_session_and_a_follower_has_no_quota(nod
     node.produce("t", bytes(9000))
     alter(node, {"user": None}, 1000, CONSUMER_BYTE_RATE)
     assert User(node).ask(fetch("t"), 12).throttle_time_ms == 0
-    answer = User(node).ask(fetch("t", session_epoch=0), 12)
-    assert (answer.throttle_time_ms > 0, answer.session_id, answer.responses, len(node.services.fetch_sessions)) == (
+    response = User(node).ask(fetch("t", session_epoch=0), 12)
+    assert (response.throttle_time_ms > 0, response.session_id, response.responses, len(node.services.fetch_sessions)) == (
         True,
         0,
         [],

@@ -79,8 +79,8 @@ def waiting_fetch(correlation_id: int = 1, max_wait_ms: int = 1000) -> bytes:
 def test_a_request_is_answered(client: Client) -> None:
     client.send(ApiVersionsRequest(client_software_name="test", client_software_version="1"), 3, correlation_id=7)
     assert client.correlation_ids == [7]
-    (answer,) = client.answers((ApiVersionsResponse, 3))
-    assert answer.error_code == ErrorCode.NONE
+    (response,) = client.answers((ApiVersionsResponse, 3))
+    assert response.error_code == ErrorCode.NONE
 
 
 def test_requests_may_be_cut_anywhere(node: Node) -> None:
@@ -286,8 +286,8 @@ def test_malformed_requests_end_the_connection(client: Client, data: bytes, why:
 def test_a_controllers_listener_serves_its_own_apis(node: Node) -> None:
     client = Client(node, "CONTROLLER")
     client.send(ApiVersionsRequest(client_software_name="test", client_software_version="1"), 3)
-    (answer,) = client.answers((ApiVersionsResponse, 3))
-    keys = {one.api_key for one in answer.api_keys}
+    (response,) = client.answers((ApiVersionsResponse, 3))
+    keys = {one.api_key for one in response.api_keys}
     assert ApiKey.DESCRIBE_QUORUM in keys
     assert ApiKey.PRODUCE not in keys
     client.feed(metadata(2))
@@ -434,7 +434,7 @@ def test_the_clients_name_and_host_reach_the_handler(client: Client, monkeypatch
     )
 
 
-# Figures.
+# ScrapedMetrics.
 
 
 def test_requests_are_counted_when_they_are_answered(client: Client, deferred: list[RequestContext]) -> None:

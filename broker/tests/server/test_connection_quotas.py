@@ -24,7 +24,7 @@ class One:
     last_active_ms: int = 0
     is_peer: bool = False
     is_stranger: bool = False
-    awaits_answer: bool = False
+    awaits_response: bool = False
     reason: str = ""
 
     def __post_init__(self) -> None:
@@ -42,7 +42,7 @@ def quotas(open_max: int = 10_000, **settings: str) -> ConnectionQuotas:
 
 def test_the_least_recently_used_are_closed_first_those_without_a_request() -> None:
     there: dict[One, None] = {}
-    waits = One(there, last_active_ms=1, awaits_answer=True)
+    waits = One(there, last_active_ms=1, awaits_response=True)
     recent, oldest, older = (One(there, last_active_ms=used_ms) for used_ms in (30, 10, 20))
     quotas(max_connections="2").enforce(there, LATER_MS)
     assert list(there) == [waits, recent]

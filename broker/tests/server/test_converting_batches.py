@@ -55,10 +55,10 @@ def test_a_higher_level_gives_a_smaller_batch(node: Node, codec: str, fast: str,
 def test_the_default_of_the_broker_with_its_time_on_a_compacted_topic() -> None:
     node = Node(compression_type="gzip")
     node.topic("t", message_timestamp_type="LogAppendTime", cleanup_policy="compact")
-    answer = node.produce_batch("t", batch(TEXT, codec=ZSTD))
+    response = node.produce_batch("t", batch(TEXT, codec=ZSTD))
     header = read_header(stored(node)[0])
     assert (header.codec, header.timestamp_type) == (GZIP, TimestampType.LOG_APPEND_TIME)
-    assert header.max_timestamp == answer.log_append_time_ms
+    assert header.max_timestamp == response.log_append_time_ms
     assert node.produce_batch("t", build_batch(RECORDS)).error_code == ErrorCode.INVALID_RECORD
 
 

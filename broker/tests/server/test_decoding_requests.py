@@ -137,10 +137,10 @@ def test_searches_end_when_their_clients_leave(node: Node) -> None:
         client.send(list_offsets(1000 + MANY - 1), 9)
         client.go()
     asked = node.send(list_offsets(0))
-    answered: list[object] = []
-    node.clock.call_soon(lambda: answered.extend(asked.answers))
+    responded: list[object] = []
+    node.clock.call_soon(lambda: responded.extend(asked.answers))
     node.pass_time(1)
-    assert len(answered) == 1, "in the next turn"
+    assert len(responded) == 1, "in the next turn"
 
 
 def test_a_bug_in_a_search_fails_only_its_request(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:

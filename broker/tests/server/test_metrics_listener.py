@@ -103,17 +103,17 @@ def test_a_text_is_made_once_for_many(world: World) -> None:
     ],
 )
 def test_other_requests_are_refused(world: World, request_line: bytes, status: str, said: str) -> None:
-    answer = world.ask(request_line + b"\r\n\r\n")
-    assert answer.startswith(f"HTTP/1.1 {status}\r\n")
-    assert answer.endswith(f"\r\n\r\n{said}\n")
+    response = world.ask(request_line + b"\r\n\r\n")
+    assert response.startswith(f"HTTP/1.1 {status}\r\n")
+    assert response.endswith(f"\r\n\r\n{said}\n")
     assert world.made == 0
 
 
 def test_a_request_without_end_is_refused(world: World) -> None:
     start = b"GET /metrics HTTP/1.1\r\nX: "
-    answer = world.ask(start, b"x" * (REQUEST_BYTES_MAX - len(start)))
-    assert answer.startswith("HTTP/1.1 431 ")
-    assert f"more than {REQUEST_BYTES_MAX} bytes" in answer
+    response = world.ask(start, b"x" * (REQUEST_BYTES_MAX - len(start)))
+    assert response.startswith("HTTP/1.1 431 ")
+    assert f"more than {REQUEST_BYTES_MAX} bytes" in response
 
 
 def test_a_defect_costs_its_answer_alone(world: World, caplog: pytest.LogCaptureFixture) -> None:

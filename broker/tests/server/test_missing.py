@@ -89,7 +89,7 @@ def test_a_client_id_forges_no_line_and_makes_no_long_one(node: Node, lines: Lin
 
 
 def test_many_clients_do_not_fill_the_log(node: Node, lines: Lines, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(missing, "REMEMBERED_MAX", 3)
+    monkeypatch.setattr(missing, "ENTRIES_MAX", 3)
     monkeypatch.setattr(missing, "FORGET_AFTER_MS", 1000)
     for number in range(10):
         node.ask(DescribeAclsRequest(), client_id=str(number))

@@ -36,41 +36,41 @@ def taken(ids: ProducerIds, answers: list[Answer], count: int) -> None:
 
 def test_a_block_serves_those_who_wait_and_those_who_come() -> None:
     controller = Controller()
-    ids, answers = ProducerIds(controller, 1, lambda: 7), list[Answer]()
-    taken(ids, answers, 2)
-    assert (answers, len(controller.asked)) == ([], 1)
+    ids, responses = ProducerIds(controller, 1, lambda: 7), list[Answer]()
+    taken(ids, responses, 2)
+    assert (responses, len(controller.asked)) == ([], 1)
     controller.give(1000, 3)
-    taken(ids, answers, 1)
-    assert answers == [("NONE", 1000), ("NONE", 1001), ("NONE", 1002)]
+    taken(ids, responses, 1)
+    assert responses == [("NONE", 1000), ("NONE", 1001), ("NONE", 1002)]
     assert controller.asked == []
 
 
 def test_more_wait_than_a_block_holds() -> None:
     controller = Controller()
-    ids, answers = ProducerIds(controller, 1, lambda: 7), list[Answer]()
-    taken(ids, answers, 5)
+    ids, responses = ProducerIds(controller, 1, lambda: 7), list[Answer]()
+    taken(ids, responses, 5)
     controller.give(0, 2)
-    assert (len(answers), len(controller.asked)) == (2, 1)
+    assert (len(responses), len(controller.asked)) == (2, 1)
     controller.give(500, 2)
     controller.give(900, 2)
-    assert [producer_id for _, producer_id in answers] == [0, 1, 500, 501, 900]
+    assert [producer_id for _, producer_id in responses] == [0, 1, 500, 501, 900]
 
 
 def test_who_cannot_be_served_is_asked_to_come_again() -> None:
     controller = Controller()
-    ids, answers = ProducerIds(controller, 1, lambda: 7), list[Answer]()
-    taken(ids, answers, 2)
+    ids, responses = ProducerIds(controller, 1, lambda: 7), list[Answer]()
+    taken(ids, responses, 2)
     controller.refuse(ErrorCode.NOT_CONTROLLER)
-    assert answers == [("COORDINATOR_LOAD_IN_PROGRESS", -1)] * 2
-    taken(ids, answers, 1)
+    assert responses == [("COORDINATOR_LOAD_IN_PROGRESS", -1)] * 2
+    taken(ids, responses, 1)
     controller.give(7, 1)
-    assert answers[-1] == ("NONE", 7)
+    assert responses[-1] == ("NONE", 7)
 
 
 def test_so_many_may_wait() -> None:
     controller = Controller()
-    ids, answers = ProducerIds(controller, 1, lambda: 7), list[Answer]()
-    taken(ids, answers, WAITING_MAX)
-    assert answers == []
-    taken(ids, answers, 1)
-    assert answers == [("COORDINATOR_LOAD_IN_PROGRESS", -1)]
+    ids, responses = ProducerIds(controller, 1, lambda: 7), list[Answer]()
+    taken(ids, responses, WAITING_MAX)
+    assert responses == []
+    taken(ids, responses, 1)
+    assert responses == [("COORDINATOR_LOAD_IN_PROGRESS", -1)]

@@ -2,7 +2,7 @@
 
 import pytest
 from tinykraft.replication.partition import Partition
-from tinykraft.server.refusals import PASSING, REMEMBERED_MAX, Refusals
+from tinykraft.server.refusals import ENTRIES_MAX, PASSING, Refusals
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
 from .world import Node, batch
@@ -51,9 +51,9 @@ def test_another_producer_and_another_gap_are_out_of_order(node: Node) -> None:
 
 def test_only_batches_of_idempotent_producers_are_remembered_and_only_so_many() -> None:
     refusals, error = Refusals(), KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "not yet")
-    assert [refusals.answer("t", 0, one, error) for one in (b"short", batch(b"v"))] == [error, error]
+    assert [refusals.error_to_report("t", 0, one, error) for one in (b"short", batch(b"v"))] == [error, error]
     assert len(refusals) == 0
     records = batch(b"v", producer_id=1, producer_epoch=0, base_sequence=0)
-    for index in range(REMEMBERED_MAX + 1):
-        refusals.answer("t", index, records, error)
-    assert len(refusals) == REMEMBERED_MAX
+    for index in range(ENTRIES_MAX + 1):
+        refusals.error_to_report("t", index, records, error)
+    assert len(refusals) == ENTRIES_MAX

@@ -112,8 +112,8 @@ def test_later_requests_stay_behind_and_other_connections_do_not(node: Node, cli
     node.pass_time(1)
     assert (told(other), told(client)) == (["NONE"], [])
     coordinator.answer("NONE")
-    answers = client.answers((ProduceResponse, VERIFYING), (ProduceResponse, VERIFYING))
-    assert [one.responses[0].partition_responses[0].base_offset for one in answers] == [1, 2]
+    responses = client.answers((ProduceResponse, VERIFYING), (ProduceResponse, VERIFYING))
+    assert [one.responses[0].partition_responses[0].base_offset for one in responses] == [1, 2]
     assert client.transport.reading
 
 

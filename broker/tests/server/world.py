@@ -139,14 +139,14 @@ class Node:
         known by it."""
         api = BY_KEY[request.API_KEY]
         chosen = api.last if version is None else version
-        answers: list[Response] = []
+        responses: list[Response] = []
 
-        def answer(response: Response) -> None:
+        def respond(response: Response) -> None:
             encoded = sent_bytes(codec.encode(response, chosen))
-            answers.append(codec.decode(type(response), chosen, encoded))
+            responses.append(codec.decode(type(response), chosen, encoded))
 
         known = peers if peers is not None else []
-        asked = Asked(RequestContext(chosen, client_id, "127.0.0.1", listener, answer, is_peer=known.append), answers)
+        asked = Asked(RequestContext(chosen, client_id, "127.0.0.1", listener, respond, is_peer=known.append), responses)
         data = b"".join(codec.encode(request, chosen))
 
         def take(reply: Any) -> None:
@@ -157,7 +157,7 @@ class Node:
             elif reply is NO_RESPONSE:
                 asked.silent = True
             elif reply is not DEFERRED:
-                answer(reply)
+                respond(reply)
 
         take(api.handler(codec.decode(type(request), chosen, data), asked.context, self.services))
         return asked
@@ -188,9 +188,9 @@ class Node:
 
     def produce(self, topic: str, *values: bytes, index: int = 0, timestamp: int = 1000) -> int:
         """Append one batch; its base offset."""
-        answer = self.produce_batch(topic, batch(*values, timestamp=timestamp), index=index)
-        assert answer.error_code == ErrorCode.NONE, answer
-        return int(answer.base_offset)
+        response = self.produce_batch(topic, batch(*values, timestamp=timestamp), index=index)
+        assert response.error_code == ErrorCode.NONE, response
+        return int(response.base_offset)
 
     def produce_batch(self, topic: str, records: bytes | None, *, index: int = 0, acks: int = -1, version: int = 12) -> Any:
         response: ProduceResponse = self.ask(produce_request(topic, records, index=index, acks=acks), version)

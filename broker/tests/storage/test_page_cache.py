@@ -49,6 +49,6 @@ def test_a_system_that_says_nothing_is_believed_to_have_everything(file: RealFil
 
 def test_one_look_is_bounded(tmp_path: Path) -> None:
     made = RealFile(str(tmp_path / "large"))
-    made.append([bytes(2 * page_cache.LOOK_BYTES_MAX)])
-    assert made.cached_bytes(2 * page_cache.LOOK_BYTES_MAX, 5) == page_cache.LOOK_BYTES_MAX
+    made.append([bytes(2 * page_cache.PROBE_BYTES_MAX)])
+    assert made.cached_bytes(2 * page_cache.PROBE_BYTES_MAX, 5) == page_cache.PROBE_BYTES_MAX
     made.close()

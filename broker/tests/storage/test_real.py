@@ -108,10 +108,10 @@ def test_a_failed_fsync_is_reported(
 
     monkeypatch.setattr(os, "fsync", refuse)
     file = storage.open(str(tmp_path / "log"))
-    answers: list[OSError | None] = []
-    storage.fsync_soon([file], answers.append, [str(tmp_path)])
+    responses: list[OSError | None] = []
+    storage.fsync_soon([file], responses.append, [str(tmp_path)])
     calls.get(timeout=TIMEOUT_S)()
-    (error,) = answers
+    (error,) = responses
     assert isinstance(error, FsyncError)
     assert (error.errno, error.filename) == (number, file.path)
     with pytest.raises(FsyncError, match="refused"):
@@ -145,20 +145,20 @@ def test_without_a_descriptor_no_file_is_held(
         raise OSError(errno.EMFILE, "too many open files")
 
     monkeypatch.setattr(os, "dup", refuse)
-    answers: list[OSError | None] = []
-    storage.fsync_soon(files(), answers.append)
+    responses: list[OSError | None] = []
+    storage.fsync_soon(files(), responses.append)
     assert closed == [True]
     calls.get(timeout=TIMEOUT_S)()
-    assert [error and error.errno for error in answers] == [errno.EMFILE]
+    assert [error and error.errno for error in responses] == [errno.EMFILE]
 
 
 def test_a_directory_that_is_gone_is_reported_by_the_callback(
     storage: RealStorage, calls: "SimpleQueue[Callable[[], None]]", tmp_path: Path
 ) -> None:
-    answers: list[OSError | None] = []
-    storage.fsync_soon([], answers.append, [str(tmp_path / "absent")])
+    responses: list[OSError | None] = []
+    storage.fsync_soon([], responses.append, [str(tmp_path / "absent")])
     calls.get(timeout=TIMEOUT_S)()
-    assert isinstance(answers[0], FileNotFoundError)
+    assert isinstance(responses[0], FileNotFoundError)
 
 
 def test_fsyncing_keeps_no_descriptor(storage: RealStorage, calls: "SimpleQueue[Callable[[], None]]", tmp_path: Path) -> None:
@@ -216,13 +216,13 @@ def test_an_fsync_that_hangs_holds_up_its_own_lane_alone(
     partition, vote = storage.open(str(tmp_path / "partition")), storage.open(str(tmp_path / "vote"))
     busy = (tmp_path / "partition").stat().st_ino
     monkeypatch.setattr(os, "fsync", lambda one: released.wait(TIMEOUT_S) if os.fstat(one).st_ino == busy else None)
-    answered: list[str] = []
-    storage.fsync_soon([partition], lambda error: answered.append("partition"))
-    storage.fsync_soon([vote], lambda error: answered.append("vote"), lane=Lane.QUORUM)
+    responded: list[str] = []
+    storage.fsync_soon([partition], lambda error: responded.append("partition"))
+    storage.fsync_soon([vote], lambda error: responded.append("vote"), lane=Lane.QUORUM)
     calls.get(timeout=TIMEOUT_S)()
     released.set()
     calls.get(timeout=TIMEOUT_S)()
-    assert answered == ["vote", "partition"]
+    assert responded == ["vote", "partition"]
     partition.close()
     vote.close()
 
@@ -240,10 +240,10 @@ def test_closing_waits_for_one_file_that_is_removed(tmp_path: Path, monkeypatch:
     for number in range(5):
         (tmp_path / "tree" / str(number)).touch()
     monkeypatch.setattr(os, "unlink", slowly)
-    answers: list[OSError | None] = []
+    responses: list[OSError | None] = []
     storage = RealStorage(lambda call: call())
-    storage.remove_soon([str(tmp_path / "tree")], answers.append)
-    storage.remove_soon([str(tmp_path)], answers.append)
+    storage.remove_soon([str(tmp_path / "tree")], responses.append)
+    storage.remove_soon([str(tmp_path)], responses.append)
     assert begun.wait(TIMEOUT_S)
     closing = threading.Thread(target=storage.close)
     closing.start()
@@ -262,10 +262,10 @@ def test_what_cannot_be_removed_is_reported(
 
     (tmp_path / "file").touch()
     monkeypatch.setattr(os, "unlink", refuse)
-    answers: list[OSError | None] = []
-    storage.remove_soon([str(tmp_path / "file"), str(tmp_path / "absent")], answers.append)
+    responses: list[OSError | None] = []
+    storage.remove_soon([str(tmp_path / "file"), str(tmp_path / "absent")], responses.append)
     calls.get(timeout=TIMEOUT_S)()
-    (error,) = answers
+    (error,) = responses
     assert error is not None
     assert error.filename == str(tmp_path / "file")
 

@@ -135,11 +135,11 @@ def test_handles_callbacks_and_locks_die_with_the_node() -> None:
     file = storage.open("/d/log")
     file.append([b"x"])
     storage.lock("/d/.lock")
-    answers: list[OSError | None] = []
-    storage.fsync_soon([file], answers.append)
+    responses: list[OSError | None] = []
+    storage.fsync_soon([file], responses.append)
     storage.crash(random.Random(1))
     clock.run_until(1000)
-    assert answers == []
+    assert responses == []
     for use in (lambda: file.append([b"y"]), lambda: file.pread(1, 0), file.fsync, lambda: file.truncate(0)):
         with pytest.raises(OSError, match="crashed") as caught:
             use()
@@ -219,11 +219,11 @@ def test_failing_writes_and_fsyncs() -> None:
     storage.fail_writes = False
     file.append([b"x"])
     storage.fail_fsync = True
-    answers: list[OSError | None] = []
-    storage.fsync_soon([file], answers.append)
+    responses: list[OSError | None] = []
+    storage.fsync_soon([file], responses.append)
     clock.run_until(100)
-    assert answers[0] is not None
-    assert (answers[0].errno, answers[0].filename) == (errno.EIO, "/d/log")
+    assert responses[0] is not None
+    assert (responses[0].errno, responses[0].filename) == (errno.EIO, "/d/log")
     with pytest.raises(OSError, match="fsync error"):
         file.fsync()
     with pytest.raises(OSError, match="fsync error"):
@@ -426,18 +426,18 @@ def test_descriptors_are_few_also_for_duplicates() -> None:
         with pytest.raises(OSError, match="too many open files") as caught:
             use()
         assert caught.value.errno == errno.EMFILE
-    answers: list[OSError | None] = []
-    storage.fsync_soon([first], answers.append)
+    responses: list[OSError | None] = []
+    storage.fsync_soon([first], responses.append)
     clock.run_until(100)
-    assert answers[0] is not None
-    assert answers[0].errno == errno.EMFILE
+    assert responses[0] is not None
+    assert responses[0].errno == errno.EMFILE
     second.close()
     second.close()
-    storage.fsync_soon([first], answers.append)
+    storage.fsync_soon([first], responses.append)
     with pytest.raises(OSError, match="too many open files"):
         storage.open("/d/3")
     clock.run_until(200)
-    assert answers[1] is None
+    assert responses[1] is None
     storage.open("/d/3").close()
 
 

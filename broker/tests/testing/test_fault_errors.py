@@ -29,8 +29,8 @@ def test_each_partition_of_a_fetch_has_the_error_and_its_session_none() -> None:
     topic = FetchTopic(topic="t", partitions=[FetchPartition(partition=4), FetchPartition(partition=7)])
     response = error_response(FetchRequest(topics=[topic]), 12, CODE)
     assert response.error_code == 0
-    [answer] = response.responses
-    assert [(answer.topic, one.partition_index, one.error_code) for one in answer.partitions] == [("t", 4, CODE), ("t", 7, CODE)]
+    [result] = response.responses
+    assert [(result.topic, one.partition_index, one.error_code) for one in result.partitions] == [("t", 4, CODE), ("t", 7, CODE)]
 
 
 def test_plain_values_name_their_elements() -> None:

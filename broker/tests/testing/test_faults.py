@@ -84,8 +84,8 @@ def test_the_other_topics_of_a_request_are_served(broker, faults, topic, connect
     request = ProduceRequest(
         acks=-1, timeout_ms=1000, topic_data=[TopicProduceData(name=one, partition_data=data) for one in (topic, other)]
     )
-    answers = connection.ask(request, ProduceResponse, version_max=12).responses
-    assert {one.name: one.partition_responses[0].error_code for one in answers} == {
+    responses = connection.ask(request, ProduceResponse, version_max=12).responses
+    assert {one.name: one.partition_responses[0].error_code for one in responses} == {
         topic: ErrorCode.KAFKA_STORAGE_ERROR,
         other: 0,
     }
@@ -122,8 +122,8 @@ def test_a_fetch_in_a_session_is_made_to_name_its_topic(faults, topic, connectio
     faults.fail("Fetch", "OFFSET_OUT_OF_RANGE", topic=topic)
     incremental = connection.ask(FetchRequest(session_id=session_id, session_epoch=1), FetchResponse, version_max=12)
     assert incremental.error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
-    [answer] = connection.ask(whole, FetchResponse, version_max=12).responses
-    assert answer.partitions[0].error_code == ErrorCode.OFFSET_OUT_OF_RANGE
+    [response] = connection.ask(whole, FetchResponse, version_max=12).responses
+    assert response.partitions[0].error_code == ErrorCode.OFFSET_OUT_OF_RANGE
 
 
 @pytest.mark.parametrize("protocol", [{"heartbeat.interval.ms": 50}, {"group.protocol": "consumer"}])

@@ -38,8 +38,8 @@ def produce(broker: BrokerProcess, topic: str) -> tuple[int, int]:
         data = PartitionProduceData(index=0, records=build_batch([(None, bytes(2 * BLOCK_BYTES))], 0))
         told = TopicProduceData(name=topic, topic_id=topic_id, partition_data=[data])
         request = ProduceRequest(acks=-1, timeout_ms=TIMEOUT_MS, topic_data=[told])
-        (answer,) = connections.any().ask(request, ProduceResponse).responses[0].partition_responses
-    return answer.error_code, answer.base_offset
+        (response,) = connections.any().ask(request, ProduceResponse).responses[0].partition_responses
+    return response.error_code, response.base_offset
 
 
 @pytest.mark.full

@@ -13,7 +13,7 @@ from tinykraft.config.sources import SHIPPED
 from tinykraft.metadata.image import MetadataImage, PartitionImage, TopicImage
 from tinykraft.transaction import decisions, records
 from tinykraft.transaction.coordinator import TransactionCoordinator
-from tinykraft.transaction.decisions import Answer, Decide
+from tinykraft.transaction.decisions import Decide, ResponseData
 from tinykraft.transaction.metadata import NO_PRODUCER, Producer, TransactionMetadata
 from tinykraft.transaction.ports import Node
 from tinykraft.transaction.shard import TransactionShard
@@ -130,35 +130,35 @@ class Stage:
 
     # Requests.
 
-    def submit(self, decide: Decide, transactional_id: str = ID) -> list[Answer]:
-        answers: list[Answer] = []
-        self.shard.submit(transactional_id, decide, answers.append)
-        return answers
+    def submit(self, decide: Decide, transactional_id: str = ID) -> list[ResponseData]:
+        responses: list[ResponseData] = []
+        self.shard.submit(transactional_id, decide, responses.append)
+        return responses
 
-    def init(self, expected: Producer = NO_PRODUCER, transactional_id: str = ID) -> list[Answer]:
+    def init(self, expected: Producer = NO_PRODUCER, transactional_id: str = ID) -> list[ResponseData]:
         return self.submit(partial(decisions.init_producer_id, timeout_ms=TIMEOUT_MS, expected=expected), transactional_id)
 
-    def add(self, producer: Producer, *indexes: int, transactional_id: str = ID) -> list[Answer]:
+    def add(self, producer: Producer, *indexes: int, transactional_id: str = ID) -> list[ResponseData]:
         partitions = frozenset(("t", index) for index in indexes)
         return self.submit(
             partial(decisions.add_partitions, producer=producer, partitions=partitions, version=0), transactional_id
         )
 
-    def verify(self, producer: Producer, *indexes: int) -> list[Answer]:
+    def verify(self, producer: Producer, *indexes: int) -> list[ResponseData]:
         partitions = frozenset(("t", index) for index in indexes)
         return self.submit(partial(decisions.verify_partitions, producer=producer, partitions=partitions))
 
-    def end(self, producer: Producer, version: int, *, commit: bool = True) -> list[Answer]:
+    def end(self, producer: Producer, version: int, *, commit: bool = True) -> list[ResponseData]:
         end = decisions.end_in_version_2 if version == 2 else decisions.end_in_version_0
         return self.submit(partial(end, producer=producer, commit=commit))
 
     def begin(self, *indexes: int, transactional_id: str = ID) -> Producer:
         """A new producer with an open transaction."""
         producer = self.init(transactional_id=transactional_id)[0].producer
-        answers = self.add(producer, *indexes, transactional_id=transactional_id)
-        assert answers == [Answer()], answers
+        responses = self.add(producer, *indexes, transactional_id=transactional_id)
+        assert responses == [ResponseData()], responses
         return producer
 
 
-def errors(answers: list[Answer]) -> list[str]:
-    return [answer.error.name for answer in answers]
+def errors(answers: list[ResponseData]) -> list[str]:
+    return [response.error.name for response in answers]

@@ -1,7 +1,7 @@
 """Epochs, fencing and retries in both versions of the protocol, with Kafka's error for each wrong request."""
 
 import pytest
-from tinykraft.transaction.decisions import Answer
+from tinykraft.transaction.decisions import ResponseData
 from tinykraft.transaction.metadata import Producer, State, TransactionMetadata
 
 from .stage import TIMEOUT_MS, Stage, errors
@@ -11,8 +11,8 @@ FENCED, UNKNOWN, WRONG_STATE = "PRODUCER_FENCED", "INVALID_PRODUCER_ID_MAPPING",
 CONCURRENT = "CONCURRENT_TRANSACTIONS"
 
 
-def given(producer_id: int, epoch: int) -> list[Answer]:
-    return [Answer(producer=Producer(producer_id, epoch))]
+def given(producer_id: int, epoch: int) -> list[ResponseData]:
+    return [ResponseData(producer=Producer(producer_id, epoch))]
 
 
 def at(state: State, epoch: int = 5, level: int = 2) -> Stage:
@@ -76,13 +76,13 @@ def test_partitions_are_added_once_and_verified() -> None:
     producer = stage.begin(0)
     started_ms = stage.current.started_ms
     stage.run(10)
-    assert stage.add(producer, 0) + stage.add(producer, 0, 1) == [Answer()] * 2
+    assert stage.add(producer, 0) + stage.add(producer, 0, 1) == [ResponseData()] * 2
     assert (stage.written, stage.current.started_ms) == (["EMPTY", "ONGOING", "ONGOING"], started_ms)
-    assert stage.verify(producer, 1, 2) == [Answer(missing=frozenset({("t", 2)}))]
+    assert stage.verify(producer, 1, 2) == [ResponseData(missing=frozenset({("t", 2)}))]
     stage.end(producer, 0)
     assert errors(stage.verify(producer, 1)) == [CONCURRENT]
     stage.write_markers()
-    assert stage.verify(producer, 0) == [Answer(missing=T0)]
+    assert stage.verify(producer, 0) == [ResponseData(missing=T0)]
 
 
 @pytest.mark.parametrize(
@@ -112,8 +112,8 @@ def test_version_0_ends_only_an_open_transaction(state: State, abort: str, commi
     ],
 )
 def test_version_2_tells_a_retry_by_its_epoch(state: State, outcomes: list[str | int]) -> None:
-    answers = [at(state).end(Producer(7, epoch), 2, commit=commit)[0] for commit in (False, True) for epoch in (4, 5)]
-    assert [one.error.name if one.error else one.producer.epoch for one in answers] == outcomes
+    responses = [at(state).end(Producer(7, epoch), 2, commit=commit)[0] for commit in (False, True) for epoch in (4, 5)]
+    assert [one.error.name if one.error else one.producer.epoch for one in responses] == outcomes
     assert errors([at(state).end(Producer(7, epoch), 2, commit=False)[0] for epoch in (3, 6)]) == [FENCED] * 2
 
 

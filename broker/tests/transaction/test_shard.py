@@ -87,7 +87,7 @@ def test_whoever_waits_hears_that_the_coordinator_has_moved(stage: Stage) -> Non
     stage.coordinator.runtime.on_resigned(0)
     asking.pop()(ErrorCode.NONE, 500)
     assert errors(held + without_id) == ["NOT_COORDINATOR"] * 2
-    assert (stage.coordinator.figures.id_bytes, stage.coordinator.figures.open_partitions) == (0, 0)
+    assert (stage.coordinator.metrics.id_bytes, stage.coordinator.metrics.open_partitions) == (0, 0)
 
 
 def test_two_producers_that_wait_for_an_id_do_not_share_an_epoch(stage: Stage) -> None:
@@ -110,8 +110,8 @@ def test_a_time_out_counts_from_the_first_partition_and_across_coordinators(stag
     assert stage.current.state is State.ONGOING
     stage.run(10_000)
     assert [one.marker.transaction_result for one in stage.write_markers()] == [False, False]
-    figures = stage.coordinator.figures
-    assert (stage.written[-1], figures.timeouts, figures.aborts, figures.commits) == ("COMPLETE_ABORT", 1, 1, 0)
+    metrics = stage.coordinator.metrics
+    assert (stage.written[-1], metrics.timeouts, metrics.aborts, metrics.commits) == ("COMPLETE_ABORT", 1, 1, 0)
 
 
 def test_idle_ids_expire_and_open_transactions_do_not(stage: Stage) -> None:
@@ -123,7 +123,7 @@ def test_idle_ids_expire_and_open_transactions_do_not(stage: Stage) -> None:
     stage.run(1)
     for _ in range(2):
         assert sorted(stage.shard.transactions) == [ID, "idle-5"]
-        assert stage.coordinator.figures.id_bytes == 2 * BYTES_PER_ID + len(ID + "idle-5")
+        assert stage.coordinator.metrics.id_bytes == 2 * BYTES_PER_ID + len(ID + "idle-5")
         stage.elect()
     assert max(map(len, stage.log.batches)) < 500, "tombstones are written in steps"
     assert stage.current.state is State.ONGOING
@@ -147,9 +147,9 @@ def test_new_ids_are_refused_past_the_bound_and_known_ones_go_on(
     stage: Stage, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setattr(shard, "ID_BYTES_MAX", 2 * BYTES_PER_ID + 100)
-    answers = [stage.init(transactional_id=name)[0] for name in (ID, "x" * 100, "short", "third", ID)]
+    responses = [stage.init(transactional_id=name)[0] for name in (ID, "x" * 100, "short", "third", ID)]
     refused = "TRANSACTIONAL_ID_AUTHORIZATION_FAILED"
-    assert errors(answers) == ["NONE", refused, "NONE", refused, "NONE"]
+    assert errors(responses) == ["NONE", refused, "NONE", refused, "NONE"]
     (warning,) = caplog.messages
     assert "lower transactional.id.expiration.ms" in warning
 

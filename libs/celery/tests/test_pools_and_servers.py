@@ -148,8 +148,8 @@ def test_the_processes_of_uwsgi_share_no_connection_though_the_master_has_sent_a
         assert [connections_to(bootstrap, worker) for worker in workers] == [set()] * 4
 
     def ask(number):
-        with build_opener(ProxyHandler({})).open(f"http://{address}/?{number}", timeout=120) as answer:
-            process, result = map(int, answer.read().split())
+        with build_opener(ProxyHandler({})).open(f"http://{address}/?{number}", timeout=120) as response:
+            process, result = map(int, response.read().split())
         assert result == number + 1
         return process
 

@@ -12,8 +12,8 @@ from contextlib import contextmanager, redirect_stdout
 from typing import Any
 from uuid import UUID
 
-from simulation.cluster import Cluster as House
-from simulation.ledger import InvariantBroken
+from simulation.cluster import Cluster as ClusterUnderTest
+from simulation.oracle import InvariantBroken
 from simulation.script import Step
 from simulation.simple_client import ACKS, SimpleClient, Written
 from simulation.world import Simulation
@@ -21,7 +21,7 @@ from simulation.world import Simulation
 from playground.values import Cluster
 
 # A longer wait would never end.
-PATIENCE_MS = 120_000
+TIMEOUT_MS = 120_000
 NAME = "<example>"
 
 
@@ -38,10 +38,10 @@ class Waits(Awaitable[Any]):
 class Names:
     """What an example may use."""
 
-    def __init__(self, simulation: Simulation, house: House) -> None:
+    def __init__(self, simulation: Simulation, house: ClusterUnderTest) -> None:
         self._simulation = simulation
-        self._house = house
-        self._cluster = Cluster(simulation, house.hosts, house.ledger, ())
+        self._under_test = house
+        self._cluster = Cluster(simulation, house.hosts, house.oracle, ())
         self._client = SimpleClient(simulation, "example", house.brokers)
 
     def all(self) -> dict[str, Any]:
@@ -72,10 +72,10 @@ class Names:
 
     def kill(self, broker: int) -> None:
         """As `kill -9` does."""
-        self._house.nodes[broker].crash()
+        self._under_test.nodes[broker].crash()
 
     def start(self, broker: int) -> None:
-        self._house.nodes[broker].start()
+        self._under_test.nodes[broker].start()
 
     def leader(self, topic: str, partition: int) -> int | None:
         return self._cluster.leader(topic, partition)
@@ -91,11 +91,11 @@ class Names:
 def run(code: str, seed: int | str) -> str:
     """What an example prints, or what is wrong with it."""
     simulation = Simulation(f"example {seed}")
-    house = House(simulation, "cluster")
-    house.start()
-    for host in house.hosts:
+    under_test = ClusterUnderTest(simulation, "cluster")
+    under_test.start()
+    for host in under_test.hosts:
         host.restart_after_ms = None
-    names = Names(simulation, house)
+    names = Names(simulation, under_test)
     output = io.StringIO()
     ended: list[bool] = []
 
@@ -111,11 +111,11 @@ def run(code: str, seed: int | str) -> str:
         ended.append(True)
 
     with redirect_stdout(output), _silent_brokers():
-        simulation.run_until(PATIENCE_MS, lambda: all(host.ready for host in house.hosts))
+        simulation.run_until(TIMEOUT_MS, lambda: all(host.ready for host in under_test.hosts))
         names._client.spawn(example())  # type: ignore[arg-type]
-        deadline_ms = simulation.clock.now_ms + PATIENCE_MS
+        deadline_ms = simulation.clock.now_ms + TIMEOUT_MS
         if not simulation.run_until(deadline_ms, lambda: bool(ended)):
-            output.write(f"It has waited for {PATIENCE_MS // 1000} simulated seconds, and nothing came.\n")
+            output.write(f"It has waited for {TIMEOUT_MS // 1000} simulated seconds, and nothing came.\n")
     return output.getvalue()
 
 

@@ -3,7 +3,7 @@
 from typing import NamedTuple
 from uuid import UUID
 
-from simulation.cluster import Cluster as House
+from simulation.cluster import Cluster as ClusterUnderTest
 from simulation.script import RETRY_MS, CheckedClient, Script
 from tinykraft_wire.client.partitioner import partition_for_key
 from tinykraft_wire.client.retriable import error_of
@@ -17,7 +17,7 @@ from playground.values import Cluster, Values
 ACKS_ALL = -1
 TIMEOUT_MS = 10_000
 # Most happens soon.
-LOOK_MS, SOON_MS, LOOK_LATER_MS = 1, 100, 20
+POLL_MS, SOON_MS, POLL_LATER_MS = 1, 100, 20
 # The wait ends here for replicas that lack it.
 FOLLOWED_MS = 60_000
 CLIENT = "you"
@@ -34,9 +34,9 @@ class Topic(NamedTuple):
 class Journey(CheckedClient):
     """See the module. `number`: of the record; `record`: key and value."""
 
-    def __init__(self, house: House, cluster: Cluster, topic: Topic, number: int, record: tuple[str, str]) -> None:
+    def __init__(self, house: ClusterUnderTest, cluster: Cluster, topic: Topic, number: int, record: tuple[str, str]) -> None:
         simulation = house.simulation
-        super().__init__(simulation, house.ledger, f"{CLIENT}-{number}", house.brokers)
+        super().__init__(simulation, house.oracle, f"{CLIENT}-{number}", house.brokers)
         self._cluster = cluster
         self._nodes = {host.name: node_id for node_id, host in house.nodes.items()}
         self._topic, self._topic_id, partitions = topic
@@ -48,7 +48,7 @@ class Journey(CheckedClient):
         self._ends: dict[int, list[tuple[int, int]]] = {node_id: [] for node_id in house.nodes}
         self._steps: dict[tuple[str, str], int] = {}
         self.spawn(self._write())
-        self._look()
+        self._poll()
 
     def values(self) -> Values:
         """Where it has been, in the order of the times; each step with the broker or the group it is about."""
@@ -93,17 +93,17 @@ class Journey(CheckedClient):
             self.close()
             return
         self._offset = found.base_offset
-        self.ledger.acknowledged(self._topic_id, self._partition, found.base_offset, [value])
+        self.oracle.acknowledged(self._topic_id, self._partition, found.base_offset, [value])
         for node_id, ends in self._ends.items():
             reached = [at_ms for at_ms, end in ends if end > found.base_offset]
             if reached:
                 self._note("has", node_id, reached[0])
         self._note("acknowledged", "")
 
-    def _look(self) -> None:
+    def _poll(self) -> None:
         """Until everybody has it."""
-        looked = self._cluster.look()
-        (partition,) = [one for one in looked["partitions"] if (one["topic"], one["index"]) == (self._topic, self._partition)]
+        snapshot = self._cluster.snapshot()
+        (partition,) = [one for one in snapshot["partitions"] if (one["topic"], one["index"]) == (self._topic, self._partition)]
         for node_id, ends in self._ends.items():
             end = partition["ends"][str(node_id)]
             if end is None:
@@ -113,11 +113,11 @@ class Journey(CheckedClient):
             elif self._offset is not None and end > self._offset:
                 self._note("has", node_id)
         if self._offset is not None:
-            for group in looked["groups"]:
+            for group in snapshot["groups"]:
                 if group["offsets"].get(f"{self._topic}-{self._partition}", 0) > self._offset:
                     self._note("read", group["name"])
         done = sum(what in ("has", "read") for what, _ in self._steps)
-        if done < len(self._ends) + len(looked["groups"]) and self._passed_ms < FOLLOWED_MS:
-            self.simulation.later(LOOK_MS if self._passed_ms < SOON_MS else LOOK_LATER_MS, self._look)
+        if done < len(self._ends) + len(snapshot["groups"]) and self._passed_ms < FOLLOWED_MS:
+            self.simulation.later(POLL_MS if self._passed_ms < SOON_MS else POLL_LATER_MS, self._poll)
         elif self._offset is not None:
             self.close()

@@ -1,5 +1,5 @@
 """The cluster that lives as long as the page: three brokers, somebody who writes, two groups that read, and what a person may do
-to them. What was promised is checked all the time (`simulation.audit`, `simulation.cluster_ledger`).
+to them. What was promised is checked all the time (`simulation.audit`, `simulation.cluster_oracle`).
 
 `advance` is the only thing that lets time pass. Not here: stories (`stories`), runs from a seed (`replay`).
 """
@@ -12,9 +12,9 @@ from typing import Any
 from uuid import UUID
 
 from simulation.admin import Admin
-from simulation.cluster import Cluster as House
+from simulation.cluster import Cluster as ClusterUnderTest
 from simulation.consumer import Consumer
-from simulation.ledger import InvariantBroken
+from simulation.oracle import InvariantBroken
 from simulation.producer import Pace, Producer
 from simulation.script import Script
 from simulation.world import Host, Simulation
@@ -29,7 +29,7 @@ TOPIC, PARTITIONS = "article-topic", 3
 GROUPS = ("popular", "read-view")
 PACE = Pace(records_max=3, pause_ms_max=2000, long_every=10, filler_max=40, filler_long=40)
 # The last five minutes are kept, so that a page may be open for hours.
-KEPT = {"segment.ms": "60000", "retention.ms": "300000"}
+RETENTION = {"segment.ms": "60000", "retention.ms": "300000"}
 BROKERS = {
     "log.retention.check.interval.ms": "10000",
     "offsets.topic.segment.bytes": "1048576",
@@ -68,9 +68,9 @@ class Live:
 
     def __init__(self, seed: str = SEED) -> None:
         self.simulation = Simulation(seed)
-        self.house = House(self.simulation, "cluster", BROKERS)
-        self.cluster = Cluster(self.simulation, self.house.hosts, self.house.ledger, GROUPS)
-        self.admin = Admin(self.simulation, self.house.ledger, "admin", self.house.brokers)
+        self.under_test = ClusterUnderTest(self.simulation, "cluster", BROKERS)
+        self.cluster = Cluster(self.simulation, self.under_test.hosts, self.under_test.oracle, GROUPS)
+        self.admin = Admin(self.simulation, self.under_test.oracle, "admin", self.under_test.brokers)
         self.topic_id: UUID | None = None
         self.consumers: list[Consumer] = []
         # What was promised and does not hold; then time stands still.
@@ -82,22 +82,22 @@ class Live:
         logger = logging.getLogger("tinykraft")
         logger.handlers, logger.propagate = [self._log], False
         logger.setLevel(logging.INFO)
-        self.house.ledger.expires = True
-        self.house.start()
-        for host in self.house.hosts:
+        self.under_test.oracle.expires = True
+        self.under_test.start()
+        for host in self.under_test.hosts:
             host.restart_after_ms = None
         self.admin.spawn(self._set_up())
         self.simulation.later(FORGET_EVERY_MS, self._forget)
 
     def _set_up(self) -> Script:
         # One that is ready before the others would lead everything.
-        while not all(host.ready for host in self.house.hosts):
+        while not all(host.ready for host in self.under_test.hosts):
             yield self.admin.sleep(20)
-        self.topic_id = yield from self.admin.create_topic(TOPIC, PARTITIONS, dict(KEPT))
+        self.topic_id = yield from self.admin.create_topic(TOPIC, PARTITIONS, dict(RETENTION))
         self.writer("writer", PACE)
         for group in GROUPS:
             topics = {TOPIC: (self.topic_id, PARTITIONS)}
-            member = Consumer(self.simulation, self.house.ledger, group, self.house.brokers, group=group, topics=topics)
+            member = Consumer(self.simulation, self.under_test.oracle, group, self.under_test.brokers, group=group, topics=topics)
             self.consumers.append(member)
 
     def writer(self, name: str, pace: Pace) -> Producer:
@@ -105,9 +105,9 @@ class Live:
         assert self.topic_id is not None, "the topic is there when the page is"
         return Producer(
             self.simulation,
-            self.house.ledger,
+            self.under_test.oracle,
             name,
-            self.house.brokers,
+            self.under_test.brokers,
             topic=TOPIC,
             topic_id=self.topic_id,
             partitions=PARTITIONS,
@@ -116,7 +116,7 @@ class Live:
         )
 
     def _forget(self) -> None:
-        self.house.ledger.forget_expired()
+        self.under_test.oracle.forget_expired()
         self.simulation.later(FORGET_EVERY_MS, self._forget)
 
     # Time.
@@ -124,7 +124,7 @@ class Live:
     @property
     def is_ready(self) -> bool:
         """Whether a record was acknowledged."""
-        return any(partition.acknowledged for partition in self.house.ledger.partitions.values())
+        return any(partition.acknowledged for partition in self.under_test.oracle.partitions.values())
 
     def advance(self, by_ms: int, budget_ms: float) -> int:
         """Let so much time pass, unless that takes longer than `budget_ms` of the reader's machine; how much has passed."""
@@ -142,13 +142,13 @@ class Live:
         """Whether there is more to tell than new records."""
         return bool(self._watch.changes)
 
-    def news(self) -> Values:
+    def update(self) -> Values:
         """How everything looks, and what has changed since somebody asked."""
         changes, lines = list(self._watch.changes), list(self._log.lines)
         self._watch.changes.clear()
         self._log.lines.clear()
         return {
-            "now": self.cluster.look(),
+            "now": self.cluster.snapshot(),
             "changes": changes,
             "log": lines,
             "journey": self._journey.values() if self._journey is not None else None,
@@ -163,7 +163,7 @@ class Live:
         getattr(self, what)(*arguments)
 
     def host(self, node_id: int) -> Host:
-        return self.house.nodes[node_id]
+        return self.under_test.nodes[node_id]
 
     def kill(self, node_id: int) -> None:
         if self.host(node_id).broker is not None:
@@ -199,7 +199,7 @@ class Live:
     def restore(self) -> None:
         """Mend everything, start what is off, and give each partition back to its first leader."""
         self.simulation.wires.heal()
-        for node_id in self.house.nodes:
+        for node_id in self.under_test.nodes:
             self.resume(node_id)
             self.free(node_id)
             self.start(node_id)
@@ -214,17 +214,17 @@ class Live:
 
     def is_whole(self) -> bool:
         """Whether every replica is in sync again."""
-        return all(host.ready for host in self.house.hosts) and all(
+        return all(host.ready for host in self.under_test.hosts) and all(
             len(self.cluster.isr(TOPIC, index)) == len(cluster.IDS) for index in range(PARTITIONS)
         )
 
     def is_balanced(self) -> bool:
         """Whether each partition is led by the first of its replicas."""
-        partitions = self.cluster.look()["partitions"]
+        partitions = self.cluster.snapshot()["partitions"]
         return all(partition["leader"] == partition["replicas"][0] for partition in partitions)
 
     def send(self, key: str, text: str) -> None:
         """Write a record, and follow it."""
         assert self.topic_id is not None, "the topic is there when the page is"
         self._sent += 1
-        self._journey = Journey(self.house, self.cluster, Topic(TOPIC, self.topic_id, PARTITIONS), self._sent, (key, text))
+        self._journey = Journey(self.under_test, self.cluster, Topic(TOPIC, self.topic_id, PARTITIONS), self._sent, (key, text))

@@ -9,7 +9,7 @@ import re
 from collections.abc import Callable
 from typing import Any
 
-from simulation.ledger import InvariantBroken
+from simulation.oracle import InvariantBroken
 from simulation.planted import BUGS, Planted
 from simulation.scenario import KINDS, Scenario
 from simulation.scripted import SCRIPTS
@@ -47,7 +47,7 @@ def replay(kind: str, seed: int, bug: str | None, tell: Callable[[int], Any]) ->
     scenario = SCRIPTS[kind](seed) if kind in SCRIPTS else Scenario(seed, kind)
     simulation = scenario.simulation
     simulation.trace.keep_all()
-    cluster = Cluster(simulation, scenario.hosts, scenario.ledger, list(scenario.groups))
+    cluster = Cluster(simulation, scenario.hosts, scenario.oracle, list(scenario.groups))
     watch = Watch(simulation, cluster, changes_max=None, at_least_every_ms=FRAME_MS)
 
     def progress() -> None:
@@ -66,7 +66,7 @@ def replay(kind: str, seed: int, bug: str | None, tell: Callable[[int], Any]) ->
         "bug": bug,
         "broken": broken,
         "digest": simulation.trace.digest,
-        "frames": [*watch.changes, cluster.look()],
+        "frames": [*watch.changes, cluster.snapshot()],
         "lines": [line for line in simulation.trace.lines if WIRES not in line],
     }
 

@@ -18,7 +18,7 @@ from tinykraft_wire.record.records import Record
 
 from playground.live import GROUPS, PARTITIONS, TOPIC, Live
 
-LOOK_MS = 5
+POLL_MS = 5
 # Somebody who writes without a pause shows how long nothing is taken.
 EAGER = Pace(records_max=1, pause_ms_max=60, long_every=2, filler_max=10, filler_long=10)
 # Shorter is no interruption that anybody would notice, longer is one.
@@ -34,7 +34,7 @@ BACK_MS = 30_000
 class Verdict:
     """`answer`: the right one, by its name; `figures`: what the sentences about it have to say.
 
-    "lost" comes from the invariants, which end any story in which something acknowledged is lost (`tab.Tab.news`).
+    "lost" comes from the invariants, which end any story in which something acknowledged is lost (`tab.Tab.update`).
     """
 
     answer: str
@@ -67,14 +67,14 @@ class Stage:
         """Wait until it holds, or for so long; how long that was."""
         began_ms = self.now_ms
         while not holds() and self.now_ms - began_ms < within_ms:
-            yield self.sleep(LOOK_MS)
+            yield self.sleep(POLL_MS)
         return self.now_ms - began_ms
 
     # Writing.
 
     def _acknowledged(self, index: int) -> int:
         assert self.live.topic_id is not None
-        partition = self.live.house.ledger.partition(self.live.topic_id, index)
+        partition = self.live.under_test.oracle.partition(self.live.topic_id, index)
         return len(partition.acknowledged) + partition.expired
 
     def write(self) -> None:
@@ -96,14 +96,14 @@ class Stage:
                 self._counts[index], self._heard_ms[index] = count, self.now_ms
             self.silences_ms[index] = max(self.silences_ms[index], self.now_ms - self._heard_ms[index])
         if not self._writer.stopping:
-            self.simulation.later(LOOK_MS, self._listen)
+            self.simulation.later(POLL_MS, self._listen)
 
     def written(self) -> dict[str, int]:
         """The writer stops; what it wrote, and what was lost of it."""
         assert self._writer is not None
         self._writer.stopping = True
-        looked = self.live.cluster.look()
-        return {"written": sum(map(self._acknowledged, range(PARTITIONS))) - self._began, "lost": looked["lost"]}
+        snapshot = self.live.cluster.snapshot()
+        return {"written": sum(map(self._acknowledged, range(PARTITIONS))) - self._began, "lost": snapshot["lost"]}
 
     def put_back(self) -> Generator[Step, Any, int]:
         """Everything is mended and in sync again, and led by whom it was made for; how long it took to be in sync."""
@@ -144,7 +144,7 @@ def follower_behind(stage: Stage) -> Story:
     index = next(one for one in range(PARTITIONS) if live.cluster.leader(TOPIC, one) != controller)
     leader = live.cluster.leader(TOPIC, index)
     assert leader is not None, "everything was put back before"
-    follower = next(one for one in live.house.nodes if one not in (leader, controller))
+    follower = next(one for one in live.under_test.nodes if one not in (leader, controller))
     stage.measure()
     live.part(leader, follower)
     yield from stage.until(lambda: follower not in live.cluster.isr(TOPIC, index))
@@ -163,17 +163,17 @@ def no_majority(stage: Stage) -> Story:
     stage.write()
     yield stage.sleep(500)
     last = live.cluster.leader(TOPIC, 0)
-    for node_id in live.house.nodes:
+    for node_id in live.under_test.nodes:
         if node_id != last:
             live.kill(node_id)
     yield stage.sleep(MOMENT_MS)  # answers that were under way
-    taken = live.cluster.look()["acknowledged"]
+    taken = live.cluster.snapshot()["acknowledged"]
     yield stage.sleep(AWAY_MS)
-    taken = live.cluster.look()["acknowledged"] - taken
-    second = next(node_id for node_id in live.house.nodes if node_id != last)
+    taken = live.cluster.snapshot()["acknowledged"] - taken
+    second = next(node_id for node_id in live.under_test.nodes if node_id != last)
     live.start(second)
-    before = live.cluster.look()["acknowledged"]
-    resumed_ms = yield from stage.until(lambda: live.cluster.look()["acknowledged"] > before)
+    before = live.cluster.snapshot()["acknowledged"]
+    resumed_ms = yield from stage.until(lambda: live.cluster.snapshot()["acknowledged"] > before)
     yield stage.sleep(WATCHED_MS)
     written = stage.written()
     yield from stage.put_back()
@@ -193,13 +193,13 @@ def coordinator_dies(stage: Stage) -> Story:
     live.kill(before)
     died_ms = stage.now_ms
     moved_ms = yield from stage.until(lambda: live.cluster.coordinator(group) not in (None, before))
-    sent = {index: live.house.ledger.commits[group, TOPIC, index].count for index in range(PARTITIONS)}
+    sent = {index: live.under_test.oracle.commits[group, TOPIC, index].count for index in range(PARTITIONS)}
     while stage.now_ms - died_ms < AWAY_MS:
         for key, position in member.positions.items():
             again += max(known.get(key, 0) - position, 0)
             known[key] = position
-        yield stage.sleep(LOOK_MS)
-    commits = live.house.ledger.commits
+        yield stage.sleep(POLL_MS)
+    commits = live.under_test.oracle.commits
     committed = any(commits[group, TOPIC, index].settled >= count for index, count in sent.items())
     figures = {"group": group, "before": before, "after": live.cluster.coordinator(group), "moved_ms": moved_ms, "again": again}
     yield from stage.put_back()
@@ -212,7 +212,7 @@ def acks(stage: Stage) -> Story:
     leader = live.cluster.leader(TOPIC, 0)
     assert leader is not None, "everything was put back before"
     controller = live.cluster.controller()
-    hanging = next(one for one in live.house.nodes if one not in (leader, controller))
+    hanging = next(one for one in live.under_test.nodes if one not in (leader, controller))
     live.pause(hanging)
     yield stage.sleep(AT_ONCE_MS)
     began_ms, answered_ms = stage.now_ms, {0: 0}

@@ -46,12 +46,12 @@ class Tab:
         self._told = {"story": name, "answer": verdict.answer, "figures": verdict.figures}
         self._telling = None
 
-    def news(self) -> str:
-        """See `Live.news`; with the verdict of a story once it has ended."""
+    def update(self) -> str:
+        """See `Live.update`; with the verdict of a story once it has ended."""
         if self._telling is not None and self._live.broken is not None:
             self._told, self._telling = {"story": self._telling, "answer": "lost", "figures": {"why": self._live.broken}}, None
         told, self._told = self._told, None
-        return json.dumps({**self._live.news(), "telling": self._telling, "told": told}, ensure_ascii=False)
+        return json.dumps({**self._live.update(), "telling": self._telling, "told": told}, ensure_ascii=False)
 
 
 def run_example(code: str, seed: str) -> str:

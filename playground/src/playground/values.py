@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from math import inf
 from typing import Any
 
-from simulation.ledger import Ledger
+from simulation.oracle import Oracle
 from simulation.world import Host, Simulation
 from tinykraft.coordinator.runtime import partition_of
 from tinykraft.metadata.image import MetadataImage
@@ -25,16 +25,16 @@ NOBODY = -1
 class Cluster:
     """The hosts of a simulation, seen from outside. `groups`: those to tell of."""
 
-    def __init__(self, simulation: Simulation, hosts: Sequence[Host], ledger: Ledger, groups: Sequence[str]) -> None:
+    def __init__(self, simulation: Simulation, hosts: Sequence[Host], ledger: Oracle, groups: Sequence[str]) -> None:
         self._simulation = simulation
         self._hosts = {host.config.node_id: host for host in hosts}
-        self._ledger = ledger
+        self._oracle = ledger
         self._groups = groups
         # What was seen last, of brokers and of the metadata that they had.
         self._seen: MetadataImage | None = None
         self._ends: dict[tuple[int, str, int], int] = {}
 
-    def look(self) -> Values:
+    def snapshot(self) -> Values:
         """Everything, as it is now."""
         image = self._image()
         topics = sorted(image.topics.items()) if image is not None else []
@@ -49,8 +49,8 @@ class Cluster:
                 for index, partition in sorted(topic.partitions.items())
             ],
             "groups": [self._group(group, image) for group in self._groups],
-            "acknowledged": sum(len(one.acknowledged) + one.expired for one in self._ledger.partitions.values()),
-            "lost": sum(len(one.lost) for one in self._ledger.partitions.values()),
+            "acknowledged": sum(len(one.acknowledged) + one.expired for one in self._oracle.partitions.values()),
+            "lost": sum(len(one.lost) for one in self._oracle.partitions.values()),
         }
 
     def signature(self) -> object:
@@ -130,7 +130,7 @@ class Cluster:
     def _group(self, group: str, image: MetadataImage | None) -> Values:
         offsets = {
             f"{topic}-{index}": commits.sent[commits.settled] if commits.settled >= 0 else 0
-            for (name, topic, index), commits in self._ledger.commits.items()
+            for (name, topic, index), commits in self._oracle.commits.items()
             if name == group
         }
         return {"name": group, "coordinator": self.coordinator(group), "offsets": offsets}
@@ -145,14 +145,14 @@ class Watch:
         self._simulation = simulation
         self._cluster = cluster
         self._at_least_every_ms = at_least_every_ms
-        self._looked_ms = 0
+        self._snapshot_ms = 0
         self._signature: object = None
         self.changes: deque[Values] = deque(maxlen=changes_max)
-        self.look()
+        self.snapshot()
 
-    def look(self) -> None:
+    def poll(self) -> None:
         signature, now_ms = self._cluster.signature(), self._simulation.clock.now_ms
-        if signature != self._signature or now_ms - self._looked_ms >= self._at_least_every_ms:
-            self._signature, self._looked_ms = signature, now_ms
-            self.changes.append(self._cluster.look())
-        self._simulation.later(WATCH_MS, self.look)
+        if signature != self._signature or now_ms - self._snapshot_ms >= self._at_least_every_ms:
+            self._signature, self._snapshot_ms = signature, now_ms
+            self.changes.append(self._cluster.snapshot())
+        self._simulation.later(WATCH_MS, self.poll)

@@ -22,7 +22,7 @@ from tinykraft_wire.protocol.messages.incremental_alter_configs import (
 from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataResponse
 from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse
 
-from simulation.ledger import NO_OFFSET, Ledger, Topic, broken
+from simulation.oracle import NO_OFFSET, Oracle, Topic, broken
 from simulation.script import RETRY_MS, STOPPING, CheckedClient, Script
 from simulation.world import Simulation
 
@@ -40,7 +40,7 @@ class Admin(CheckedClient):
             topic_id = yield from super().create_topic(name, partitions, settings)
         except KafkaError as error:
             raise broken(str(error)) from error
-        self.ledger.topic_made(topic_id, Topic(name, partitions, dict(settings or {})))
+        self.oracle.topic_made(topic_id, Topic(name, partitions, dict(settings or {})))
         self.note(f"made topic {name}")
         return topic_id
 
@@ -48,28 +48,28 @@ class Admin(CheckedClient):
         """The id of a topic; a broker that lags behind may return that of an earlier one with this name, which is ignored."""
         while True:
             topic_id = yield from super().id_of(name)
-            if not self.ledger.answers_lag or topic_id not in self.ledger.doomed:
+            if not self.oracle.responses_lag or topic_id not in self.oracle.doomed:
                 return topic_id
             yield self.sleep(*RETRY_MS)
 
     def delete_topic(self, topic_id: UUID) -> Script:
-        self.ledger.doomed.add(topic_id)
+        self.oracle.doomed.add(topic_id)
         request = DeleteTopicsRequest(topics=[DeleteTopicState(topic_id=topic_id)], timeout_ms=10_000)
         # An unknown id is a success: an earlier attempt deleted the topic.
         while True:
-            answer = yield self.asked(request)
-            code = error_of(answer.responses[0].error_code) if not isinstance(answer, Exception) else None
+            response = yield self.asked(request)
+            code = error_of(response.responses[0].error_code) if not isinstance(response, Exception) else None
             if code in (ErrorCode.NONE, ErrorCode.UNKNOWN_TOPIC_ID):
                 break
-            self.note(f"deleting {self.ledger.topics[topic_id].name}: {code.name if code is not None else answer}")
+            self.note(f"deleting {self.oracle.topics[topic_id].name}: {code.name if code is not None else response}")
             if code is not None:
                 self.ask_another()
             yield self.sleep(*RETRY_MS)
-        self.ledger.topic_deleted(topic_id)
-        self.note(f"deleted topic {self.ledger.topics[topic_id].name}")
+        self.oracle.topic_deleted(topic_id)
+        self.note(f"deleted topic {self.oracle.topics[topic_id].name}")
 
     def set_config(self, topic_id: UUID, name: str, value: str) -> Script:
-        topic = self.ledger.topics[topic_id]
+        topic = self.oracle.topics[topic_id]
         # Until the response, both the old and the new value are valid.
         topic.settings.pop(name, None)
         resource = AlterConfigsResource(
@@ -78,14 +78,14 @@ class Admin(CheckedClient):
             configs=[AlterableConfig(name=name, config_operation=SET, value=value)],
         )
         request = IncrementalAlterConfigsRequest(resources=[resource], validate_only=False)
-        answer, code = yield from self.retried(f"{name} of {topic.name}", lambda: request, lambda r: r.responses[0].error_code)
+        response, code = yield from self.retried(f"{name} of {topic.name}", lambda: request, lambda r: r.responses[0].error_code)
         if code is not ErrorCode.NONE:
-            raise broken(f"setting {name} of {topic.name} ended in {code.name}: {answer.responses[0].error_message}")
+            raise broken(f"setting {name} of {topic.name} ended in {code.name}: {response.responses[0].error_message}")
         topic.settings[name] = value
         self.note(f"set {name} of {topic.name} to {value}")
 
     def add_partitions(self, topic_id: UUID, count: int) -> Script:
-        topic = self.ledger.topics[topic_id]
+        topic = self.oracle.topics[topic_id]
         request = CreatePartitionsRequest(topics=[CreatePartitionsTopic(name=topic.name, count=count, assignments=None)])
         _, code = yield from self.retried(
             f"partitions of {topic.name}", lambda: request, lambda r: r.results[0].error_code, also=STOPPING
@@ -98,19 +98,19 @@ class Admin(CheckedClient):
 
     def delete_records(self, topic_id: UUID, index: int, offset: int) -> Script:
         """Delete a partition's records below an offset, and wait until every live replica has done so."""
-        topic = self.ledger.topics[topic_id]
-        self.ledger.records_doomed(topic.name, index, offset)
+        topic = self.oracle.topics[topic_id]
+        self.oracle.records_doomed(topic.name, index, offset)
         partition = DeleteRecordsPartition(partition_index=index, offset=offset)
         request = DeleteRecordsRequest(topics=[DeleteRecordsTopic(name=topic.name, partitions=[partition])], timeout_ms=3000)
         while True:
             leader = yield from self.leader_of(topic_id, index)
-            answer = (yield self.asked(request, host=leader.host)) if leader is not None else None
-            if isinstance(answer, DeleteRecordsResponse):
-                result = answer.topics[0].partitions[0]
+            response = (yield self.asked(request, host=leader.host)) if leader is not None else None
+            if isinstance(response, DeleteRecordsResponse):
+                result = response.topics[0].partitions[0]
                 code = error_of(result.error_code)
                 if code is ErrorCode.NONE:
                     break
-                if code is ErrorCode.OFFSET_OUT_OF_RANGE and self.ledger.machine_deaths:
+                if code is ErrorCode.OFFSET_OUT_OF_RANGE and self.oracle.machine_deaths:
                     self.note(f"{topic.name}-{index} may have lost the records before {offset}")
                     return
                 # A new leader may not know the high watermark yet.
@@ -134,17 +134,17 @@ class Admin(CheckedClient):
             name = f"brief-{number % 2}"
             number += 1
             topic_id = yield from self.create_topic(name, self.rng.randint(1, 3), dict(settings))
-            count = self.ledger.topics[topic_id].partitions
+            count = self.oracle.topics[topic_id].partitions
             on_topic(name, topic_id, count)
             for _ in range(self.rng.randint(0, 3)):
                 yield self.sleep(100, 1500)
                 if self.rng.randrange(3):
                     yield from self.set_config(topic_id, "retention.ms", str(self.rng.randint(10**8, 10**9)))
                 else:
-                    yield from self.add_partitions(topic_id, self.ledger.topics[topic_id].partitions + 1)
+                    yield from self.add_partitions(topic_id, self.oracle.topics[topic_id].partitions + 1)
             yield self.sleep(100, 1500)
             index = self.rng.randrange(count)
-            written = max(self.ledger.partition(topic_id, index).acknowledged, default=-1) + 1
+            written = max(self.oracle.partition(topic_id, index).acknowledged, default=-1) + 1
             yield from self.delete_records(topic_id, index, self.rng.randint(0, written))
             yield self.sleep(100, 1500)
             yield from self.delete_topic(topic_id)
@@ -154,61 +154,61 @@ class Observer(CheckedClient):
     """Checks topics, settings and groups periodically."""
 
     def __init__(
-        self, simulation: Simulation, ledger: Ledger, name: str, brokers: str | Sequence[str], groups: list[str]
+        self, simulation: Simulation, ledger: Oracle, name: str, brokers: str | Sequence[str], groups: list[str]
     ) -> None:
         super().__init__(simulation, ledger, name, brokers)
         self.groups = groups
-        self.looks = 0
+        self.checks = 0
         self.spawn(self._run())
 
     def _run(self) -> Script:
         while True:
             yield self.sleep(200, 1500)
-            yield from self._look_at_topics()
+            yield from self._check_topics()
             for group in self.groups:
-                yield from self._look_at(group)
+                yield from self._check_group(group)
 
-    def _look_at_topics(self) -> Script:
+    def _check_topics(self) -> Script:
         # Changes acknowledged before now must be visible; those requested meanwhile may or may not be.
-        made = {topic_id: (topic.partitions, dict(topic.settings)) for topic_id, topic in self.ledger.topics.items()}
-        deleted = set(self.ledger.deleted)
-        answer = yield self.asked(MetadataRequest(topics=None))
-        if not isinstance(answer, MetadataResponse):
+        made = {topic_id: (topic.partitions, dict(topic.settings)) for topic_id, topic in self.oracle.topics.items()}
+        deleted = set(self.oracle.deleted)
+        response = yield self.asked(MetadataRequest(topics=None))
+        if not isinstance(response, MetadataResponse):
             return
-        found = {topic.topic_id: (topic.name or "", len(topic.partitions)) for topic in answer.topics}
-        self.ledger.described(found, {topic_id: count for topic_id, (count, _) in made.items()}, deleted)
-        self.looks += 1
+        found = {topic.topic_id: (topic.name or "", len(topic.partitions)) for topic in response.topics}
+        self.oracle.described(found, {topic_id: count for topic_id, (count, _) in made.items()}, deleted)
+        self.checks += 1
         for topic_id, (_, settings) in made.items():
-            if settings and topic_id not in self.ledger.doomed and not self.ledger.answers_lag:
-                yield from self._look_at_settings(topic_id, settings)
+            if settings and topic_id not in self.oracle.doomed and not self.oracle.responses_lag:
+                yield from self._check_settings(topic_id, settings)
 
-    def _look_at_settings(self, topic_id: UUID, settings: dict[str, str]) -> Script:
-        topic = self.ledger.topics[topic_id]
+    def _check_settings(self, topic_id: UUID, settings: dict[str, str]) -> Script:
+        topic = self.oracle.topics[topic_id]
         resource = DescribeConfigsResource(
             resource_type=TOPIC_RESOURCE, resource_name=topic.name, configuration_keys=list(settings)
         )
-        answer = yield self.asked(DescribeConfigsRequest(resources=[resource]))
-        if isinstance(answer, Exception) or topic_id in self.ledger.doomed:
+        response = yield self.asked(DescribeConfigsRequest(resources=[resource]))
+        if isinstance(response, Exception) or topic_id in self.oracle.doomed:
             return
-        seen = {config.name: config.value for config in answer.results[0].configs}
+        seen = {config.name: config.value for config in response.results[0].configs}
         for name, value in settings.items():
             if topic.settings.get(name) == value and seen.get(name) != value:
                 raise broken(f"topic {topic.name}: {name} was set to {value}, and is {seen.get(name)}")
 
-    def _look_at(self, group: str) -> Script:
+    def _check_group(self, group: str) -> Script:
         host = self.host if self.is_alone else (yield from self.coordinator_of(group))
         if host is None:
             return
-        before = {key: commits.settled for key, commits in self.ledger.commits.items()}
+        before = {key: commits.settled for key, commits in self.oracle.commits.items()}
         request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group, topics=None)])
-        asked = self.ledger.asks(host, group)
-        answer = yield self.asked(request, version_max=NAMED_UNTIL, host=host)
-        if not isinstance(answer, OffsetFetchResponse) or answer.groups[0].error_code:
+        asked = self.oracle.asks(host, group)
+        response = yield self.asked(request, version_max=NAMED_UNTIL, host=host)
+        if not isinstance(response, OffsetFetchResponse) or response.groups[0].error_code:
             return
         # What the response leaves out, the group does not have. Offsets go with their topic.
-        doomed = {topic.name for topic_id, topic in self.ledger.topics.items() if topic_id in self.ledger.doomed}
+        doomed = {topic.name for topic_id, topic in self.oracle.topics.items() if topic_id in self.oracle.doomed}
         offsets = {name: NO_OFFSET for name in before if name[0] == group and name[1] not in doomed}
-        for topic in answer.groups[0].topics:
+        for topic in response.groups[0].topics:
             offsets |= {(group, topic.name, found.partition_index): found.committed_offset for found in topic.partitions}
         for name, offset in offsets.items():
-            self.ledger.committed(*name, offset, since=before.get(name, -1), host=host, asked=asked)
+            self.oracle.committed(*name, offset, since=before.get(name, -1), host=host, asked=asked)

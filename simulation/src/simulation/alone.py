@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 from simulation import faults
 from simulation.faults import FaultPlan
-from simulation.ledger import InvariantBroken, Ledger
+from simulation.oracle import InvariantBroken, Oracle
 from simulation.world import Simulation
 
 BROKER = "broker-1"
@@ -54,8 +54,8 @@ class Alone:
         self.host = simulation.add_host(BROKER, 1, {**SETTINGS, **(settings or {})})
         self.hosts = [self.host]
         self.brokers: str | tuple[str, ...] = BROKER
-        self.ledger = Ledger(simulation.note)
-        simulation.watchers.append(self.ledger)
+        self.oracle = Oracle(simulation.note)
+        simulation.watchers.append(self.oracle)
 
     def plan(self, *, random_faults: bool = True) -> FaultPlan:
         return FaultPlan(self.simulation, self.hosts, self.kinds[self.kind] if random_faults else (), self.faults_until_ms)
@@ -74,8 +74,10 @@ class Alone:
         if self.host.not_started and not set(faults.DISK_FAULTS) & set(self.kinds[self.kind]):
             raise InvariantBroken(f"the broker did not start: {self.host.not_started[0]}")
         self.host.stop()
-        simulation, lives = self.simulation, self.host.lives
-        simulation.run_until(simulation.clock.now_ms + SERVED_WITHIN_MS, lambda: self.host.ready and self.host.lives > lives)
+        simulation, incarnations = self.simulation, self.host.incarnations
+        simulation.run_until(
+            simulation.clock.now_ms + SERVED_WITHIN_MS, lambda: self.host.ready and self.host.incarnations > incarnations
+        )
         if not self.host.ready:
             raise InvariantBroken("the broker did not come back from a clean stop")
 

@@ -30,8 +30,8 @@ from tinykraft_wire.protocol.messages.raft_records import LeaderChangeMessage
 
 from simulation.budget import Budget
 from simulation.disk_view import Key, checkpoint
-from simulation.ledger import broken
 from simulation.metadata_view import MetadataView
+from simulation.oracle import broken
 from simulation.replicas import Batch, Change, Disk, LogView
 from simulation.world import DATA, Host, Simulation
 
@@ -79,7 +79,7 @@ class Audit:
         self._quorum_files: dict[int, Any] = {}
         self._checkpoints: dict[int, Any] = {}
         # By host: the life in which its disk was last read, and how often its metadata log restarted after a snapshot.
-        self._looked_in: dict[int, int] = {}
+        self._checked_in: dict[int, int] = {}
         # Hosts whose power failed and whose broker has not been ready since: it may not have recovered all its logs yet.
         self._unrecovered: set[int] = set()
         self._restarts: dict[int, int] = {}
@@ -93,16 +93,16 @@ class Audit:
 
     # Reading disks.
 
-    def look(self) -> None:
+    def scan(self) -> None:
         """Read new data and check it. InvariantBroken."""
         for node_id, host in self.hosts.items():
             if host.opened:
                 only = CLUSTER_METADATA if node_id in self._unrecovered else None
-                self.disks[node_id].look(lambda change, node_id=node_id: self._changed(node_id, change), only)  # type: ignore[misc]
-                self._look_at_starts(node_id)
-                self._look_at_quorum_state(node_id)
-                self._looked_in[node_id] = host.lives
-                self._look_at_high_watermarks(node_id)
+                self.disks[node_id].scan(lambda change, node_id=node_id: self._changed(node_id, change), only)  # type: ignore[misc]
+                self._read_starts(node_id)
+                self._check_quorum_state(node_id)
+                self._checked_in[node_id] = host.incarnations
+                self._check_high_watermarks(node_id)
         self._follow_metadata()
         self._check_committed()
         for node_id in self.budget.settle():
@@ -133,7 +133,7 @@ class Audit:
 
     def _cut(self, node_id: int, change: Change, *, is_metadata: bool) -> None:
         assert change.cut_to is not None
-        if self._looked_in.get(node_id) == self.hosts[node_id].lives:
+        if self._checked_in.get(node_id) == self.hosts[node_id].incarnations:
             # A starting broker removes a torn tail; later truncations follow a leader.
             self.occurred["metadata truncation" if is_metadata else "truncation by epoch"] += 1
         if is_metadata:
@@ -142,7 +142,7 @@ class Audit:
             self._below[node_id, change.key] = min(self._below[node_id, change.key], change.cut_to)
         self.recheck(change.key)
 
-    def _look_at_starts(self, node_id: int) -> None:
+    def _read_starts(self, node_id: int) -> None:
         """A partition may begin within a segment; only its broker knows where."""
         broker = self.hosts[node_id].broker
         if broker is None:
@@ -161,7 +161,7 @@ class Audit:
         if self._quorum_leaders.setdefault(epoch, leader_id) != leader_id:
             raise broken(f"the quorum has two leaders in epoch {epoch}: {self._quorum_leaders[epoch]} and {leader_id}")
 
-    def _look_at_quorum_state(self, node_id: int) -> None:
+    def _check_quorum_state(self, node_id: int) -> None:
         file = self.hosts[node_id].storage.inside(METADATA_DIRECTORY).get("quorum-state")
         if file is None or file is self._quorum_files.get(node_id):
             return
@@ -184,7 +184,7 @@ class Audit:
             if isinstance(directory, Directory) and "quorum-state" not in directory.survives():
                 del self._votes[node_id, self._new_votes.pop(node_id)], self._quorum_files[node_id]
 
-    def _look_at_high_watermarks(self, node_id: int) -> None:
+    def _check_high_watermarks(self, node_id: int) -> None:
         """Below its high watermark a replica considers its log committed: there all logs must be equal."""
         file: Any = self.hosts[node_id].storage.inside(DATA).get(HIGH_WATERMARKS)
         if file is None or file is self._checkpoints.get(node_id) or self.budget.exceeded:
@@ -329,7 +329,7 @@ class Audit:
 
     def forget_expired(self) -> dict[Key, int]:
         """Forget batches below the start of all logs on running brokers; returns these start offsets by partition."""
-        self.look()
+        self.scan()
         starts = {}
         for key in self._batches:
             logs = [disk.logs[key] for node_id, disk in self.disks.items() if key in disk.logs and self.hosts[node_id].opened]
@@ -361,7 +361,7 @@ class Audit:
     def started(self, host: Host) -> None:
         """A broker is ready: its logs are checked from now on."""
         self._unrecovered.discard(self._id_of(host))
-        self.look()
+        self.scan()
         self.compare_images()
 
     def stopped(self, host: Host) -> None:
@@ -369,7 +369,7 @@ class Audit:
 
     def crashes(self, host: Host, mode: CrashMode) -> None:
         """Record the crash of a process or a machine."""
-        self.look()
+        self.scan()
         if not is_clean(host):
             self.budget.died(host, mode)
         node_id = self._id_of(host)

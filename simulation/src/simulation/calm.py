@@ -8,8 +8,8 @@ controller was elected, however short a time ago.
 from collections.abc import Sequence
 
 from simulation.faults import USUAL_FSYNC_MS
-from simulation.ledger import broken
 from simulation.metadata_view import BrokerView, MetadataView
+from simulation.oracle import broken
 from simulation.world import Host, Simulation
 
 # A session (3 s), and the time until a fencing is committed and seen.
@@ -31,7 +31,7 @@ class Calm:
         # Each broker's epoch at the last check, and how often it had been fenced: a fence may be over before the next.
         self._seen: dict[int, tuple[int, int]] = {}
 
-    def look(self) -> None:
+    def check(self) -> None:
         """InvariantBroken when a broker was fenced without a reason."""
         now = self._simulation.clock.now_ms
         if not self._is_calm():

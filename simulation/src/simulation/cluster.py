@@ -11,9 +11,9 @@ from simulation import disk_faults, impostors, network_faults
 from simulation.audit import Audit
 from simulation.calm import Calm
 from simulation.cluster_faults import ClusterFaultPlan
-from simulation.cluster_ledger import ClusterLedger
+from simulation.cluster_oracle import ClusterOracle
 from simulation.disk_view import Key
-from simulation.ledger import InvariantBroken
+from simulation.oracle import InvariantBroken
 from simulation.replicas import COMPACTED
 from simulation.world import PORT, Simulation
 
@@ -68,7 +68,7 @@ ACKNOWLEDGED_MIN = 500
 SERVED_WITHIN_MS = 35_000
 # A member that still commits keeps one replica ahead, and high watermarks are written every 2 s.
 PEACE_MS = 5000
-LOOK_EVERY_MS = 100
+CHECK_EVERY_MS = 100
 _PROCESSES = (
     *faults.DEATHS,
     *faults.RESTARTS,
@@ -116,8 +116,8 @@ class Cluster:
         self.brokers: str | tuple[str, ...] = tuple(host.name for host in self.hosts)
         self.audit = Audit(simulation, self.nodes)
         self.audit.budget.unlimited = settings.get("log.flush.interval.messages") == "1"
-        self.ledger = ClusterLedger(simulation.note, self.audit, OFFSETS_PARTITIONS)
-        simulation.watchers.append(self.ledger)
+        self.oracle = ClusterOracle(simulation.note, self.audit, OFFSETS_PARTITIONS)
+        simulation.watchers.append(self.oracle)
 
     def plan(self, *, random_faults: bool = True) -> ClusterFaultPlan:
         names = self.kinds[self.kind] if random_faults else ()
@@ -129,17 +129,17 @@ class Cluster:
         self._calm = Calm(self.simulation, self.hosts, self.audit.view)
         for host in self.hosts:
             host.start()
-        self.simulation.later(LOOK_EVERY_MS, self._look)
+        self.simulation.later(CHECK_EVERY_MS, self._check_periodically)
 
     def check(self) -> None:
         """The checks that apply at any time. InvariantBroken."""
-        self.audit.look()
-        self.ledger.look_at_starts()
-        self._calm.look()
+        self.audit.scan()
+        self.oracle.check_starts()
+        self._calm.check()
 
-    def _look(self) -> None:
+    def _check_periodically(self) -> None:
         self.check()
-        self.simulation.later(LOOK_EVERY_MS, self._look)
+        self.simulation.later(CHECK_EVERY_MS, self._check_periodically)
 
     # The end.
 
@@ -148,7 +148,7 @@ class Cluster:
         for host in self.hosts:
             if not host.ready:
                 return f"{host.name} is not ready"
-        self.audit.look()
+        self.audit.scan()
         for key, partition in self.audit.view.partitions.items():
             if len(partition.isr) < len(partition.replicas) or partition.leader < 0:
                 return f"{partition.topic}-{key[1]} has leader {partition.leader} and ISR {list(partition.isr)}"
@@ -179,8 +179,8 @@ class Cluster:
         while (missing := self.waits_for()) is not None:
             if self.simulation.clock.now_ms >= deadline_ms:
                 raise InvariantBroken(f"in peace, {missing}")
-            self.simulation.run_until(self.simulation.clock.now_ms + LOOK_EVERY_MS)
-        self.ledger.finish()
+            self.simulation.run_until(self.simulation.clock.now_ms + CHECK_EVERY_MS)
+        self.oracle.finish()
         if not self.simulation.run_until(self.simulation.clock.now_ms + PEACE_MS, self._has_one_metadata_offset):
             raise InvariantBroken("in peace, the brokers do not reach the same offset of the metadata")
         self.audit.compare_images()
@@ -193,7 +193,7 @@ class Cluster:
         for disk in self.audit.disks.values():
             for log in disk.logs.values():
                 found += Counter({f"{log.topic} compacted": log.compactions})
-        return {**found, "acks=1 record lost": self.ledger.weak_lost()}
+        return {**found, "acks=1 record lost": self.oracle.weak_lost()}
 
     @property
     def beyond_budget(self) -> bool:

@@ -65,7 +65,7 @@ class ClusterFaultPlan(FaultPlan):
 
     def _may_tear(self, host: Host) -> bool:
         # A host that dies within a disk operation may have committed metadata since the last look.
-        self._audit.look()
+        self._audit.scan()
         return is_clean(host) or self._audit.budget.allows(host, "torn")
 
     def _strikes(self) -> dict[str, Callable[[Host], None]]:
@@ -118,7 +118,7 @@ class ClusterFaultPlan(FaultPlan):
 
     def _die(self, host: Host, away_ms: int | None = None, mode: CrashMode = "process") -> None:
         """Kill a broker now, if it runs. The power fails only if the budget allows it (`Simulation.may_tear`)."""
-        self._audit.look()
+        self._audit.scan()
         if self.over or host.broker is None:
             return
         if away_ms is not None:
@@ -274,9 +274,11 @@ class ClusterFaultPlan(FaultPlan):
     def _pause(self, host: Host, duration_ms: int) -> None:
         if self.over or host.broker is None:
             return
-        life = host.lives
+        incarnation = host.incarnations
         host.pause()
-        self._simulation.later(duration_ms, lambda: host.resume() if host.lives == life and host.broker is not None else None)
+        self._simulation.later(
+            duration_ms, lambda: host.resume() if host.incarnations == incarnation and host.broker is not None else None
+        )
 
     def _pause_two(self, host: Host) -> None:
         for one in self._rng.sample(self._hosts, 2):

@@ -17,7 +17,7 @@ from tinykraft_wire.record.batch import iter_batches
 from tinykraft_wire.record.builder import build_batch
 from tinykraft_wire.record.records import Record, iter_records
 
-from simulation.ledger import Ledger, broken
+from simulation.oracle import Oracle, broken
 from simulation.replicas import COMPACTED
 from simulation.script import RETRY_MS, CheckedClient, Script
 from simulation.world import Simulation
@@ -42,7 +42,7 @@ class CompactedTopic(CheckedClient):
     """See the module. The topic has one partition. `deletes`: whether the writer draws tombstones as well."""
 
     def __init__(
-        self, simulation: Simulation, ledger: Ledger, brokers: str | Sequence[str], topic_id: UUID, *, deletes: bool = True
+        self, simulation: Simulation, ledger: Oracle, brokers: str | Sequence[str], topic_id: UUID, *, deletes: bool = True
     ) -> None:
         super().__init__(simulation, ledger, COMPACTED, brokers)
         self._topic_id = topic_id
@@ -87,9 +87,9 @@ class CompactedTopic(CheckedClient):
             if leader is not None:
                 data = PartitionProduceData(index=0, records=build_batch([Record(0, self.wall_ms, key, value)]))
                 topic = TopicProduceData(topic_id=self._topic_id, partition_data=[data])
-                answer = yield self.asked(ProduceRequest(acks=-1, timeout_ms=10_000, topic_data=[topic]), host=leader.host)
-                if isinstance(answer, ProduceResponse):
-                    found = answer.responses[0].partition_responses[0]
+                response = yield self.asked(ProduceRequest(acks=-1, timeout_ms=10_000, topic_data=[topic]), host=leader.host)
+                if isinstance(response, ProduceResponse):
+                    found = response.responses[0].partition_responses[0]
                     code = error_of(found.error_code)
                     if code is ErrorCode.NONE:
                         return found.base_offset
@@ -114,9 +114,9 @@ class CompactedTopic(CheckedClient):
         while position <= max((record.offset for record in self._newest.values()), default=-1):
             wanted = FetchPartition(partition=0, fetch_offset=position, partition_max_bytes=FETCH_BYTES)
             request = FetchRequest(max_bytes=FETCH_BYTES, topics=[FetchTopic(topic_id=self._topic_id, partitions=[wanted])])
-            answer = yield self.asked(request, host=host, purpose="reading")
+            response = yield self.asked(request, host=host, purpose="reading")
             late = self.simulation.clock.now_ms >= deadline_ms
-            part: Any = answer.responses[0].partitions[0] if isinstance(answer, FetchResponse) else None
+            part: Any = response.responses[0].partitions[0] if isinstance(response, FetchResponse) else None
             if late or part is None or part.error_code:
                 self.routes.doubt(self._topic_id, 0)
                 return False

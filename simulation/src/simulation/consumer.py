@@ -35,13 +35,13 @@ from tinykraft_wire.protocol.messages.sync_group import SyncGroupRequest, SyncGr
 from tinykraft_wire.record.batch import check_crc, iter_batches
 from tinykraft_wire.record.records import Record, iter_records
 
-from simulation.ledger import Ledger, broken
+from simulation.oracle import Oracle, broken
 from simulation.routes import NO_EPOCH, Leader
 from simulation.script import RETRY_MS, CheckedClient, Script, all_of
 from simulation.world import Simulation
 
 
-class Patience(NamedTuple):
+class Timeouts(NamedTuple):
     """How long a member waits, in milliseconds."""
 
     session_ms: int
@@ -50,8 +50,8 @@ class Patience(NamedTuple):
     fetch_wait_ms: int
 
 
-ALONE = Patience(6_000, 5_000, 1_500, 300)
-IN_CLUSTER = Patience(3_000, 3_000, 1_000, 500)
+ALONE = Timeouts(6_000, 5_000, 1_500, 300)
+IN_CLUSTER = Timeouts(3_000, 3_000, 1_000, 500)
 EPOCHS_SINCE = 9  # Fetch has the expected leader epoch.
 NAMED_UNTIL = 9  # OffsetCommit and OffsetFetch name topics up to this version.
 # Errors after which a member joins again.
@@ -77,7 +77,7 @@ class Consumer(CheckedClient):
     def __init__(
         self,
         simulation: Simulation,
-        ledger: Ledger,
+        ledger: Oracle,
         name: str,
         brokers: str | Sequence[str],
         *,
@@ -87,7 +87,7 @@ class Consumer(CheckedClient):
         super().__init__(simulation, ledger, name, brokers)
         self.group = group
         self.topics = topics
-        self.patience = ALONE if self.is_alone else IN_CLUSTER
+        self.timeouts = ALONE if self.is_alone else IN_CLUSTER
         self.coordinator: str | None = self.host if self.is_alone else None
         self.version_max = self.rng.choice((None, 12, 11, 5))
         self.leaving = False
@@ -152,8 +152,8 @@ class Consumer(CheckedClient):
         self.coordinator = found.coordinators[0].host
         request = JoinGroupRequest(
             group_id=self.group,
-            session_timeout_ms=self.patience.session_ms,
-            rebalance_timeout_ms=self.patience.rebalance_ms,
+            session_timeout_ms=self.timeouts.session_ms,
+            rebalance_timeout_ms=self.timeouts.rebalance_ms,
             member_id=self.member_id,
             protocol_type=PROTOCOL_TYPE,
             protocols=[JoinGroupRequestProtocol(name=RANGE, metadata=encode_subscription(self.topics))],
@@ -198,18 +198,18 @@ class Consumer(CheckedClient):
             wanted.setdefault(topic, []).append(index)
         topics = [OffsetFetchRequestTopics(name=name, partition_indexes=indexes) for name, indexes in wanted.items()]
         request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=self.group, topics=topics)])
-        settled = {key: self.ledger.settled(self.group, *key) for key in assigned}
+        settled = {key: self.oracle.settled(self.group, *key) for key in assigned}
         host = self.coordinator or ""
-        asked = self.ledger.asks(host, self.group)
-        answer = yield from self._ask("committed offsets", request, version_max=NAMED_UNTIL)
-        if answer is None:
+        asked = self.oracle.asks(host, self.group)
+        response = yield from self._ask("committed offsets", request, version_max=NAMED_UNTIL)
+        if response is None:
             raise Rejoin("no answer to OffsetFetch")
-        self._check(answer.groups[0].error_code, "OffsetFetch")
-        for topic in answer.groups[0].topics:
+        self._check(response.groups[0].error_code, "OffsetFetch")
+        for topic in response.groups[0].topics:
             for found in topic.partitions:
                 self._check(found.error_code, "OffsetFetch")
                 key = (topic.name, found.partition_index)
-                self.ledger.committed(self.group, *key, found.committed_offset, since=settled[key], host=host, asked=asked)
+                self.oracle.committed(self.group, *key, found.committed_offset, since=settled[key], host=host, asked=asked)
                 self.positions[key] = max(found.committed_offset, 0)
 
     # Reading.
@@ -219,10 +219,10 @@ class Consumer(CheckedClient):
             if self.positions:
                 yield from self._fetch()
             else:
-                yield self.sleep(self.patience.fetch_wait_ms)
+                yield self.sleep(self.timeouts.fetch_wait_ms)
             if self._uncommitted and self.rng.randrange(3) == 0:
                 yield from self._commit()
-            if self.simulation.clock.now_ms - self._heard_ms >= self.patience.heartbeat_ms:
+            if self.simulation.clock.now_ms - self._heard_ms >= self.timeouts.heartbeat_ms:
                 yield from self._beat()
         if self._uncommitted:
             yield from self._commit()
@@ -239,7 +239,7 @@ class Consumer(CheckedClient):
             return
         self.doing = "records"
         floors = {
-            key: self.ledger.high_watermark(self.topics[key[0]][0], key[1], self._epoch_said_of(leader))
+            key: self.oracle.high_watermark(self.topics[key[0]][0], key[1], self._epoch_said_of(leader))
             for leaders in wanted.values()
             for key, leader in leaders.items()
         }
@@ -247,16 +247,16 @@ class Consumer(CheckedClient):
             self.asked(self._request(leaders), version_max=self.version_max, host=host, purpose="reading")
             for host, leaders in wanted.items()
         ]
-        answers = yield all_of(steps)
+        responses = yield all_of(steps)
         self.doing = "nothing"
-        for answer, leaders in zip(answers, wanted.values(), strict=True):
-            if not isinstance(answer, FetchResponse):
+        for response, leaders in zip(responses, wanted.values(), strict=True):
+            if not isinstance(response, FetchResponse):
                 for name, index in leaders:
                     self.routes.doubt(self.topics[name][0], index)
                 yield self.sleep(*RETRY_MS)
                 continue
             names = {topic_id: name for name, (topic_id, _) in self.topics.items()}
-            for found in answer.responses:
+            for found in response.responses:
                 name = names[found.topic_id] if self.version_max is None else found.topic
                 for data in found.partitions:
                     self._take(name, data, floors[name, data.partition_index], leaders[name, data.partition_index])
@@ -273,7 +273,7 @@ class Consumer(CheckedClient):
             )
             data.current_leader_epoch = self._epoch_said_of(leader)
             topic.partitions.append(data)
-        return FetchRequest(max_wait_ms=self.patience.fetch_wait_ms, min_bytes=1, max_bytes=1 << 20, topics=list(topics.values()))
+        return FetchRequest(max_wait_ms=self.timeouts.fetch_wait_ms, min_bytes=1, max_bytes=1 << 20, topics=list(topics.values()))
 
     def _epoch_said_of(self, leader: Leader) -> int:
         """The leader epoch that requests carry; without one, the leader of another epoch may answer."""
@@ -283,16 +283,16 @@ class Consumer(CheckedClient):
         key = (name, data.partition_index)
         code = error_of(data.error_code)
         if code is ErrorCode.OFFSET_OUT_OF_RANGE:
-            if not self.ledger.leads(self.topics[name][0], key[1], leader.host):
+            if not self.oracle.leads(self.topics[name][0], key[1], leader.host):
                 # The leader was replaced and does not know it yet; a client that knows only its epoch cannot notice that either.
                 self.routes.doubt(self.topics[name][0], key[1])
                 return
-            start = self.ledger.start_of(self.topics[name][0], key[1])
+            start = self.oracle.start_of(self.topics[name][0], key[1])
             if self.positions[key] < start:
                 self.note(f"{name}-{key[1]}: {self.positions[key]} has expired, going on at {start}")
                 self.positions[key] = start
                 return
-            if not self.ledger.machine_deaths:
+            if not self.oracle.machine_deaths:
                 raise broken(f"{self.name}: {name}-{key[1]} does not reach {self.positions[key]}, from where it was read")
             self.note(f"{name}-{key[1]}: {self.positions[key]} is out of range")
             self.positions[key] = 0
@@ -313,7 +313,7 @@ class Consumer(CheckedClient):
                 f"{self.name}: what was read from {name}-{key[1]} at {self.positions[key]} is damaged: {error}"
             ) from error
         epoch = self._epoch_said_of(leader)
-        self.ledger.fetched(
+        self.oracle.fetched(
             self.group, self.topics[name][0], key[1], records, high_watermark=data.high_watermark, floor=floor, epoch=epoch
         )
         if records:
@@ -339,7 +339,7 @@ class Consumer(CheckedClient):
         topics: dict[str, OffsetCommitRequestTopic] = {}
         for name, index in sorted(self._uncommitted):
             offset = self.positions[name, index]
-            numbers[name, index] = self.ledger.commit_sent(self.group, name, index, offset)
+            numbers[name, index] = self.oracle.commit_sent(self.group, name, index, offset)
             topics.setdefault(name, OffsetCommitRequestTopic(name=name)).partitions.append(
                 OffsetCommitRequestPartition(partition_index=index, committed_offset=offset, committed_metadata="")
             )
@@ -350,28 +350,28 @@ class Consumer(CheckedClient):
             topics=list(topics.values()),
         )
         for key, number in numbers.items():
-            self.ledger.commit_doubted(self.group, *key, number, self.generation)
-        answer = yield from self._ask("to commit", request, version_max=NAMED_UNTIL)
-        if answer is None:
+            self.oracle.commit_doubted(self.group, *key, number, self.generation)
+        response = yield from self._ask("to commit", request, version_max=NAMED_UNTIL)
+        if response is None:
             return
-        for topic in answer.topics:
+        for topic in response.topics:
             for found in topic.partitions:
                 if not self._check(found.error_code, "OffsetCommit", passing=True):
                     continue
                 key = (topic.name, found.partition_index)
-                self.ledger.commit_acknowledged(self.group, *key, numbers[key], self.generation)
+                self.oracle.commit_acknowledged(self.group, *key, numbers[key], self.generation)
                 self._uncommitted.discard(key)
-                self.note(f"committed {self.ledger.commits[self.group, *key].sent[numbers[key]]} of {key[0]}-{key[1]}")
+                self.note(f"committed {self.oracle.commits[self.group, *key].sent[numbers[key]]} of {key[0]}-{key[1]}")
 
     def _beat(self) -> Script:
         request = HeartbeatRequest(group_id=self.group, generation_id=self.generation, member_id=self.member_id)
-        answer = yield from self._ask("a heartbeat", request)
+        response = yield from self._ask("a heartbeat", request)
         self._heard_ms = self.simulation.clock.now_ms
-        if answer is None:
+        if response is None:
             return
-        if answer.error_code == ErrorCode.REBALANCE_IN_PROGRESS and self._uncommitted:
+        if response.error_code == ErrorCode.REBALANCE_IN_PROGRESS and self._uncommitted:
             yield from self._commit()
-        self._check(answer.error_code, "Heartbeat", passing=True)
+        self._check(response.error_code, "Heartbeat", passing=True)
 
     def _leave(self) -> Script:
         """Leave the group with a LeaveGroup request, or silently."""

@@ -16,7 +16,7 @@ from tinykraft.clock.simulated import NodeClock
 from tinykraft.config import BrokerConfig
 from tinykraft.network.simulated import SimulatedNetwork
 from tinykraft.network.simulated_transport import Address, SimulatedTransport
-from tinykraft.node import origin
+from tinykraft.node import last_location
 from tinykraft.node.broker import START_ERRORS, Broker, World
 from tinykraft.storage.port import Buffer
 from tinykraft.storage.simulated import SimulatedStorage
@@ -27,14 +27,14 @@ from tinykraft_wire.protocol.messages.write_txn_markers import WriteTxnMarkersRe
 
 from simulation.audit import Audit
 from simulation.disk_view import Key
-from simulation.ledger import broken
+from simulation.oracle import broken
 from simulation.world import CLUSTER_ID, DATA, PORT, Host, Simulation
 
 FAULTS = ("late-requests", "fetch-in-its-name", "second-process")
 PORTS = (PORT, PORT + 1)
 # An envelope has a client's request, and clients repeat their own.
 NOT_REPEATED = frozenset({ApiKey.API_VERSIONS, ApiKey.ENVELOPE, ApiKey.BROKER_REGISTRATION})
-CONNECTIONS_KEPT = 100
+CONNECTIONS_RETAINED = 100
 REPEATED_MAX = 8
 WAIT_MS = 3000
 TOPIC_IDS_SINCE, BROKER_EPOCHS_SINCE = 13, 15
@@ -114,7 +114,7 @@ class Impostors:
             ends, data = (transport.local, transport.remote), b"".join(parts)
             first, _ = self._sent.pop(ends, (data, data))
             self._sent[ends] = first, data
-            if len(self._sent) > CONNECTIONS_KEPT:
+            if len(self._sent) > CONNECTIONS_RETAINED:
                 del self._sent[next(iter(self._sent))]
 
     # Late requests.
@@ -128,7 +128,7 @@ class Impostors:
 
     def _fetch_at_random(self, host: Host) -> None:
         """For each partition that the host follows in sync. Without a broker epoch a leader may believe it, so it never lies."""
-        self._audit.look()
+        self._audit.scan()
         node_id = host.config.node_id
         for key, partition in self._audit.view.partitions.items():
             log, committed = self._audit.disks[node_id].logs.get(key), self._audit.committed.get(key)
@@ -161,7 +161,7 @@ class Impostors:
         clock, network = NodeClock(self._simulation.clock), self._machine("copy", lasts_ms)
         name, storage = network.host, SimulatedStorage(clock)
         for path, content in host.storage.files().items():
-            if not (disguised and path.endswith(origin.FILE)):
+            if not (disguised and path.endswith(last_location.FILE)):
                 target = COPY + path.removeprefix(DATA)
                 storage.make_directory(posixpath.dirname(target))
                 storage.write_atomically(target, content)

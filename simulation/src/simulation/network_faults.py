@@ -19,7 +19,7 @@ PORTS = (PORT, PORT + 1)
 LEAK_EVERY_MS = 2
 CUT_EVERY_MS = 1000
 # Of three cuts within this time, the last two may end both knocks at a node, which then is not reachable (docs/adr/0010).
-KNOCKS_MS = 400
+PROBES_MS = 400
 ERRORS = (
     socket.gaierror(socket.EAI_AGAIN, "Temporary failure in name resolution"),
     socket.gaierror(socket.EAI_NONAME, "Name or service not known"),
@@ -41,7 +41,7 @@ class NetworkFaults:
         self._rng = rng
         self._leaks = 0
         # When connections were cut the last two times.
-        self._cuts_ms = (-KNOCKS_MS, -KNOCKS_MS)
+        self._cuts_ms = (-PROBES_MS, -PROBES_MS)
         # Clients that do not read, or did not for a while.
         self._stopped: set[str] = set()
         self._over = False
@@ -116,7 +116,7 @@ class NetworkFaults:
     def _cut(self, host: Host) -> None:
         """Close its connections with other nodes; its clients stay, and take the free places."""
         now = self._simulation.clock.now_ms
-        if now - self._cuts_ms[0] < KNOCKS_MS:
+        if now - self._cuts_ms[0] < PROBES_MS:
             return
         self._cuts_ms = (self._cuts_ms[1], now)
         for other in self._simulation.hosts:

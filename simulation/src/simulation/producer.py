@@ -22,7 +22,7 @@ from tinykraft_wire.protocol.messages.produce import (
 )
 from tinykraft_wire.record.builder import RecordBatchBuilder
 
-from simulation.ledger import Ledger, broken
+from simulation.oracle import Oracle, broken
 from simulation.script import RETRY_MS, CheckedClient, Script, all_of
 from simulation.world import Simulation
 
@@ -70,7 +70,7 @@ class Lane:
         self._number = 0
         self._key = 0
         if producer.idempotent:
-            producer.ledger.idempotent.add(self.name)
+            producer.oracle.idempotent.add(self.name)
 
     def run(self) -> Script:
         producer = self.producer
@@ -93,10 +93,10 @@ class Lane:
 
     def _identify(self) -> Script:
         request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=60_000)
-        answer, code = yield from self.producer.retried(f"{self.name} wants an id", lambda: request, lambda r: r.error_code)
+        response, code = yield from self.producer.retried(f"{self.name} wants an id", lambda: request, lambda r: r.error_code)
         if code is not ErrorCode.NONE:
             raise broken(f"{self.name}: InitProducerId ended in {code.name}")
-        self.identity = (answer.producer_id, answer.producer_epoch)
+        self.identity = (response.producer_id, response.producer_epoch)
         self.next_sequence = 0
 
     def _batch(self) -> Batch:
@@ -125,7 +125,7 @@ class Lane:
             if code is ErrorCode.NONE:
                 continue
             if code in LOST_STATE and position == 0:
-                if not producer.ledger.machine_deaths:
+                if not producer.oracle.machine_deaths:
                     raise broken(f"{self.name}: {code.name}, though no batch before this one was lost")
                 producer.note(f"{self.name}: {code.name}, a new identity")
                 yield from self._begin_anew(window)
@@ -136,7 +136,7 @@ class Lane:
     def _find_again(self, window: Sequence[Batch]) -> None:
         """Find unacknowledged batches that are already in the log: they must not be appended twice."""
         for batch in window:
-            batch.stood_at = self.producer.ledger.place_of(self.producer.topic_id, self.index, batch.values[0])
+            batch.stood_at = self.producer.oracle.place_of(self.producer.topic_id, self.index, batch.values[0])
 
     def _begin_anew(self, window: Sequence[Batch]) -> Script:
         yield from self._identify()
@@ -166,29 +166,29 @@ class Lane:
         if not isinstance(outcome, ProduceResponse):
             producer.routes.doubt(producer.topic_id, self.index)
             return ErrorCode.NETWORK_EXCEPTION
-        answer = outcome.responses[0].partition_responses[0]
-        code = error_of(answer.error_code)
+        response = outcome.responses[0].partition_responses[0]
+        code = error_of(response.error_code)
         if code in STALE_METADATA:
-            self._follow(answer)
+            self._follow(response)
         if code is ErrorCode.NONE:
-            producer.note(f"{self.name}: {len(batch.records)} records at {answer.base_offset}")
+            producer.note(f"{self.name}: {len(batch.records)} records at {response.base_offset}")
             producer.written += len(batch.records)
-            producer.ledger.acknowledged(producer.topic_id, self.index, answer.base_offset, batch.values, producer.acks)
-            if producer.idempotent and answer.base_offset == batch.stood_at:
+            producer.oracle.acknowledged(producer.topic_id, self.index, response.base_offset, batch.values, producer.acks)
+            if producer.idempotent and response.base_offset == batch.stood_at:
                 producer.duplicates += 1
         elif code not in RETRIABLE | LOST_STATE:
-            raise broken(f"{self.name}: a produce ended in {code.name}: {answer.error_message}")
+            raise broken(f"{self.name}: a produce ended in {code.name}: {response.error_message}")
         else:
             producer.note(f"{self.name}: {code.name}")
             producer.refused[code] = producer.refused.get(code, 0) + 1
         return code
 
-    def _follow(self, answer: PartitionProduceResponse) -> None:
+    def _follow(self, response: PartitionProduceResponse) -> None:
         """The leader has changed: the response may name the new one (KIP-951)."""
         routes, topic_id = self.producer.routes, self.producer.topic_id
         routes.doubt(topic_id, self.index)
-        if answer.current_leader.leader_id >= 0:
-            leader = answer.current_leader
+        if response.current_leader.leader_id >= 0:
+            leader = response.current_leader
             routes.hear(topic_id, self.index, leader.leader_id, leader.leader_epoch, by_id=self.producer.version_max is None)
 
 
@@ -198,7 +198,7 @@ class Producer(CheckedClient):
     def __init__(
         self,
         simulation: Simulation,
-        ledger: Ledger,
+        ledger: Oracle,
         name: str,
         brokers: str | Sequence[str],
         *,
@@ -242,7 +242,7 @@ class Producer(CheckedClient):
 
     def is_abandoned(self) -> bool:
         """Whether the topic is being deleted, so that the outcome of its batches is unknown."""
-        return self.topic_id in self.ledger.doomed
+        return self.topic_id in self.oracle.doomed
 
     @property
     def unanswered(self) -> int:

@@ -91,7 +91,7 @@ class LogView:
     def has_gaps(self) -> bool:
         return self.topic in WITH_GAPS
 
-    def look(self, inside: Mapping[str, Any]) -> tuple[list[Batch], int | None]:
+    def scan(self, inside: Mapping[str, Any]) -> tuple[list[Batch], int | None]:
         """The batches appended since the last call, and the offset of the first truncated one, or None."""
         if self._is_read(inside):
             return [], None
@@ -204,13 +204,13 @@ class Disk:
         self._storage = storage
         self.logs: dict[Key, LogView] = {}
         self._directories: dict[str, tuple[object, Key]] = {}
-        self._looked_at = -1
+        self._scanned_at = -1
 
-    def look(self, on_change: Callable[[Change], None], only: str | None = None) -> None:
+    def scan(self, on_change: Callable[[Change], None], only: str | None = None) -> None:
         """Read new data, and report every log that changed. `only`: the topic to read."""
-        if self._looked_at == self._storage.changes:
+        if self._scanned_at == self._storage.changes:
             return
-        self._looked_at = self._storage.changes if only is None else -1
+        self._scanned_at = self._storage.changes if only is None else -1
         top: Mapping[str, Any] = self._storage.inside(DATA)
         self._forget_gone(top)
         for name, directory in list(top.items()):
@@ -225,7 +225,7 @@ class Disk:
             log = self.logs.get(key)
             if log is None or log.directory is not directory:
                 log = self.logs[key] = LogView(name.rpartition("-")[0], directory)
-            came, cut_to = log.look(directory.entries)
+            came, cut_to = log.scan(directory.entries)
             if came or cut_to is not None or log.ended:
                 on_change(Change(key, log, came, cut_to))
 

@@ -13,27 +13,27 @@ from simulation.alone import Alone
 from simulation.cluster import Cluster
 from simulation.compacted import CompactedTopic
 from simulation.consumer import Consumer
-from simulation.groups import houses as group_houses
+from simulation.groups import clusters as group_clusters
 from simulation.groups.consumer_team import ConsumerTeam
 from simulation.groups.member_faults import MemberFaults
 from simulation.groups.share_team import ShareTeam
-from simulation.ledger import InvariantBroken
+from simulation.oracle import InvariantBroken
 from simulation.producer import Pace, Producer
 from simulation.replicas import COMPACTED
 from simulation.script import Script
 from simulation.trace import replay_command
-from simulation.transactions import houses
+from simulation.transactions import clusters as transaction_clusters
 from simulation.transactions.application import Application
 from simulation.transactions.worker_faults import WorkerFaults
 from simulation.world import Simulation
 
-LOOK_EVERY_MS = 200
+CHECK_EVERY_MS = 200
 # The longest network delay: within a building, between two towns, between countries.
 DELAYS_MS = (2, 20, 60)
 # Faults by the kind of a run.
-KINDS = alone.KINDS | cluster.KINDS | houses.KINDS | group_houses.KINDS
+KINDS = alone.KINDS | cluster.KINDS | transaction_clusters.KINDS | group_clusters.KINDS
 # Kinds whose clients take the place of the usual producers and groups.
-SPECIAL = houses.KINDS.keys() | group_houses.KINDS.keys()
+SPECIAL = transaction_clusters.KINDS.keys() | group_clusters.KINDS.keys()
 PIPELINED = frozenset({"pipelined", "cluster-pipelined"})
 GROUPS = {"mail": ("article-topic", "comment-topic"), "search": ("article-topic",)}
 
@@ -62,11 +62,11 @@ class Outcome:
     beyond_budget: bool = False
 
 
-def _house_of(simulation: Simulation, kind: str) -> Cluster | Alone:
-    if kind in houses.KINDS:
-        return houses.house_of(simulation, kind)
-    if kind in group_houses.KINDS:
-        return group_houses.house_of(simulation, kind)
+def _cluster_of(simulation: Simulation, kind: str) -> Cluster | Alone:
+    if kind in transaction_clusters.KINDS:
+        return transaction_clusters.cluster_of(simulation, kind)
+    if kind in group_clusters.KINDS:
+        return group_clusters.cluster_of(simulation, kind)
     settings = compacted.SETTINGS if kind in compacted.KINDS else None
     return Cluster(simulation, kind, settings) if kind in cluster.KINDS else Alone(simulation, kind)
 
@@ -84,27 +84,27 @@ class Scenario:
         self.seed = seed
         self.kind = kind
         self.simulation = Simulation(f"{kind} {seed}")
-        self.house = _house_of(self.simulation, kind)
-        self.hosts = self.house.hosts
-        self.ledger = self.house.ledger
+        self.under_test = _cluster_of(self.simulation, kind)
+        self.hosts = self.under_test.hosts
+        self.oracle = self.under_test.oracle
         self._rng = self.simulation.rng("scenario")
         self.simulation.wires.delay_ms_max = self._rng.choice(self.delays_ms)
         if kind in SPECIAL:
-            self.simulation.wires.delay_ms_max = min(self.simulation.wires.delay_ms_max, houses.DELAY_MS_MAX)
+            self.simulation.wires.delay_ms_max = min(self.simulation.wires.delay_ms_max, transaction_clusters.DELAY_MS_MAX)
         self.producers: list[Producer] = []
         self.consumers: list[Consumer] = []
         self.compacted: CompactedTopic | None = None
         self.topics: dict[str, tuple[UUID, int]] = {}
         self.groups = {} if kind in SPECIAL else dict(GROUPS)
-        self.admin = Admin(self.simulation, self.ledger, "admin", self.house.brokers)
-        self.observer = Observer(self.simulation, self.ledger, "observer", self.house.brokers, list(self.groups))
+        self.admin = Admin(self.simulation, self.oracle, "admin", self.under_test.brokers)
+        self.observer = Observer(self.simulation, self.oracle, "observer", self.under_test.brokers, list(self.groups))
         self.admin_is_done = False
-        self.plan = self.house.plan(random_faults=self.random_faults and kind not in group_houses.KINDS)
-        self.house.start()
-        self.application = Application(self.admin, self.hosts) if kind in houses.KINDS else None
+        self.plan = self.under_test.plan(random_faults=self.random_faults and kind not in group_clusters.KINDS)
+        self.under_test.start()
+        self.application = Application(self.admin, self.hosts) if kind in transaction_clusters.KINDS else None
         self.team: ConsumerTeam | ShareTeam | None = None
-        if kind in group_houses.KINDS:
-            self.team = (ShareTeam if kind.startswith(group_houses.SHARE_GROUPS) else ConsumerTeam)(self.admin, self.hosts)
+        if kind in group_clusters.KINDS:
+            self.team = (ShareTeam if kind.startswith(group_clusters.SHARE_GROUPS) else ConsumerTeam)(self.admin, self.hosts)
             self.admin.spawn(self._set_up_team(self.team))
         else:
             self.admin.spawn(self._set_up() if self.application is None else self._set_up_application(self.application))
@@ -128,13 +128,13 @@ class Scenario:
     def _set_up(self) -> Script:
         # Duplicates of pipelined batches are detected only within a segment (Kafka's snapshots keep one batch per producer).
         short = {} if self.kind in PIPELINED else {"segment.ms": "1500"}
-        for name, count in self.house.topics:
+        for name, count in self.under_test.topics:
             settings = {} if self.kind in PIPELINED else {"segment.ms": str(self._rng.choice(self.segments_ms))}
             self.topics[name] = ((yield from self.admin.create_topic(name, count, settings)), count)
         if self.kind in compacted.KINDS:
             topic_id = yield from self.admin.create_topic(COMPACTED, 1, compacted.TOPIC_SETTINGS)
             self.compacted = CompactedTopic(
-                self.simulation, self.ledger, self.house.brokers, topic_id, deletes=self.random_faults
+                self.simulation, self.oracle, self.under_test.brokers, topic_id, deletes=self.random_faults
             )
         for number, (name, (topic_id, count)) in enumerate(self.topics.items()):
             self._add_producer(f"p{number}-idem", name, topic_id, count, idempotent=True)
@@ -151,9 +151,9 @@ class Scenario:
         self.producers.append(
             Producer(
                 self.simulation,
-                self.ledger,
+                self.oracle,
                 name,
-                self.house.brokers,
+                self.under_test.brokers,
                 topic=topic,
                 topic_id=topic_id,
                 partitions=partitions,
@@ -169,7 +169,7 @@ class Scenario:
     def _add_consumer(self, group: str) -> None:
         name = f"{group}-{sum(consumer.group == group for consumer in self.consumers)}"
         topics = {topic: self.topics[topic] for topic in self.groups[group]}
-        self.consumers.append(Consumer(self.simulation, self.ledger, name, self.house.brokers, group=group, topics=topics))
+        self.consumers.append(Consumer(self.simulation, self.oracle, name, self.under_test.brokers, group=group, topics=topics))
 
     def _churn_members(self) -> None:
         """Replace a group member now and then."""
@@ -193,7 +193,7 @@ class Scenario:
     @property
     def acknowledged(self) -> int:
         """How many records were acknowledged with acks=all."""
-        return sum(len(partition.acknowledged) for partition in self.ledger.partitions.values())
+        return sum(len(partition.acknowledged) for partition in self.oracle.partitions.values())
 
     def run(self) -> Outcome:
         """Run everything. InvariantBroken when a check fails."""
@@ -201,8 +201,8 @@ class Scenario:
             self._run()
         except InvariantBroken as error:
             raise InvariantBroken(f"{error}\n{self.simulation.trace.tail}\n\nreplay it: {self.replay_command}") from error
-        known = self.ledger.partitions.values()
-        occurrences = self.house.occurrences()
+        known = self.oracle.partitions.values()
+        occurrences = self.under_test.occurrences()
         if self.compacted is not None:
             occurrences["compacted topic read"] = self.compacted.readings
         if self.application is not None:
@@ -217,32 +217,32 @@ class Scenario:
             digest=self.simulation.trace.digest,
             lines=self.simulation.trace.count,
             simulated_ms=self.simulation.clock.now_ms,
-            lives=sum(host.lives for host in self.hosts),
+            lives=sum(host.incarnations for host in self.hosts),
             acknowledged=self.acknowledged,
             written=sum(producer.written for producer in self.producers),
             lost=sum(len(partition.lost) for partition in known),
             struck=self.plan.struck,
-            commits=sum(commits.count for commits in self.ledger.commits.values()),
-            looks=self.observer.looks,
-            topics=len(self.ledger.topics),
+            commits=sum(commits.count for commits in self.oracle.commits.values()),
+            looks=self.observer.checks,
+            topics=len(self.oracle.topics),
             occurrences=occurrences,
-            beyond_budget=self.house.beyond_budget,
+            beyond_budget=self.under_test.beyond_budget,
         )
 
     def _run(self) -> None:
-        simulation, house = self.simulation, self.house
-        simulation.run_until(house.faults_until_ms + faults.PAUSE_MS[1], lambda: self.plan.over)
+        simulation, under_test = self.simulation, self.under_test
+        simulation.run_until(under_test.faults_until_ms + faults.PAUSE_MS[1], lambda: self.plan.over)
         # Faults may have kept the ISRs too small for most of the time: then the producers go on after them.
-        deadline_ms = simulation.clock.now_ms + 2 * house.served_within_ms
+        deadline_ms = simulation.clock.now_ms + 2 * under_test.served_within_ms
         simulation.run_until(deadline_ms, self._has_enough)
         self._finish()
 
     def _has_enough(self) -> bool:
         if self.application is not None:
-            return self.application.history.occurred["transaction committed"] >= houses.COMMITS_MIN
+            return self.application.history.occurred["transaction committed"] >= transaction_clusters.COMMITS_MIN
         if self.team is not None:
             return self.admin_is_done and self.team.has_enough
-        return self.acknowledged >= self.house.acknowledged_min
+        return self.acknowledged >= self.under_test.acknowledged_min
 
     def _finish(self) -> None:
         """Stop the producers, wait until everything is served, and check the end."""
@@ -256,48 +256,48 @@ class Scenario:
             self._special.finish()
         # Fsyncs that were queued on a slow disk stay slow, so that fault ends with the last of them.
         mended_ms = simulation.clock.now_ms + max(host.storage.queued_fsyncs_ms for host in self.hosts)
-        deadline_ms = mended_ms + self.house.served_within_ms
+        deadline_ms = mended_ms + self.under_test.served_within_ms
         while (missing := self.waits_for()) is not None:
             if simulation.clock.now_ms >= deadline_ms:
-                raise InvariantBroken(f"{self.house.served_within_ms} ms after the last fault, {missing}")
-            simulation.run_until(simulation.clock.now_ms + LOOK_EVERY_MS)
+                raise InvariantBroken(f"{self.under_test.served_within_ms} ms after the last fault, {missing}")
+            simulation.run_until(simulation.clock.now_ms + CHECK_EVERY_MS)
         # The last check. A team has made its own.
         if self.team is None:
-            if self.ledger.answers_lag:
-                self._wait_for_current_answers()
-            self._wait_for_looks(2)
-        self.house.check_end()
+            if self.oracle.responses_lag:
+                self._wait_for_current_responses()
+            self._wait_for_checks(2)
+        self.under_test.check_end()
         if self._special is not None:
             self._special.check_end()
 
-    def _wait_for_current_answers(self) -> None:
+    def _wait_for_current_responses(self) -> None:
         """Topics and settings change no more: once all brokers know that much, the observer checks their answers too."""
 
         def offsets() -> list[int]:
             return [host.broker.metadata.image.offset if host.broker is not None else -1 for host in self.hosts]
 
-        newest, limit_ms = max(offsets()), self.house.served_within_ms
+        newest, limit_ms = max(offsets()), self.under_test.served_within_ms
         if not self.simulation.run_until(self.simulation.clock.now_ms + limit_ms, lambda: min(offsets()) >= newest):
             raise InvariantBroken(f"in peace, the brokers' metadata stays at the offsets {offsets()} for {limit_ms} ms")
         # A response from before may be on its way.
-        self._wait_for_looks(1)
-        self.ledger.answers_lag = False
+        self._wait_for_checks(1)
+        self.oracle.responses_lag = False
 
-    def _wait_for_looks(self, count: int) -> None:
-        wanted, deadline_ms = self.observer.looks + count, self.simulation.clock.now_ms + self.house.served_within_ms
-        self.simulation.run_until(deadline_ms, lambda: self.observer.looks >= wanted)
+    def _wait_for_checks(self, count: int) -> None:
+        wanted, deadline_ms = self.observer.checks + count, self.simulation.clock.now_ms + self.under_test.served_within_ms
+        self.simulation.run_until(deadline_ms, lambda: self.observer.checks >= wanted)
 
     def waits_for(self) -> str | None:
         """The first thing that is not finished yet."""
         # While a team is at work its logs grow.
         if self.team is not None and not self.team.is_done:
             return self.team.doing
-        if (missing := self.house.waits_for()) is not None:
+        if (missing := self.under_test.waits_for()) is not None:
             return missing
         if not self.admin_is_done:
             return f"the admin waits for {self.admin.doing}"
         for producer in self.producers:
-            if producer.unanswered and producer.topic_id not in self.ledger.doomed:
+            if producer.unanswered and producer.topic_id not in self.oracle.doomed:
                 return f"{producer.name} has {producer.unanswered} batches without an answer"
         if self._special is not None:
             return None if self._special.is_done else self._special.doing
@@ -307,7 +307,7 @@ class Scenario:
         if self.compacted is not None and not self.compacted.is_done:
             return f"nobody has read all of the topic {COMPACTED}"
         for group, topics in self.groups.items():
-            missed = self.ledger.missed(group, [self.topics[topic][0] for topic in topics])
+            missed = self.oracle.missed(group, [self.topics[topic][0] for topic in topics])
             if missed:
                 doing = {consumer.name: consumer.doing for consumer in self.consumers if consumer.group == group}
                 return f"group {group} has not got {missed[0]} and {len(missed) - 1} more; its members wait for {doing}"

@@ -17,7 +17,7 @@ from tinykraft_wire.protocol.messages.create_topics import CreatableTopic, Creat
 from tinykraft_wire.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
 
-from simulation.ledger import Ledger, broken
+from simulation.oracle import Oracle, broken
 from simulation.routes import Leader, Routes
 from simulation.world import PORT, Simulation
 
@@ -184,18 +184,18 @@ class Client:
             yield self.sleep(*RETRY_MS)
             return
         self._refreshing = True
-        answer = yield self.asked(MetadataRequest(topics=None), host=self.rng.choice(self.brokers))
+        response = yield self.asked(MetadataRequest(topics=None), host=self.rng.choice(self.brokers))
         self._refreshing = False
-        if isinstance(answer, MetadataResponse):
-            self.routes.learn(answer)
+        if isinstance(response, MetadataResponse):
+            self.routes.learn(response)
 
     def coordinator_of(self, group: str, key_type: int = GROUP_KEY) -> Generator[Step, Any, str | None]:
         """The host of the coordinator of a group or a transactional id, if any broker reports one now."""
         request = FindCoordinatorRequest(key_type=key_type, coordinator_keys=[group])
-        answer = yield self.asked(request)
-        if not isinstance(answer, FindCoordinatorResponse):
+        response = yield self.asked(request)
+        if not isinstance(response, FindCoordinatorResponse):
             return None
-        found = answer.coordinators[0]
+        found = response.coordinators[0]
         if found.error_code != ErrorCode.NONE:
             self.note(f"the coordinator of {group}: {error_of(found.error_code).name}")
             self.ask_another()
@@ -207,27 +207,29 @@ class Client:
         configs = [CreatableTopicConfig(name=key, value=value) for key, value in (settings or {}).items()]
         topic = CreatableTopic(name=name, num_partitions=partitions, replication_factor=-1, configs=configs)
         request = CreateTopicsRequest(topics=[topic], timeout_ms=10_000)
-        answer, code = yield from self.retried(f"topic {name}", lambda: request, lambda r: r.topics[0].error_code, also=STOPPING)
+        response, code = yield from self.retried(
+            f"topic {name}", lambda: request, lambda r: r.topics[0].error_code, also=STOPPING
+        )
         if code is ErrorCode.TOPIC_ALREADY_EXISTS:
             return (yield from self.id_of(name))
         if code is not ErrorCode.NONE:
-            raise KafkaError(code, f"topic {name!r}: {answer.topics[0].error_message}")
-        return answer.topics[0].topic_id
+            raise KafkaError(code, f"topic {name!r}: {response.topics[0].error_message}")
+        return response.topics[0].topic_id
 
     def id_of(self, name: str) -> Script:
         request = MetadataRequest(topics=[MetadataRequestTopic(name=name)], allow_auto_topic_creation=False)
-        answer, code = yield from self.retried(f"the id of {name}", lambda: request, lambda r: r.topics[0].error_code)
+        response, code = yield from self.retried(f"the id of {name}", lambda: request, lambda r: r.topics[0].error_code)
         if code is not ErrorCode.NONE:
             raise broken(f"topic {name} exists, and its id is answered with {code.name}")
-        return answer.topics[0].topic_id
+        return response.topics[0].topic_id
 
 
 class CheckedClient(Client):
     """A client that records all responses in a ledger, which detects broken promises."""
 
-    def __init__(self, simulation: Simulation, ledger: Ledger, name: str, brokers: str | Sequence[str]) -> None:
+    def __init__(self, simulation: Simulation, ledger: Oracle, name: str, brokers: str | Sequence[str]) -> None:
         super().__init__(simulation, name, brokers)
-        self.ledger = ledger
+        self.oracle = ledger
         self.routes = Routes(ledger.told_leader)
 
     def asked(self, request: Request, *, version_max: int | None = None, host: str | None = None, purpose: str = "") -> Step:
@@ -235,10 +237,10 @@ class CheckedClient(Client):
         step = super().asked(request, version_max=version_max, host=host, purpose=purpose)
 
         def start(resume: Callable[[Any], None]) -> None:
-            deaths = self.ledger.machine_deaths
+            deaths = self.oracle.machine_deaths
 
             def done(outcome: Any) -> None:
-                late = self.ledger.machine_deaths != deaths
+                late = self.oracle.machine_deaths != deaths
                 resume(RequestFailed("the answer of a machine that has died since") if late else outcome)
 
             step(done)

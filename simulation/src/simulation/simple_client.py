@@ -51,16 +51,16 @@ class SimpleClient(Client):
         batch = build_batch([Record(0, self.wall_ms, key.encode(), value.encode())])
         data = TopicProduceData(topic_id=topic_id, partition_data=[PartitionProduceData(index=index, records=batch)])
         request = ProduceRequest(acks=ACKS[acks], timeout_ms=PRODUCE_TIMEOUT_MS, topic_data=[data])
-        answer = yield from self._ask_leader(topic_id, index, request, lambda answer: answer.partition_responses[0])
-        return Written(index, answer.base_offset)
+        response = yield from self._ask_leader(topic_id, index, request, lambda response: response.partition_responses[0])
+        return Written(index, response.base_offset)
 
     def read(self, topic: str, partition: int, offset: int = 0) -> Script:
         """The committed values of a partition from an offset on, as a consumer reads them."""
         topic_id, _ = self._topic(topic)
         wanted = FetchPartition(partition=partition, fetch_offset=offset, partition_max_bytes=FETCH_BYTES_MAX)
         request = FetchRequest(max_bytes=FETCH_BYTES_MAX, topics=[FetchTopic(topic_id=topic_id, partitions=[wanted])])
-        answer = yield from self._ask_leader(topic_id, partition, request, lambda answer: answer.partitions[0])
-        batches = iter_batches(answer.records or b"")
+        response = yield from self._ask_leader(topic_id, partition, request, lambda response: response.partitions[0])
+        batches = iter_batches(response.records or b"")
         records = [record for header, batch in batches for record in iter_records(batch, header)]
         return [(record.value or b"").decode() for record in records if record.offset >= offset]
 
@@ -78,8 +78,8 @@ class SimpleClient(Client):
         """Send a request to a partition's leader, whichever that is; returns the partition's response."""
         while True:
             leader = yield from self.leader_of(topic_id, index)
-            answer = (yield self.asked(request, host=leader.host)) if leader is not None else None
-            if isinstance(answer, Response) and (found := part(answer.responses[0])).error_code == ErrorCode.NONE:  # type: ignore[attr-defined]
+            response = (yield self.asked(request, host=leader.host)) if leader is not None else None
+            if isinstance(response, Response) and (found := part(response.responses[0])).error_code == ErrorCode.NONE:  # type: ignore[attr-defined]
                 return found
             self.routes.doubt(topic_id, index)
             yield self.sleep(RETRY_MS)

@@ -21,7 +21,7 @@ from types import FrameType
 
 import tinykraft
 
-from simulation.ledger import InvariantBroken
+from simulation.oracle import InvariantBroken
 from simulation.scenario import Outcome, Scenario
 from simulation.scripted import run
 from simulation.trace import replay_command

@@ -103,7 +103,7 @@ class Host:
         self.paused = False
         # Whether the broker has opened its log directory, and so recovered the metadata log.
         self.opened = False
-        self.lives = 0
+        self.incarnations = 0
         self.restart_after_ms: int | None = 500
         # The kind of the next crash within an operation: of the process, or of the machine.
         self.death: CrashMode = "process"
@@ -115,10 +115,10 @@ class Host:
     def start(self) -> None:
         if self.broker is not None:
             return
-        self.lives += 1
+        self.incarnations += 1
         self.ready = False
-        self._note(f"starts, life {self.lives}")
-        randomness = Randomness(f"{self.simulation.seed} {self.name} {self.lives}")
+        self._note(f"starts, life {self.incarnations}")
+        randomness = Randomness(f"{self.simulation.seed} {self.name} {self.incarnations}")
         self.broker = Broker(self.config, World(self.clock, randomness, self.storage, self.network), self._gave_up, CLUSTER_ID)
         try:
             self.broker.start(self._is_ready)

@@ -1,7 +1,7 @@
 """Kafka's StandardAuthorizer: super users may do everything, the others what the ACLs of the metadata image say.
 
 Invariants: until the image has caught up with the log, only super users are allowed anything; a remembered answer is dropped with
-any change of the ACLs. Bounds: `REMEMBERED_MAX` answers, `LINES_MAX` lines of the log in `LINES_MS`.
+any change of the ACLs. Bounds: `CACHED_MAX` answers, `LINES_MAX` lines of the log in `LINES_MS`.
 """
 
 import logging
@@ -19,7 +19,7 @@ from tinykraft.principal import THIS_NODE, Caller, Principal, acl_host
 
 log = logging.getLogger("tinykraft.authorizer")
 # A name that is longer than a topic's can be is not remembered: a group id may have 32 kB.
-REMEMBERED_MAX, REMEMBERED_NAME_MAX = 50_000, 249
+CACHED_MAX, CACHED_NAME_MAX = 50_000, 249
 LINES_MAX, LINES_MS = 100, 60_000
 SHOWN_CHARACTERS = 250
 NOT_LOADED = "; until this node has loaded the metadata it serves only super.users, so name every node of the cluster there"
@@ -35,7 +35,7 @@ class StandardAuthorizer(Authorizer):
         self._without_acl = EVERYTHING if config.value("allow.everyone.if.no.acl.found") else 0
         self._rules = Rules()
         self._acls: Mapping[UUID, Acl] | None = None
-        self._remembered: dict[tuple[Principal, str, ResourceType, str], int] = {}
+        self._cache: dict[tuple[Principal, str, ResourceType, str], int] = {}
         self._log = DenialLog(clock)
 
     def follow(self, before: MetadataImage, after: MetadataImage) -> None:
@@ -48,7 +48,7 @@ class StandardAuthorizer(Authorizer):
         for acl_id in ids - known_ids:
             self._rules.add(after.acls[acl_id])
         self._acls = after.acls
-        self._remembered.clear()
+        self._cache.clear()
 
     def allows(self, caller: Caller, permission: Permission, name: str = CLUSTER_NAME, *, quiet: bool = False) -> bool:
         operation, resource_type = permission
@@ -72,15 +72,15 @@ class StandardAuthorizer(Authorizer):
         return self._operations(caller, resource_type, name) & SUPPORTED[resource_type]
 
     def _operations(self, caller: Caller, resource_type: ResourceType, name: str) -> int:
-        question = (caller.principal, caller.client_host, resource_type, name)
-        answer = self._remembered.get(question)
-        if answer is None:
-            answer = self._decide(str(caller.principal), caller.client_host, resource_type, name)
-            if len(self._remembered) >= REMEMBERED_MAX:
-                self._remembered.clear()
-            if len(name) <= REMEMBERED_NAME_MAX:
-                self._remembered[question] = answer
-        return answer
+        key = (caller.principal, caller.client_host, resource_type, name)
+        result = self._cache.get(key)
+        if result is None:
+            result = self._decide(str(caller.principal), caller.client_host, resource_type, name)
+            if len(self._cache) >= CACHED_MAX:
+                self._cache.clear()
+            if len(name) <= CACHED_NAME_MAX:
+                self._cache[key] = result
+        return result
 
     def _decide(self, principal: str, host: str, resource_type: ResourceType, name: str) -> int:
         if principal in self._super_users:

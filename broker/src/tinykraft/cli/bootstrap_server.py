@@ -11,7 +11,7 @@ import socket
 
 from tinykraft.config import BrokerConfig, ConfigError
 from tinykraft.config.sources import ANY_HOST, BOOTSTRAP_SERVERS
-from tinykraft.node import origin
+from tinykraft.node import last_location
 
 log = logging.getLogger("tinykraft.config")
 
@@ -25,7 +25,7 @@ def check_bootstrap_server(config: BrokerConfig) -> None:
             f"{BOOTSTRAP_SERVERS}={server} is not an address of this node, and joining a dynamic quorum is not supported yet: "
             "name all nodes in controller.quorum.voters, or remove the setting to run this node as a cluster of its own"
         )
-        if not os.path.exists(os.path.join(config.log_directory, origin.FILE)):
+        if not os.path.exists(os.path.join(config.log_directory, last_location.FILE)):
             raise ConfigError(problem)
         log.warning("%s. It goes on as a cluster of its own, as which it has run before", problem)
 

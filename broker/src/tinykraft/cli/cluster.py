@@ -18,7 +18,7 @@ from tinykraft_wire.protocol.messages.metadata import (
 )
 
 from tinykraft.cli.failures import Unavailable, UsageError, check
-from tinykraft.cli.retrying import RETRY_S, patiently
+from tinykraft.cli.retrying import RETRY_S, with_retries
 from tinykraft.cli.wire import REQUEST_TIMEOUT_S, Connection
 
 # How long a topic may take that a broker is about to create.
@@ -121,7 +121,7 @@ class Cluster:
                 raise KafkaError(ErrorCode.NOT_CONTROLLER, "no controller is active: are most of the controllers running?")
             return self.node(controller_id)
 
-        return patiently(find, [ErrorCode.NOT_CONTROLLER], RETRY_S)
+        return with_retries(find, [ErrorCode.NOT_CONTROLLER], RETRY_S)
 
     def _connection(self, address: tuple[str, int]) -> Connection:
         held = self._connections.get(address)
@@ -154,7 +154,7 @@ class Cluster:
         retriable = [ErrorCode.LEADER_NOT_AVAILABLE]
         if create:
             retriable.append(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-        return patiently(find, retriable, CREATION_S)
+        return with_retries(find, retriable, CREATION_S)
 
     def leaders(self, name: str, *, create: bool = False) -> dict[int, int]:
         """Partition -> leader, for every partition of a topic; waits while one has no leader. KafkaError as `topic`."""
@@ -166,7 +166,7 @@ class Cluster:
                 raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE, f"{name}-{missing[0]} has no leader: is its broker running?")
             return found
 
-        return patiently(find, [ErrorCode.LEADER_NOT_AVAILABLE], RETRY_S)
+        return with_retries(find, [ErrorCode.LEADER_NOT_AVAILABLE], RETRY_S)
 
     # Coordinators.
 
@@ -185,7 +185,7 @@ class Cluster:
             check(found.error_code, what, found.error_message)
             return Node(found.node_id, found.host, found.port)
 
-        return patiently(find, STALE_COORDINATOR, RETRY_S)
+        return with_retries(find, STALE_COORDINATOR, RETRY_S)
 
     def coordinator(self, group: str) -> Connection:
         """A connection of its own to a group's coordinator, so that waiting for records holds up no heartbeat."""

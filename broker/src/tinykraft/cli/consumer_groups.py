@@ -13,7 +13,7 @@ from tinykraft_wire.protocol.messages.offset_delete import (
 from tinykraft.cli import group_command as command
 from tinykraft.cli.cluster import Cluster
 from tinykraft.cli.failures import Failure, check, meaning
-from tinykraft.cli.group_command import ACTIONS, FOR_ACTIONS, NOT_EXECUTED, TIMEOUT_MS, VIEWS  # noqa: F401 - their released place
+from tinykraft.cli.group_command import ACTIONS
 from tinykraft.cli.group_offsets import asking_coordinator
 from tinykraft.cli.groups import CLASSIC, CONSUMER, STATES, describe_group, list_groups
 from tinykraft.cli.groups_describe import print_members, print_offsets, print_state

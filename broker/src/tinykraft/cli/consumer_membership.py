@@ -18,7 +18,7 @@ from tinykraft_wire.protocol.messages.consumer_group_heartbeat import (
 
 from tinykraft.cli.cluster import Cluster
 from tinykraft.cli.failures import Unavailable, check
-from tinykraft.cli.membership import ANSWER_S, NO_GENERATION, Member, MemberSettings, Rejoin
+from tinykraft.cli.membership import NO_GENERATION, RESPONSE_MARGIN_S, Member, MemberSettings, Rejoin
 from tinykraft.cli.offsets import TopicPartition
 
 JOIN_EPOCH, LEAVE_EPOCH, STATIC_LEAVE_EPOCH = 0, -1, -2
@@ -67,7 +67,7 @@ class ConsumerMember(Member):
             server_assignor=self._settings.group_remote_assignor,
             topic_partitions=[TopicPartitions(topic_id=topic_id, partitions=indexes) for topic_id, indexes in owned.items()],
         )
-        response = self._ask(lambda: request, ConsumerGroupHeartbeatResponse, lambda answer: answer.error_code)
+        response = self._ask(lambda: request, ConsumerGroupHeartbeatResponse, lambda result: result.error_code)
         self._generation_id = response.member_epoch
         self._next_beat = time.monotonic() + response.heartbeat_interval_ms / 1000
         if response.assignment is not None:
@@ -98,7 +98,7 @@ class ConsumerMember(Member):
         )
         self._generation_id = NO_GENERATION
         with contextlib.suppress(Unavailable, KafkaError):
-            self._cluster.coordinator(self._group).ask(request, ConsumerGroupHeartbeatResponse, timeout_s=ANSWER_S)
+            self._cluster.coordinator(self._group).ask(request, ConsumerGroupHeartbeatResponse, timeout_s=RESPONSE_MARGIN_S)
 
     def _check(self, code: ErrorCode, message: str | None = None) -> None:
         if code in FENCED and self.joined:

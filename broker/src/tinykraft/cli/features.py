@@ -23,7 +23,7 @@ from tinykraft.cli.cluster import Cluster
 from tinykraft.cli.failures import Failure, UsageError, meaning
 from tinykraft.cli.feature_options import named_levels, release_level
 from tinykraft.cli.options import Parser, client_settings, connect, make_parser, run
-from tinykraft.cli.retrying import patiently
+from tinykraft.cli.retrying import with_retries
 from tinykraft.cli.wire import Connection
 from tinykraft.metadata.records import METADATA_VERSION, METADATA_VERSION_FEATURE
 from tinykraft.metadata.releases import DEPENDENCIES, FEATURES, RELEASES, levels_of_release
@@ -181,7 +181,7 @@ def _update(cluster: Cluster, options: argparse.Namespace, levels: dict[str, int
             raise KafkaError(ErrorCode.NOT_CONTROLLER, "no controller is active: are most of the controllers running?")
         return response
 
-    _report(options, levels, _failures(levels, patiently(send, [ErrorCode.NOT_CONTROLLER])))
+    _report(options, levels, _failures(levels, with_retries(send, [ErrorCode.NOT_CONTROLLER])))
 
 
 def _built(levels: Mapping[str, int], told: ApiVersionsResponse) -> dict[str, int]:

@@ -25,7 +25,7 @@ from tinykraft.cli.retrying import PAUSE_S
 # The newest version that names topics, not their ids.
 FETCH_VERSION = 12
 # What a broker may take longer to answer than it may wait for records.
-ANSWER_S = 30.0
+RESPONSE_MARGIN_S = 30.0
 # How long leaders may be away before reading is given up.
 UNAVAILABLE_S = 60.0
 RESETS = {"earliest": EARLIEST, "latest": LATEST}
@@ -108,16 +108,16 @@ class Fetcher:
         for leader, topics in by_leader(sorted(self.positions), self._leaders).items():
             connection = self._cluster.node(leader)
             request = self._request(topics, max_wait_ms)
-            timeout_s = max_wait_ms / 1000 + ANSWER_S
+            timeout_s = max_wait_ms / 1000 + RESPONSE_MARGIN_S
             pending.append((connection, connection.begin(request, timeout_s=timeout_s, version_max=FETCH_VERSION)))
         failed: KafkaError | Unavailable | None = None
         for connection, one in pending:
             try:
                 response = connection.wait(one, FetchResponse)
                 check(response.error_code, f"fetching from {connection.address}")
-                for answer in response.responses:
-                    for data in answer.partitions:
-                        self._take(answer.topic, data)
+                for result in response.responses:
+                    for data in result.partitions:
+                        self._take(result.topic, data)
             except (KafkaError, Unavailable) as error:
                 failed = error
         if failed is not None:

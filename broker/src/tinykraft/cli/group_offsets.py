@@ -16,7 +16,7 @@ from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequest, Of
 from tinykraft.cli.cluster import Cluster
 from tinykraft.cli.failures import Unavailable, check
 from tinykraft.cli.offsets import TopicPartition
-from tinykraft.cli.retrying import RETRY_S, patiently
+from tinykraft.cli.retrying import RETRY_S, with_retries
 
 # The newest versions that name topics, not their ids.
 OFFSET_COMMIT_VERSION = 9
@@ -50,7 +50,7 @@ def asking_coordinator(cluster: Cluster, group: str, ask: Callable[[], T]) -> T:
                 cluster.forget_coordinator(group)
             raise
 
-    return patiently(ask_once, STALE_COORDINATOR, RETRY_S)
+    return with_retries(ask_once, STALE_COORDINATOR, RETRY_S)
 
 
 def committed(cluster: Cluster, group: str) -> dict[TopicPartition, Committed]:
@@ -59,10 +59,10 @@ def committed(cluster: Cluster, group: str) -> dict[TopicPartition, Committed]:
     def ask() -> dict[TopicPartition, Committed]:
         request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group, topics=None)])
         response = cluster.coordinator(group).ask(request, OffsetFetchResponse, version_max=OFFSET_FETCH_VERSION)
-        answer = response.groups[0]
-        check(answer.error_code, f"group '{group}'")
+        result = response.groups[0]
+        check(result.error_code, f"group '{group}'")
         found = {}
-        for topic in answer.topics:
+        for topic in result.topics:
             for one in topic.partitions:
                 check(one.error_code, f"group '{group}', {topic.name}-{one.partition_index}")
                 if one.committed_offset != NO_OFFSET:

@@ -21,7 +21,7 @@ from tinykraft.cli.failures import UsageError, check
 from tinykraft.cli.group_offsets import asking_coordinator
 from tinykraft.cli.offsets import TopicPartition
 from tinykraft.cli.options import Parser, client_settings, connect, make_parser, run
-from tinykraft.cli.retrying import patiently
+from tinykraft.cli.retrying import with_retries
 
 NAME = "groups"
 TYPES = ("classic", "consumer", "share", "streams")
@@ -79,7 +79,7 @@ def list_all_groups(cluster: Cluster, states: Iterable[str] = (), types: Iterabl
 
     found = {}
     for node_id in cluster.node_ids():
-        for group in patiently(lambda node_id=node_id: ask(node_id), GROUPS_NOT_LOADED):  # type: ignore[misc]
+        for group in with_retries(lambda node_id=node_id: ask(node_id), GROUPS_NOT_LOADED):  # type: ignore[misc]
             found[group.group_id] = group
     return [found[group_id] for group_id in sorted(found)]
 

@@ -22,7 +22,7 @@ from tinykraft.cli.groups import DEAD, EMPTY, describe_group
 from tinykraft.cli.offsets import EARLIEST, LATEST, TopicPartition, list_offsets
 from tinykraft.cli.options import partitions_of
 from tinykraft.cli.tables import print_table
-from tinykraft.config.durations import DURATION, parse_duration_ms  # noqa: F401 - the released place of DURATION
+from tinykraft.config.durations import parse_duration_ms
 
 SCENARIOS = ("to_offset", "shift_by", "to_datetime", "by_duration", "to_earliest", "to_latest", "to_current", "from_file")
 Plan = dict[TopicPartition, int]

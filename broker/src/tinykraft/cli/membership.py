@@ -36,7 +36,7 @@ from tinykraft.cli.retrying import PAUSE_S
 NO_MEMBER = ""
 NO_GENERATION = -1
 # Beyond the rebalance time-out, for the answer to a JoinGroup.
-ANSWER_S = 5.0
+RESPONSE_MARGIN_S = 5.0
 # How long a coordinator may be away before the member gives up.
 UNAVAILABLE_S = 60.0
 # The coordinator does not know the member: it joins as somebody new.
@@ -86,14 +86,14 @@ class Member:
 
     def join(self, topics: set[str]) -> list[TopicPartition]:
         """Become, or stay, a member; the partitions this one is to read. KafkaError when the group does not take it."""
-        patience_s = UNAVAILABLE_S + self._settings.max_poll_interval_ms / 1000
-        deadline = time.monotonic() + patience_s
+        timeout_s = UNAVAILABLE_S + self._settings.max_poll_interval_ms / 1000
+        deadline = time.monotonic() + timeout_s
         while True:
             try:
                 return self._join_once(topics)
             except Rejoin:
                 if time.monotonic() > deadline:
-                    text = f"group '{self._group}' did not finish rebalancing in {patience_s:.0f} s"
+                    text = f"group '{self._group}' did not finish rebalancing in {timeout_s:.0f} s"
                     raise KafkaError(ErrorCode.REBALANCE_IN_PROGRESS, text) from None
 
     def _join_once(self, topics: set[str]) -> list[TopicPartition]:
@@ -113,8 +113,8 @@ class Member:
                 protocols=[JoinGroupRequestProtocol(name=RANGE, metadata=encode_subscription(topics))],
             )
 
-        timeout_s = self._settings.max_poll_interval_ms / 1000 + ANSWER_S
-        response = self._ask(request, JoinGroupResponse, lambda answer: answer.error_code, timeout_s)
+        timeout_s = self._settings.max_poll_interval_ms / 1000 + RESPONSE_MARGIN_S
+        response = self._ask(request, JoinGroupResponse, lambda result: result.error_code, timeout_s)
         self._member_id, self._generation_id = response.member_id, response.generation_id
         self.leads = response.leader == response.member_id
         return response
@@ -130,8 +130,8 @@ class Member:
             protocol_name=joined.protocol_name,
             assignments=assignments,
         )
-        timeout_s = self._settings.max_poll_interval_ms / 1000 + ANSWER_S
-        response = self._ask(lambda: request, SyncGroupResponse, lambda answer: answer.error_code, timeout_s)
+        timeout_s = self._settings.max_poll_interval_ms / 1000 + RESPONSE_MARGIN_S
+        response = self._ask(lambda: request, SyncGroupResponse, lambda result: result.error_code, timeout_s)
         try:
             return decode_assignment(response.assignment)
         except MalformedMessage as error:
@@ -158,7 +158,7 @@ class Member:
             member_id=self._member_id,
             group_instance_id=self._settings.group_instance_id,
         )
-        self._ask(lambda: request, HeartbeatResponse, lambda answer: answer.error_code)
+        self._ask(lambda: request, HeartbeatResponse, lambda response: response.error_code)
 
     def committed(self) -> dict[TopicPartition, int]:
         """The group's offsets."""
@@ -187,7 +187,7 @@ class Member:
         request = LeaveGroupRequest(group_id=self._group, members=[identity])
         self._generation_id = NO_GENERATION
         try:
-            self._cluster.coordinator(self._group).ask(request, LeaveGroupResponse, timeout_s=ANSWER_S)
+            self._cluster.coordinator(self._group).ask(request, LeaveGroupResponse, timeout_s=RESPONSE_MARGIN_S)
         except (Unavailable, KafkaError):
             return
 
@@ -198,14 +198,14 @@ class Member:
         deadline = time.monotonic() + UNAVAILABLE_S
         while True:
             try:
-                answer = self._cluster.coordinator(self._group).ask(request(), response, timeout_s=timeout_s)
-                code = error_of(code_of(answer))
-                if code is ErrorCode.MEMBER_ID_REQUIRED and isinstance(answer, JoinGroupResponse):
-                    self._member_id = answer.member_id
+                result = self._cluster.coordinator(self._group).ask(request(), response, timeout_s=timeout_s)
+                code = error_of(code_of(result))
+                if code is ErrorCode.MEMBER_ID_REQUIRED and isinstance(result, JoinGroupResponse):
+                    self._member_id = result.member_id
                     continue
                 if code not in STALE_COORDINATOR or time.monotonic() > deadline:
-                    self._check(code, getattr(answer, "error_message", None))
-                    return answer
+                    self._check(code, getattr(result, "error_message", None))
+                    return result
             except Unavailable:
                 if time.monotonic() > deadline:
                     raise

@@ -22,7 +22,7 @@ from tinykraft_wire.protocol.types import UUID, uuid_to_base64
 from tinykraft.cli.cluster import Cluster
 from tinykraft.cli.failures import Unavailable, UsageError, check
 from tinykraft.cli.options import Parser, client_settings, connect, make_parser, run
-from tinykraft.cli.retrying import patiently
+from tinykraft.cli.retrying import with_retries
 from tinykraft.cli.tables import print_tabbed_table
 from tinykraft.metadata.topic_names import CLUSTER_METADATA
 
@@ -59,7 +59,7 @@ def _run(options: argparse.Namespace) -> int:
         raise UsageError("The option --human-readable is only supported along with --replication")
     with connect(options, "metadata-quorum", client_settings(options.command_config, [])) as cluster:
         cluster_id = cluster.describe().cluster_id
-        quorum, endpoints = patiently(lambda: quorum_of(cluster, controllers=options.bootstrap_controller is not None), MOVED)
+        quorum, endpoints = with_retries(lambda: quorum_of(cluster, controllers=options.bootstrap_controller is not None), MOVED)
     leader = next((one for one in quorum.current_voters if one.replica_id == quorum.leader_id), None)
     if leader is None:
         raise Unavailable("the quorum has no leader: are most of the controllers running?")

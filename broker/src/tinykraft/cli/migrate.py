@@ -27,7 +27,7 @@ from tinykraft.cli.features import abilities
 from tinykraft.cli.metadata_quorum import MOVED, quorum_of
 from tinykraft.cli.migrate_stores import stores_for_kafka, stores_for_us
 from tinykraft.cli.options import Parser, client_settings, connect, make_parser, read_properties, run
-from tinykraft.cli.retrying import patiently
+from tinykraft.cli.retrying import with_retries
 from tinykraft.cli.start import load_config
 from tinykraft.cli.topics_describe import MIN_ISR, min_isr_of, topic_settings
 from tinykraft.config import ConfigError
@@ -37,13 +37,10 @@ from tinykraft.config.group_definitions import outside_bounds
 from tinykraft.config.sources import ANY_HOST
 from tinykraft.metadata.records import SUPPORTED_FEATURES
 from tinykraft.metadata.releases import KRAFT_FEATURE
-from tinykraft.metadata.topic_names import TRANSACTION_STATE
 from tinykraft.sasl.listeners import JAAS_CONFIG, enabled_mechanisms
 
 CHECK = "check"
 KRAFT_VERSION = KRAFT_FEATURE
-# An alias for programs that import it from here.
-TRANSACTIONS = TRANSACTION_STATE
 OTHER_GROUPS = ("Streams",)
 # Each has a default that Apache Kafka lacks, or another one there.
 TOLD_TO_KAFKA = ("node.id", "process.roles", "listeners", "controller.listener.names", "controller.quorum.voters", "log.dirs")
@@ -71,7 +68,7 @@ def _run(options: argparse.Namespace) -> int:
     with connect(options, "migrate", client_settings(options.command_config, [])) as cluster:
         cluster_id = cluster.describe().cluster_id
         told = cluster.metadata(None)
-        quorum, _ = patiently(lambda: quorum_of(cluster, controllers=False), MOVED)
+        quorum, _ = with_retries(lambda: quorum_of(cluster, controllers=False), MOVED)
         voters = sorted(one.replica_id for one in quorum.current_voters)
         problems = [*_out_of_sync(told, voters), *_moving(cluster)]
         settings = topic_settings(cluster, [str(topic.name) for topic in told.topics])

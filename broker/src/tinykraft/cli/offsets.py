@@ -13,7 +13,7 @@ from tinykraft_wire.protocol.messages.list_offsets import (
 
 from tinykraft.cli.cluster import NO_LEADER, Cluster
 from tinykraft.cli.failures import check
-from tinykraft.cli.retrying import RETRY_S, patiently
+from tinykraft.cli.retrying import RETRY_S, with_retries
 
 LATEST, EARLIEST, MAX_TIMESTAMP = -1, -2, -3
 CONSUMER = -1
@@ -32,7 +32,7 @@ def list_offsets(
         leaders = {topic: cluster.leaders(topic) for topic in sorted(topics)}
         return _ask_leaders(cluster, by_leader(wanted, leaders), timestamp, isolation_level)
 
-    return patiently(ask, STALE_METADATA - {ErrorCode.UNKNOWN_TOPIC_OR_PARTITION}, RETRY_S) if wanted else {}
+    return with_retries(ask, STALE_METADATA - {ErrorCode.UNKNOWN_TOPIC_OR_PARTITION}, RETRY_S) if wanted else {}
 
 
 def by_leader(partitions: Iterable[TopicPartition], leaders: Mapping[str, Mapping[int, int]]) -> dict[int, dict[str, list[int]]]:
@@ -69,7 +69,7 @@ def _ask_leaders(
     found: dict[TopicPartition, int] = {}
     for connection, one in pending:
         for topic in connection.wait(one, ListOffsetsResponse).topics:
-            for answer in topic.partitions:
-                check(answer.error_code, f"{topic.name}-{answer.partition_index}")
-                found[topic.name, answer.partition_index] = answer.offset
+            for response in topic.partitions:
+                check(response.error_code, f"{topic.name}-{response.partition_index}")
+                found[topic.name, response.partition_index] = response.offset
     return found

@@ -11,7 +11,7 @@ PAUSE_S = 0.1
 T = TypeVar("T")
 
 
-def patiently(ask: Callable[[], T], retriable: Collection[ErrorCode], seconds: float = RETRY_S) -> T:
+def with_retries(ask: Callable[[], T], retriable: Collection[ErrorCode], seconds: float = RETRY_S) -> T:
     """What `ask` gives, asked again while it says one of `retriable`; after `seconds` its last error."""
     deadline = time.monotonic() + seconds
     while True:

@@ -28,7 +28,7 @@ from tinykraft_wire.record.records import Header
 
 from tinykraft.cli.cluster import Cluster
 from tinykraft.cli.failures import Unavailable, check, meaning
-from tinykraft.cli.retrying import patiently
+from tinykraft.cli.retrying import with_retries
 
 ALL_REPLICAS = -1
 # The newest version that names topics, not their ids.
@@ -127,7 +127,7 @@ class Sender:
             check(response.error_code, "failed to get a producer id")
             return response.producer_id, response.producer_epoch
 
-        self._producer = patiently(ask, RETRIABLE)
+        self._producer = with_retries(ask, RETRIABLE)
         self._sequences.clear()
 
     def _attempt(self, batches: dict[int, _Batch], *, last: bool) -> list[int]:
@@ -157,8 +157,8 @@ class Sender:
             try:
                 connection = self._cluster.node(leader)
                 request = self._request(mine)
-                answered = self._settings.acks != 0
-                pending.append((mine, connection, connection.begin(request, version_max=PRODUCE_VERSION, answered=answered)))
+                responded = self._settings.acks != 0
+                pending.append((mine, connection, connection.begin(request, version_max=PRODUCE_VERSION, answered=responded)))
             except Unavailable as error:
                 outcomes |= dict.fromkeys(mine, (ErrorCode.NETWORK_EXCEPTION, str(error)))
         for mine, connection, one in pending:
@@ -167,8 +167,8 @@ class Sender:
             except Unavailable as error:
                 outcomes |= dict.fromkeys(mine, (ErrorCode.NETWORK_EXCEPTION, str(error)))
                 continue
-            answers = {answer.index: answer for topic in response.responses for answer in topic.partition_responses}
-            outcomes |= {index: _outcome(answers.get(index)) for index in mine}
+            responses = {result.index: result for topic in response.responses for result in topic.partition_responses}
+            outcomes |= {index: _outcome(responses.get(index)) for index in mine}
         if any(code in STALE_METADATA or code is ErrorCode.NETWORK_EXCEPTION for code, _ in outcomes.values()):
             self._refresh_leaders()
         return outcomes
@@ -190,8 +190,8 @@ class Sender:
         )
 
 
-def _outcome(answer: PartitionProduceResponse | None) -> tuple[ErrorCode, str]:
+def _outcome(response: PartitionProduceResponse | None) -> tuple[ErrorCode, str]:
     """No answer at all is what acks=0 gives."""
-    if answer is None or answer.error_code == ErrorCode.NONE:
+    if response is None or response.error_code == ErrorCode.NONE:
         return ErrorCode.NONE, ""
-    return error_of(answer.error_code), meaning(answer.error_code, answer.error_message)
+    return error_of(response.error_code), meaning(response.error_code, response.error_message)

@@ -26,7 +26,7 @@ from tinykraft_wire.protocol.messages.write_txn_markers import (
 from tinykraft.cli.cluster import Cluster
 from tinykraft.cli.failures import check
 from tinykraft.cli.offsets import TopicPartition, by_leader
-from tinykraft.cli.retrying import patiently
+from tinykraft.cli.retrying import with_retries
 
 LEADER_MOVED = STALE_METADATA - {ErrorCode.UNKNOWN_TOPIC_OR_PARTITION}
 # The producer that fences begins no transaction, so this is a time-out that every broker allows.
@@ -44,7 +44,7 @@ def list_transactions(cluster: Cluster, request: ListTransactionsRequest) -> lis
             found += [(node_id, one) for one in sorted(response.transaction_states, key=lambda one: one.transactional_id)]
         return found
 
-    return patiently(ask, [ErrorCode.COORDINATOR_LOAD_IN_PROGRESS])
+    return with_retries(ask, [ErrorCode.COORDINATOR_LOAD_IN_PROGRESS])
 
 
 def describe_transaction(cluster: Cluster, transactional_id: str) -> tuple[int, TransactionState]:
@@ -57,7 +57,7 @@ def describe_transaction(cluster: Cluster, transactional_id: str) -> tuple[int, 
         check(found.error_code, f"transactional id '{transactional_id}'")
         return node_id, found
 
-    return patiently(ask, STALE_COORDINATOR)
+    return with_retries(ask, STALE_COORDINATOR)
 
 
 def partitions_in(transaction: TransactionState) -> list[TopicPartition]:
@@ -72,7 +72,7 @@ def fence_producer(cluster: Cluster, transactional_id: str) -> None:
         coordinator = cluster.node(cluster.transaction_coordinator(transactional_id).node_id)
         check(coordinator.ask(request, InitProducerIdResponse).error_code, f"transactional id '{transactional_id}'")
 
-    patiently(ask, {*STALE_COORDINATOR, ErrorCode.CONCURRENT_TRANSACTIONS})
+    with_retries(ask, {*STALE_COORDINATOR, ErrorCode.CONCURRENT_TRANSACTIONS})
 
 
 def describe_producers(
@@ -95,7 +95,7 @@ def describe_producers(
                     found += [((topic.name, one.partition_index), producer) for producer in one.active_producers]
         return sorted(found, key=lambda pair: (pair[0], pair[1].producer_id))
 
-    return patiently(ask, LEADER_MOVED if broker_id is None else ())
+    return with_retries(ask, LEADER_MOVED if broker_id is None else ())
 
 
 def abort_transaction(cluster: Cluster, partition: TopicPartition, producer: ActiveProducer) -> None:
@@ -115,4 +115,4 @@ def abort_transaction(cluster: Cluster, partition: TopicPartition, producer: Act
         response = cluster.node(leader).ask(WriteTxnMarkersRequest(markers=[marker]), WriteTxnMarkersResponse)
         check(response.markers[0].topics[0].partitions[0].error_code, f"{topic}-{index}")
 
-    patiently(ask, LEADER_MOVED)
+    with_retries(ask, LEADER_MOVED)

@@ -3,7 +3,6 @@
 Which broker to ask is `cluster`'s business.
 """
 
-from tinykraft_wire.client import blocking
 from tinykraft_wire.client.blocking import REQUEST_TIMEOUT_S, BlockingConnection, Pending, R
 from tinykraft_wire.client.exchange import ConnectionFailed, LoginFailed, RequestFailed, RequestUnsupported
 from tinykraft_wire.client.security import PLAINTEXT, ClientSecurity
@@ -46,7 +45,3 @@ class Connection(BlockingConnection):
 
     def _refused(self, error: LoginFailed) -> Refused:
         return Refused(f"cannot log in at {self.address}: {error}")
-
-
-# Aliases for programs that import them from here.
-CONNECT_TIMEOUT_S, RECEIVE_BYTES = blocking.CONNECT_TIMEOUT_S, blocking.RECEIVE_BYTES

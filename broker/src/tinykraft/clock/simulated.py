@@ -73,7 +73,7 @@ class NodeClock:
 
     def __init__(self, clock: SimulatedClock, wall_offset_ms: int = 0) -> None:
         self._clock = clock
-        self._life = 0
+        self._incarnation = 0
         self.wall_offset_ms = wall_offset_ms
         # What was due while the node was paused; None while it is not.
         self._held: list[Callable[[], None]] | None = None
@@ -85,10 +85,10 @@ class NodeClock:
         return self._clock.wall_ms() + self.wall_offset_ms
 
     def call_at(self, deadline_ms: int, callback: Callable[[], None]) -> SimulatedTimer:
-        life = self._life
+        incarnation = self._incarnation
 
         def run() -> None:
-            if self._life != life or timer.callback is None:
+            if self._incarnation != incarnation or timer.callback is None:
                 return
             if self._held is not None:
                 self._held.append(run)
@@ -103,7 +103,7 @@ class NodeClock:
 
     def crash(self) -> None:
         """The node died: whatever it has asked for is never called."""
-        self._life += 1
+        self._incarnation += 1
         self._held = None
 
     def pause(self) -> None:

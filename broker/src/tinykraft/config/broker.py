@@ -23,8 +23,7 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("tinykraft.config")
 WARNINGS_MAX = 1000
-# Aliases for programs that import them from here.
-PLAINTEXT, PROTOCOLS = SecurityProtocol.PLAINTEXT, tuple(SecurityProtocol)
+PLAINTEXT = SecurityProtocol.PLAINTEXT
 INTER_BROKER_PROTOCOL = "security.inter.broker.protocol"
 PATHS = ("log.dirs", "log.dir", "metadata.log.dir")
 # What a shell would have made something else of, and how to write it instead.

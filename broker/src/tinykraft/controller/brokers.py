@@ -79,11 +79,11 @@ def register(request: BrokerRegistrationRequest, context: DecisionContext) -> Re
     if refusal is not ErrorCode.NONE:
         return Result(BrokerRegistrationResponse(error_code=refusal))
     known = context.image.brokers.get(request.broker_id)
-    same_life = known is not None and known.incarnation_id == request.incarnation_id
-    if known is not None and not same_life and context.sessions.is_valid(known.broker_id, known.epoch, context.now_ms):
+    same_incarnation = known is not None and known.incarnation_id == request.incarnation_id
+    if known is not None and not same_incarnation and context.sessions.is_valid(known.broker_id, known.epoch, context.now_ms):
         # Either it has just died, or two brokers have one id; the end of the session tells.
         return Result(BrokerRegistrationResponse(error_code=ErrorCode.DUPLICATE_BROKER_REGISTRATION))
-    has_moved = known is not None and not same_life and _has_moved(known, request)
+    has_moved = known is not None and not same_incarnation and _has_moved(known, request)
     if known is not None and has_moved and not known.fenced and known.broker_id != context.config.node_id:
         # The broker at the old address may be alive and not heard yet. Only of its own node does a controller know better.
         return Result(BrokerRegistrationResponse(error_code=ErrorCode.DUPLICATE_BROKER_REGISTRATION))
@@ -93,11 +93,11 @@ def register(request: BrokerRegistrationRequest, context: DecisionContext) -> Re
     for name, level in lowered.items():
         log.warning("this new cluster goes back to %s %d: voter %d has an older release", name, level, request.broker_id)
     records = level_records(lowered)
-    if not same_life:
+    if not same_incarnation:
         clean = known is None or request.previous_broker_epoch == known.epoch
         records += changes_without(context, request.broker_id, unclean_shutdown=not clean)
-    epoch = known.epoch if known is not None and same_life else context.next_offset
-    records.append(_registration(request, known if same_life else None, epoch, context))
+    epoch = known.epoch if known is not None and same_incarnation else context.next_offset
+    records.append(_registration(request, known if same_incarnation else None, epoch, context))
     context.sessions.open(request.broker_id, epoch, context.now_ms)
     if has_moved:
         records += _fence_unheard(context, records)

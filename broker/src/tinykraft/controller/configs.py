@@ -48,10 +48,10 @@ def alter_configs(
 ) -> Result[Record, IncrementalAlterConfigsResponse]:
     """Change single settings; all changes of one resource are taken, or none."""
     times = Counter((resource.resource_type, resource.resource_name) for resource in request.resources)
-    answers: list[AlterConfigsResourceResponse] = []
+    responses: list[AlterConfigsResourceResponse] = []
     records: list[Record] = []
     for resource in request.resources:
-        answer = AlterConfigsResourceResponse(
+        response = AlterConfigsResourceResponse(
             resource_type=resource.resource_type, resource_name=resource.resource_name, error_message=None
         )
         try:
@@ -59,11 +59,11 @@ def alter_configs(
                 raise KafkaError(ErrorCode.INVALID_REQUEST, "Each resource must appear at most once.")
             records += _alter(resource, context)
         except KafkaError as error:
-            answer.error_code, answer.error_message = error.code, error.message
-        answers.append(answer)
+            response.error_code, response.error_message = error.code, error.message
+        responses.append(response)
     if metadata_version(context.image) >= ELR_RECORDS_SINCE:
         records += _forgotten_elrs(records)
-    return Result(IncrementalAlterConfigsResponse(responses=answers), [] if request.validate_only else records)
+    return Result(IncrementalAlterConfigsResponse(responses=responses), [] if request.validate_only else records)
 
 
 def _forgotten_elrs(changed: Sequence[Record]) -> list[Record]:

@@ -36,8 +36,8 @@ def assign_replicas(
     response = AssignReplicasToDirsResponse()
     records: list[Record] = []
     for directory in request.directories:
-        answer = ResponseDirectoryData(id=directory.id)
-        response.directories.append(answer)
+        result = ResponseDirectoryData(id=directory.id)
+        response.directories.append(result)
         for asked in directory.topics:
             topic = context.image.topic_by_id(asked.topic_id)
             codes = {}
@@ -47,7 +47,7 @@ def assign_replicas(
                 if topic is not None and partition is not None and codes[index] is ErrorCode.NONE:
                     records += _assign(context, topic, index, request.broker_id, directory.id)
             partitions = [ResponsePartitionData(partition_index=index, error_code=code) for index, code in codes.items()]
-            answer.topics.append(ResponseTopicData(topic_id=asked.topic_id, partitions=partitions))
+            result.topics.append(ResponseTopicData(topic_id=asked.topic_id, partitions=partitions))
     return Result(response, records)
 
 

@@ -33,10 +33,10 @@ def alter_partition(request: AlterPartitionRequest, context: DecisionContext) ->
     records: list[Record] = []
     for asked in request.topics:
         topic = context.image.topic_by_id(asked.topic_id)
-        answer = ResponseTopicData(topic_id=asked.topic_id)
-        response.topics.append(answer)
+        result = ResponseTopicData(topic_id=asked.topic_id)
+        response.topics.append(result)
         for data in asked.partitions:
-            answer.partitions.append(_alter(request.broker_id, topic, data, context, records))
+            result.partitions.append(_alter(request.broker_id, topic, data, context, records))
     return Result(response, records)
 
 

@@ -53,7 +53,7 @@ log = logging.getLogger("tinykraft.controller")
 Decide = Callable[[Any, DecisionContext], Result[Record, Any]]
 Refuse = Callable[[Any, KafkaError], Response]
 # After these a broker says nothing more until it is answered.
-SIGNS_OF_LIFE = (BrokerRegistrationRequest, BrokerHeartbeatRequest)
+LIVENESS_REQUESTS = (BrokerRegistrationRequest, BrokerHeartbeatRequest)
 # A heartbeat that waits in our own loop is heard before its session is judged.
 SESSION_CHECK_MS = 100
 # When it is tried again to begin an empty log.
@@ -210,13 +210,13 @@ class ControllerManager:
 
         def committed(code: ErrorCode) -> None:
             if held is not None:
-                self._sessions.answered(held, self._clock.monotonic_ms())
+                self._sessions.response_sent(held, self._clock.monotonic_ms())
             on_done(result.response if code is ErrorCode.NONE else refuse(request, code))
 
         try:
             if result.records:
                 self._append(result.records, committed)
-                if isinstance(request, SIGNS_OF_LIFE):
+                if isinstance(request, LIVENESS_REQUESTS):
                     held = self._sessions.hold(request.broker_id)
                 if isinstance(request, AlterConfigsRequest | IncrementalAlterConfigsRequest):
                     # What may lead may have changed.
@@ -303,7 +303,7 @@ class ControllerManager:
         """A connection with a broker has ended: if another life of it registers now, this one is over."""
         self._sessions.doubt(broker_id)
 
-    def door_closed(self, broker_id: int) -> None:
+    def node_down(self, broker_id: int) -> None:
         """A broker's connections have ended and it accepts no new ones: fence it, unless it has sent a heartbeat since.
 
         Such a broker is alive, and only the way to it is blocked, or its name still has the address of its former machine.

@@ -91,7 +91,7 @@ class BrokerSessions:
             session.unanswered += 1
         return session
 
-    def answered(self, session: BrokerSession, now_ms: int) -> None:
+    def response_sent(self, session: BrokerSession, now_ms: int) -> None:
         """It may speak again, and has a whole session to do so."""
         session.unanswered -= 1
         session.heard_ms = now_ms

@@ -143,14 +143,14 @@ class Journal:
         A response that was read from memory waits here, so that no failover takes back what a client has seen.
         """
 
-        def answer(code: ErrorCode) -> None:
+        def respond(code: ErrorCode) -> None:
             if self._is_appending:
-                self._clock.call_soon(lambda: answer(code))
+                self._clock.call_soon(lambda: respond(code))
             else:
                 done(APPEND_ERRORS.get(code, code) if self.is_open else ErrorCode.NOT_COORDINATOR)
 
         if self.is_open:
-            self._log.when_committed(self.partition, answer)
+            self._log.when_committed(self.partition, respond)
         else:
             done(ErrorCode.NOT_COORDINATOR)
 

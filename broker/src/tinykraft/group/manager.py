@@ -33,14 +33,14 @@ from tinykraft.clock.slices import FREED_PER_STEP, Slices, Steps, WorkPool, fini
 from tinykraft.config import BrokerConfig
 from tinykraft.coordinator.journal import NO_PRODUCER, Journal, Producer
 from tinykraft.coordinator.ports import CoordinatorLog, Done
-from tinykraft.coordinator.runtime import LOAD_RETRY_MS, RECORDS_PER_STEP, CoordinatorRuntime, partition_of
+from tinykraft.coordinator.runtime import RECORDS_PER_STEP, CoordinatorRuntime
 from tinykraft.group.classic_group import ClassicGroup, GroupState, Member, Reply
 from tinykraft.group.cleanup import Cleanup, remove_offsets_of
-from tinykraft.group.group import SHOWN_CHARACTERS, Group, GroupType, Surroundings, not_found  # noqa: F401 - a released place
+from tinykraft.group.group import Group, GroupType, Surroundings, not_found
 from tinykraft.group.membership import Client, Membership
 from tinykraft.group.offsets import Offsets, commit_error
 from tinykraft.group.rebalance import join_error
-from tinykraft.group.shard import Shard, log
+from tinykraft.group.shard import Shard
 from tinykraft.metadata.image import MetadataImage
 from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
 
@@ -51,8 +51,6 @@ if TYPE_CHECKING:
     from tinykraft.group.modern.membership import ModernMembership
     from tinykraft.group.share.membership import ShareMembership
     from tinykraft.group.share.states import SharePersister
-
-__all__ = ["LOAD_RETRY_MS", "Coordinator", "GroupManager", "log", "partition_of"]
 
 CLASSIC = GroupType.CLASSIC.value
 GROUP_ID_NOT_FOUND_IN_DESCRIBE_SINCE = 6
@@ -158,8 +156,8 @@ class Coordinator:
         rebalance = self.membership.rebalance
         for group in [one for one in self.shard.groups.values() if isinstance(one, ClassicGroup) and one.members]:
             for member in list(group.members.values()):
-                rebalance.answer_join(group, member, join_error(ErrorCode.NOT_COORDINATOR, member.member_id))
-                rebalance.answer_sync(group, member, ErrorCode.NOT_COORDINATOR)
+                rebalance.respond_to_join(group, member, join_error(ErrorCode.NOT_COORDINATOR, member.member_id))
+                rebalance.respond_to_sync(group, member, ErrorCode.NOT_COORDINATOR)
         if self.shard.stored_items > FREED_PER_STEP:
             self.node.slices.add(self.shard.release())
 

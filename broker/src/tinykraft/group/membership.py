@@ -120,8 +120,8 @@ class Membership:
     def give_up(self, group: ClassicGroup) -> None:
         """A consumer group has taken its id and its members. Those that wait for a phase to end join that one."""
         for member in group.members.values():
-            self.rebalance.answer_join(group, member, join_error(ErrorCode.REBALANCE_IN_PROGRESS, member.member_id))
-            self.rebalance.answer_sync(group, member, ErrorCode.REBALANCE_IN_PROGRESS)
+            self.rebalance.respond_to_join(group, member, join_error(ErrorCode.REBALANCE_IN_PROGRESS, member.member_id))
+            self.rebalance.respond_to_sync(group, member, ErrorCode.REBALANCE_IN_PROGRESS)
         self._timers.stop_all(group)
 
     def shrink(self, group: ClassicGroup) -> None:
@@ -193,7 +193,7 @@ class Membership:
 
     def _update(self, group: ClassicGroup, member: Member, request: JoinGroupRequest, reply: Reply, why: str) -> None:
         # A repeated join replaces the earlier one, whose response the member no longer expects.
-        self.rebalance.answer_join(group, member, join_error(ErrorCode.REBALANCE_IN_PROGRESS, member.member_id))
+        self.rebalance.respond_to_join(group, member, join_error(ErrorCode.REBALANCE_IN_PROGRESS, member.member_id))
         member.protocols = _protocols(request)
         member.rebalance_timeout_ms = _rebalance_timeout(request)
         member.session_timeout_ms = request.session_timeout_ms
@@ -231,8 +231,8 @@ class Membership:
         """Fence the old process, whose place the new one takes."""
         old_id = member.member_id
         _succeed(group, member, new_id, request)
-        self.rebalance.answer_join(group, member, join_error(ErrorCode.FENCED_INSTANCE_ID, old_id))
-        self.rebalance.answer_sync(group, member, ErrorCode.FENCED_INSTANCE_ID)
+        self.rebalance.respond_to_join(group, member, join_error(ErrorCode.FENCED_INSTANCE_ID, old_id))
+        self.rebalance.respond_to_sync(group, member, ErrorCode.FENCED_INSTANCE_ID)
         group.pending_sync.pop(old_id, None)
         self._timers.restart_session(group, member)
 
@@ -253,14 +253,14 @@ class Membership:
             reply(SyncGroupResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS))
         elif group.state is GroupState.COMPLETING_REBALANCE:
             if member.sync_reply is not None:
-                self.rebalance.answer_sync(group, member, ErrorCode.REBALANCE_IN_PROGRESS)
+                self.rebalance.respond_to_sync(group, member, ErrorCode.REBALANCE_IN_PROGRESS)
             member.sync_reply = reply
             group.pending_sync.pop(member.member_id, None)
             if group.leader_id == member.member_id:
                 self.rebalance.assign(group, {one.member_id: bytes(one.assignment) for one in request.assignments})
         elif group.state is GroupState.STABLE:
             member.sync_reply = reply
-            self.rebalance.answer_sync(group, member, ErrorCode.NONE)
+            self.rebalance.respond_to_sync(group, member, ErrorCode.NONE)
         else:
             reply(SyncGroupResponse(error_code=ErrorCode.UNKNOWN_MEMBER_ID))
 
@@ -295,17 +295,17 @@ class Membership:
     def leave(self, request: LeaveGroupRequest, version: int, reply: Reply) -> None:
         wanted = request.members if version >= LEAVE_MEMBERS_SINCE else [MemberIdentity(member_id=request.member_id)]
         group = self._shard.group(request.group_id)
-        answers, removed = [], 0
+        responses, removed = [], 0
         for identity in wanted:
             code = ErrorCode.UNKNOWN_MEMBER_ID if group is None else self._leave_one(group, identity)
             removed += code is ErrorCode.NONE
-            answers.append(
+            responses.append(
                 MemberResponse(member_id=identity.member_id, group_instance_id=identity.group_instance_id, error_code=code)
             )
         if version >= LEAVE_MEMBERS_SINCE:
-            reply(LeaveGroupResponse(members=answers))
+            reply(LeaveGroupResponse(members=responses))
         else:
-            reply(LeaveGroupResponse(error_code=answers[0].error_code))
+            reply(LeaveGroupResponse(error_code=responses[0].error_code))
         if group is not None and removed:
             self._after_leaving(group)
 

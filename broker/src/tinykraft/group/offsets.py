@@ -71,14 +71,14 @@ class Offsets:
         now = self._clock.wall_ms()
         expires = NO_TIMESTAMP if request.retention_time_ms < 0 else now + request.retention_time_ms
         for topic in request.topics:
-            answers = OffsetCommitResponseTopic(name=topic.name, topic_id=topic.topic_id)
-            response.topics.append(answers)
+            responses = OffsetCommitResponseTopic(name=topic.name, topic_id=topic.topic_id)
+            response.topics.append(responses)
             for item in topic.partitions:
-                answer = OffsetCommitResponsePartition(partition_index=item.partition_index)
-                answers.partitions.append(answer)
+                result = OffsetCommitResponsePartition(partition_index=item.partition_index)
+                responses.partitions.append(result)
                 note = item.committed_metadata or ""
                 if _java_length(note) > self._metadata_length_max:
-                    answer.error_code = ErrorCode.OFFSET_METADATA_TOO_LARGE
+                    result.error_code = ErrorCode.OFFSET_METADATA_TOO_LARGE
                     continue
                 value = OffsetCommitValue(
                     offset=item.committed_offset,

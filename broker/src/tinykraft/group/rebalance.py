@@ -113,7 +113,7 @@ class Rebalance:
             self._write_empty(group)
             return
         for member in list(group.members.values()):
-            self.answer_join(group, member, current_generation(group, member, leads=group.leader_id == member.member_id))
+            self.respond_to_join(group, member, current_generation(group, member, leads=group.leader_id == member.member_id))
             member.is_new = False
             self.timers.restart_session(group, member)
             group.pending_sync[member.member_id] = None
@@ -129,7 +129,7 @@ class Rebalance:
         self._shard.write([group_record(group.group_id, group.to_value())], written)
 
     @staticmethod
-    def answer_join(group: ClassicGroup, member: Member, response: JoinGroupResponse) -> None:
+    def respond_to_join(group: ClassicGroup, member: Member, response: JoinGroupResponse) -> None:
         reply, member.join_reply = member.join_reply, None
         if reply is not None:
             reply(response)
@@ -156,9 +156,9 @@ class Rebalance:
 
     def tell_assignments(self, group: ClassicGroup) -> None:
         for member in list(group.members.values()):
-            self.answer_sync(group, member, ErrorCode.NONE)
+            self.respond_to_sync(group, member, ErrorCode.NONE)
 
-    def answer_sync(self, group: ClassicGroup, member: Member, code: ErrorCode) -> None:
+    def respond_to_sync(self, group: ClassicGroup, member: Member, code: ErrorCode) -> None:
         reply, member.sync_reply = member.sync_reply, None
         if reply is None:
             return
@@ -179,7 +179,7 @@ class Rebalance:
     def fail_sync(self, group: ClassicGroup, code: ErrorCode) -> None:
         for member in list(group.members.values()):
             member.assignment = b""
-            self.answer_sync(group, member, code)
+            self.respond_to_sync(group, member, code)
 
     def _expire_sync(self, group: ClassicGroup, generation: int) -> None:
         """Remove members that have not synced in time."""
@@ -207,7 +207,7 @@ class Rebalance:
     def drop(self, group: ClassicGroup, member: Member) -> None:
         """Remove a member, and answer its waiting requests."""
         self.timers.stop_session(member)
-        self.answer_join(group, member, join_error(ErrorCode.UNKNOWN_MEMBER_ID))
+        self.respond_to_join(group, member, join_error(ErrorCode.UNKNOWN_MEMBER_ID))
         reply, member.sync_reply = member.sync_reply, None
         if reply is not None:
             reply(SyncGroupResponse(error_code=ErrorCode.UNKNOWN_MEMBER_ID))

@@ -17,7 +17,6 @@ from tinykraft_wire.protocol.messages.group_records import (
 )
 
 from tinykraft.coordinator.ports import KeyValue
-from tinykraft.coordinator.runtime import RECORDS_PER_STEP  # noqa: F401 - its released place
 
 OFFSET_KEY, LEGACY_OFFSET_KEY, GROUP_KEY = 1, 0, 2
 # Values with an expire timestamp of their own are written in version 1, which alone has the field.

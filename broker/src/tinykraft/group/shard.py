@@ -20,7 +20,7 @@ from tinykraft_wire.record.batch import NO_PRODUCER_ID
 from tinykraft_wire.record.records import Record
 
 from tinykraft.clock.slices import FREED_PER_STEP, clear_in_steps
-from tinykraft.coordinator.journal import APPEND_ERRORS, Journal, Producer  # noqa: F401 - the released place of APPEND_ERRORS
+from tinykraft.coordinator.journal import Journal, Producer
 from tinykraft.coordinator.ports import Done, KeyValue
 from tinykraft.coordinator.runtime import RECORDS_PER_STEP
 from tinykraft.group.classic_group import ClassicGroup, GroupState

@@ -74,12 +74,12 @@ class Durability:
         # Whether the names of the directory and its small files are durable. A clean stop leaves out a log that is empty.
         self._names_durable = clean and self._end_offset() > 0
         # The oldest segment, by its base offset, that may be longer on a disk that loses its power: cut, and not fsynced since.
-        self._shortened = None if clean else self._cut_in_an_earlier_life()
+        self._shortened = None if clean else self._cut_in_an_earlier_incarnation()
         # How often something was cut off since the start, and how many of these cuts are durable.
         self.cuts = self._durable_cuts = 0
         self.closed = False
 
-    def _cut_in_an_earlier_life(self) -> int | None:
+    def _cut_in_an_earlier_incarnation(self) -> int | None:
         """A segment that ends at the recovery point may have been cut there, and nobody knows of an fsync."""
         ends = [*(segment.base_offset for segment in self._segments), self._end_offset()]
         return next((base for base, end in pairwise(ends) if end == self.recovery_point), None)
@@ -142,13 +142,13 @@ class Durability:
         if urgent:
             self._urgent.add(done)
         if not self._flushing:
-            self._ask_for_turn()
+            self._enqueue_flush()
         elif urgent:
-            self._files.flush_turns.hurry(self._flush)
+            self._files.flush_queue.hurry(self._flush)
 
-    def _ask_for_turn(self) -> None:
+    def _enqueue_flush(self) -> None:
         self._flushing = True
-        self._files.flush_turns.ask(self._flush, urgent=bool(self._urgent))
+        self._files.flush_queue.ask(self._flush, urgent=bool(self._urgent))
 
     def _flush(self) -> None:
         waiting, self._waiting = self._waiting, []
@@ -160,11 +160,11 @@ class Durability:
         aborted: WrittenAborted | None = None
 
         def finished(error: OSError | None) -> None:
-            if error is not None and not is_of_directory(error) and self._files.flush_turns.wait_for_others(self._flush):
+            if error is not None and not is_of_directory(error) and self._files.flush_queue.wait_for_others(self._flush):
                 self._waiting = [*waiting, *self._waiting]
                 return
             self._flushing = False
-            self._files.flush_turns.end()
+            self._files.flush_queue.end()
             if error is not None:
                 if is_of_directory(error):
                     self._on_error(error)
@@ -175,16 +175,16 @@ class Durability:
                 self._note_durable(indexed, epochs_written, aborted)
                 if rest:
                     self._waiting = [*waiting, *self._waiting]
-                    self._ask_for_turn()
+                    self._enqueue_flush()
                     return
-            answered = waiting
+            responded = waiting
             if self.closed or error is not None:
-                answered, self._waiting = [*waiting, *self._waiting], []
-            self._urgent.difference_update(answered)
-            for done in answered:
+                responded, self._waiting = [*waiting, *self._waiting], []
+            self._urgent.difference_update(responded)
+            for done in responded:
                 done(error)
             if self._waiting and not self._flushing:
-                self._ask_for_turn()
+                self._enqueue_flush()
 
         if self.closed:
             finished(None)

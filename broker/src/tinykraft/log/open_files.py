@@ -2,7 +2,7 @@
 
 A thousand partitions have three files each, and most of them sleep. The order of closing is first in, first out, with a
 second chance for what was used meanwhile, so that the hot path pays one assignment. An fsync needs duplicates of its
-descriptors until it is done, so only some logs have theirs done at a time (`FlushTurns`). Both bounds hold together: what a
+descriptors until it is done, so only some logs have theirs done at a time (`FlushQueue`). Both bounds hold together: what a
 process may open is shared with its connections (`Storage.open_files_max`).
 """
 
@@ -17,7 +17,7 @@ from tinykraft.storage.port import Buffer, File, Lane, Storage
 FLUSHES_AT_ONCE = 4
 
 
-class FlushTurns:
+class FlushQueue:
     """Who may fsync: some at a time, the others in the order in which they asked.
 
     Urgent ones, for which requests wait, have their own queue and every other turn: neither kind can starve the other.
@@ -80,7 +80,7 @@ class OpenFiles:
     def __init__(self, storage: Storage, limit: int | None = None, lane: Lane = Lane.PARTITIONS) -> None:
         self.storage = storage
         self.lane = lane
-        self.flush_turns = FlushTurns()
+        self.flush_queue = FlushQueue()
         self._limit = storage.open_files_max if limit is None else limit
         self._open: dict[LogFile, None] = {}
         # Stays open for now: its descriptor is being duplicated.

@@ -18,7 +18,6 @@ from tinykraft_wire.record.batch import (
     stamp,
 )
 
-from tinykraft.log import local_log
 from tinykraft.log.conversion import compression_of
 from tinykraft.log.index import RELATIVE_OFFSET_MAX
 from tinykraft.log.local_log import LocalLog
@@ -203,8 +202,3 @@ class PartitionLog(LocalLog):
         transactions.replicated(high_watermark)
         first = transactions.first_unstable_offset
         return high_watermark if first is None else min(high_watermark, max(first, self.log_start_offset))
-
-
-# Aliases for programs that import them from here.
-SUSPECT_BYTES, log = local_log.SUSPECT_BYTES, local_log.log
-CallLater = local_log.CallLater

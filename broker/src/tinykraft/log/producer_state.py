@@ -27,14 +27,14 @@ from tinykraft.clock.slices import Steps, clear_in_steps, finish
 from tinykraft.log.transactions import EPOCH_BUMP_SINCE, AbortedTransaction, Transactions, TxnMarker
 from tinykraft.log.verification import ONGOING, VerificationGuard, Verifications
 
-BATCHES_KEPT = 5
+BATCHES_RETAINED = 5
 NO_OFFSET = -1
 NO_COORDINATOR_EPOCH = -1
 EPOCH_MAX = 2**15 - 1
 # A checkpoint is taken after this many offsets, or after as many as there are producers, so that its cost per record is constant.
 CHECKPOINT_OFFSETS = 10_000
 # The older one serves a truncation that reaches back beyond the newer one.
-CHECKPOINTS_KEPT = 2
+CHECKPOINTS_RETAINED = 2
 PRODUCERS_PER_STEP = 250
 
 
@@ -69,7 +69,7 @@ class ProducerEntry:
         txn_first_offset: int = NO_OFFSET,
     ) -> None:
         self.epoch = epoch
-        self.batches: deque[ProducedBatch] = deque(maxlen=BATCHES_KEPT)
+        self.batches: deque[ProducedBatch] = deque(maxlen=BATCHES_RETAINED)
         self.last_timestamp = last_timestamp
         self.coordinator_epoch = coordinator_epoch
         self.txn_first_offset = txn_first_offset
@@ -138,7 +138,7 @@ class ProducerState:
     def take_checkpoint(self, offset: int) -> None:
         """Remember the current state as that of the log up to `offset`."""
         self.checkpoints.append(Checkpoint(offset, self.frozen(), self.transactions.open.copy()))
-        del self.checkpoints[:-CHECKPOINTS_KEPT]
+        del self.checkpoints[:-CHECKPOINTS_RETAINED]
         self._checkpoint_due = offset + max(CHECKPOINT_OFFSETS, len(self.producers))
 
     def at_last_checkpoint(self) -> "ProducerState":

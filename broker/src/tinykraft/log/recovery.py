@@ -17,7 +17,6 @@ from typing import NamedTuple
 from tinykraft_wire.record.batch import TRANSACTIONAL_FLAG, BatchHeader
 
 from tinykraft.clock.slices import Steps, finish
-from tinykraft.log import producer_recovery
 from tinykraft.log.aborted_checkpoint import AbortedCheckpoint
 from tinykraft.log.checkpoints import read_lines
 from tinykraft.log.failure import is_of_directory
@@ -327,9 +326,3 @@ def _agree(epochs: LeaderEpochs, segments: list[Segment]) -> bool:
 def _indexed_offsets(name: str) -> set[int]:
     """The offset in the name of an index file; nothing for another file."""
     return {offset for suffix in INDEX_SUFFIXES if (offset := offset_in_name(name, suffix)) is not None}
-
-
-# Aliases for programs that import them from here.
-RECALLED_OFFSETS = producer_recovery.RECALLED_OFFSETS
-load_producers = producer_recovery.load_producers
-drop_snapshot, drop_snapshots_before = producer_recovery.drop_snapshot, producer_recovery.drop_snapshots_before

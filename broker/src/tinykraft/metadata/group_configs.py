@@ -13,15 +13,15 @@ class GroupConfigs:
     def __init__(self, config: BrokerConfig) -> None:
         self._static = self._current = config
         self._source: Mapping[ResourceKey, Mapping[str, str]] | None = None
-        self._kept: dict[str | None, GroupConfig] = {}
+        self._cache: dict[str | None, GroupConfig] = {}
 
     def of(self, image: MetadataImage, group_id: str) -> GroupConfig:
         if image.configs is not self._source:
-            self._source, self._kept = image.configs, {}
+            self._source, self._cache = image.configs, {}
             dynamic = {**image.config(BROKER_RESOURCE, ""), **image.config(BROKER_RESOURCE, str(self._static.node_id))}
             self._current = self._static.changed_by(dynamic)
         own = image.config(GROUP_RESOURCE, group_id)
         key = group_id if own else None
-        if key not in self._kept:
-            self._kept[key] = GroupConfig(self._current, own)
-        return self._kept[key]
+        if key not in self._cache:
+            self._cache[key] = GroupConfig(self._current, own)
+        return self._cache[key]

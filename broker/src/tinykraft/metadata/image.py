@@ -1,7 +1,7 @@
 """The metadata image: an immutable picture of the cluster at an offset of the metadata log.
 
 `apply` makes the next image from the records that were committed together; what did not change is shared between images.
-Delegation tokens and the like have no effect here and are only kept (`metadata.kept`).
+Delegation tokens and the like have no effect here and are only kept (`metadata.passthrough`).
 """
 
 import uuid
@@ -13,7 +13,7 @@ from tinykraft_wire.protocol.acls import Acl
 from tinykraft_wire.protocol.message import Record
 from tinykraft_wire.protocol.messages import metadata_records as records
 
-from tinykraft.metadata.kept import Key, kept_change
+from tinykraft.metadata.passthrough import Key, passthrough_change
 from tinykraft.metadata.quotas import Entity, entity_of
 
 NO_LEADER = -1
@@ -200,7 +200,7 @@ class _Builder:
         method = getattr(self, f"_{type(record).__name__}", None)
         if method is not None:
             method(record, offset)
-        elif (change := kept_change(record)) is not None:
+        elif (change := passthrough_change(record)) is not None:
             key, kept = change
             if kept is not None:
                 self._part("kept")[key] = kept

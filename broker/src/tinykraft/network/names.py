@@ -1,20 +1,20 @@
-"""Resolves host names, for both twins of the network.
+"""Resolves host names, for both implementations of the network.
 
-Each name is looked up once at a time, however many connections wait for it. A name that was found before is answered from
-memory when its lookup fails or takes longer than `PATIENCE_MS` (RFC 8767 calls that serving stale data), so that nodes that
-know each other do not lose each other with their name server. Bounds: `LOOKUPS_MAX`, `WAITING_MAX`, `REMEMBERED_MAX`.
+Each name is looked up once at a time, however many connections wait for it. A name that was found before is served from
+the cache when its lookup fails or takes longer than `USE_CACHED_AFTER_MS` (RFC 8767 calls that serving stale data), so that nodes
+that know each other do not lose each other with their name server. Bounds: `LOOKUPS_MAX`, `WAITING_MAX`, `CACHED_MAX`.
 """
 
 import errno
 import ipaddress
 from collections.abc import Callable
 
-PATIENCE_MS = 50
+USE_CACHED_AFTER_MS = 50
 # A name server that hangs holds one lookup for each name; names beyond these fail, and may be tried again.
 LOOKUPS_MAX = 64
 # Connections that wait for one name.
 WAITING_MAX = 1000
-REMEMBERED_MAX = 1000
+CACHED_MAX = 1000
 
 Addresses = tuple[str, ...]
 OnFound = Callable[[Addresses | OSError], None]
@@ -38,7 +38,7 @@ class Names:
     def __init__(self, lookup: Lookup, call_later: CallLater) -> None:
         self._lookup = lookup
         self._call_later = call_later
-        self._remembered: dict[str, Addresses] = {}
+        self._cache: dict[str, Addresses] = {}
         # The requests that wait for each name.
         self._waiting: dict[str, list[OnFound]] = {}
 
@@ -51,38 +51,38 @@ class Names:
         full = len(self._waiting) >= LOOKUPS_MAX if waiting is None else len(waiting) >= WAITING_MAX
         if full:
             error = OSError(errno.EAGAIN, f"too many DNS lookups are in progress to look up {host}")
-            self._call_later(lambda: on_found(self._remembered.get(host, error)), 0)
+            self._call_later(lambda: on_found(self._cache.get(host, error)), 0)
             return
-        answer = _once(on_found)
-        remembered = self._remembered.get(host)
-        if remembered is not None:
+        result = _once(on_found)
+        cached = self._cache.get(host)
+        if cached is not None:
             # As it is now: by then the name may have been forgotten.
-            self._call_later(lambda: answer(remembered), PATIENCE_MS)
+            self._call_later(lambda: result(cached), USE_CACHED_AFTER_MS)
         if waiting is not None:
-            waiting.append(answer)
+            waiting.append(result)
             return
-        self._waiting[host] = [answer]
+        self._waiting[host] = [result]
         self._lookup(host, lambda found: self._found(host, found))
 
     def _found(self, host: str, found: Addresses | OSError) -> None:
         if isinstance(found, OSError):
-            found = self._remembered.get(host, found)
+            found = self._cache.get(host, found)
         else:
-            self._remembered.pop(host, None)
-            self._remembered[host] = found
-            if len(self._remembered) > REMEMBERED_MAX:
-                del self._remembered[next(iter(self._remembered))]
-        for answer in self._waiting.pop(host):
-            answer(found)
+            self._cache.pop(host, None)
+            self._cache[host] = found
+            if len(self._cache) > CACHED_MAX:
+                del self._cache[next(iter(self._cache))]
+        for result in self._waiting.pop(host):
+            result(found)
 
 
 def _once(on_found: OnFound) -> OnFound:
-    answered = False
+    delivered = False
 
-    def answer(found: Addresses | OSError) -> None:
-        nonlocal answered
-        if not answered:
-            answered = True
+    def deliver(found: Addresses | OSError) -> None:
+        nonlocal delivered
+        if not delivered:
+            delivered = True
             on_found(found)
 
-    return answer
+    return deliver

@@ -121,7 +121,7 @@ class Wires:
         """Whether everything passes, from every node to every other."""
         return not self._parted and not self._cut_off and not self.dark
 
-    def answers(self, source: str, target: Address) -> bool:
+    def responds(self, source: str, target: Address) -> bool:
         """Whether a request for a connection gets any answer."""
         both_ways = self.passes(source, target[0]) and self.passes(target[0], source)
         return both_ways and target[0] not in self.dark and not self.is_cut_off((source, target[1]), target)
@@ -247,11 +247,11 @@ class SimulatedNetwork:
 
     def _look_up(self, host: str, on_found: OnFound) -> None:
         """Hosts are their own addresses, so that only the time it takes and a failure can be seen."""
-        answer: Addresses | OSError = self.lookup_error or (host,)
+        result: Addresses | OSError = self.lookup_error or (host,)
         if self.lookup_ms or self.lookup_error:
-            self._wires.later(lambda: on_found(answer), self.lookup_ms)
+            self._wires.later(lambda: on_found(result), self.lookup_ms)
         else:
-            on_found(answer)
+            on_found(result)
 
     def _connect(self, remote: Address, protocol_factory: ProtocolFactory, on_failure: Callable[[OSError], None]) -> None:
         wires = self._wires
@@ -276,9 +276,9 @@ class SimulatedNetwork:
             if near.is_closing():
                 return
             listener = wires.listeners.get(remote)
-            if wires.answers(self.host, remote) and listener is None:
+            if wires.responds(self.host, remote) and listener is None:
                 wires.later(lambda: fail(ConnectionRefusedError(errno.ECONNREFUSED, "Connection refused")))
-            elif listener is not None and wires.answers(self.host, remote) and listener.arrived(near):
+            elif listener is not None and wires.responds(self.host, remote) and listener.arrived(near):
                 wires.later(made)
             elif again_ms > 0:
                 wires.later(lambda: ask(waited_ms + again_ms), again_ms)

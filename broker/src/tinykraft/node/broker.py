@@ -11,7 +11,6 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from tinykraft_wire.protocol.messages.broker_registration import BrokerRegistrationRequest
-from tinykraft_wire.protocol.types import UUID
 
 from tinykraft.client import PEER_CONNECT_MS, ClientConnection
 from tinykraft.clock.port import Clock
@@ -34,12 +33,12 @@ from tinykraft.node.bootstrap import read_bootstrap, read_first_users
 from tinykraft.node.controller_channel import ControllerChannel
 from tinykraft.node.coordinator_log import NodeCoordinatorLog, offsets_topic, transaction_topic
 from tinykraft.node.disk_watch import DiskWatch
-from tinykraft.node.doors import Doors
+from tinykraft.node.failure_detector import FailureDetector
 from tinykraft.node.identity import identify
 from tinykraft.node.internal_logs import InternalLogs
+from tinykraft.node.last_location import check_location
 from tinykraft.node.lifecycle import Lifecycle, Phase
 from tinykraft.node.metadata_log import METADATA_TOPIC_ID, MetadataLogConfig
-from tinykraft.node.origin import check_origin
 from tinykraft.node.registration import ControllerRegistration, controller_registration_request, registration_request
 from tinykraft.node.security import NodeSecurity
 from tinykraft.node.static_quorum import check_static_quorum
@@ -136,7 +135,7 @@ class Broker:
         meta = identify(self.logs, self.world.storage, self.cluster_id, config.node_id, self.world.randomness, alone=alone)
         self.cluster_id = meta.cluster_id
         check_static_quorum(config, self.world.storage)
-        check_origin(config, self.world.storage)
+        check_location(config, self.world.storage)
         self.logs.open()
         self.disk_watch.start()
         self._make_quorum(meta.cluster_id)
@@ -156,7 +155,7 @@ class Broker:
         if peers and not partition.log_end_offset:
             # The first vote is written into this new directory before any fsync of the log has made the directory's name durable.
             world.storage.fsync_directory(config.log_directory)
-        self.doors = Doors(world.network, world.clock, peers, self._door_closed)
+        self.failure_detector = FailureDetector(world.network, world.clock, peers, self._node_down)
         self.driver = RaftDriver(
             config,
             cluster_id,
@@ -257,7 +256,7 @@ class Broker:
             fetch_sessions=FetchSessions(config.max_incremental_fetch_session_cache_slots, world.randomness),
             decoders=WorkPool(self._slices, DECODING_REQUESTS_MAX),
             on_peer_lost=self._peer_lost,
-            in_doubt=self.doors.in_doubt,
+            in_doubt=self.failure_detector.in_doubt,
             authorizer=self.authorizer,
             check_stores=self.security.check_stores,
             intercept=world.intercept,
@@ -411,8 +410,8 @@ class Broker:
             if not known.fenced and known is not before.brokers.get(node_id):
                 endpoint = known.endpoint(self.config.inter_broker_listener_name)
                 if endpoint is not None and node_id not in self.driver.voters:
-                    self.doors.add(node_id, endpoint.host, endpoint.port)
-                self.doors.heard(node_id)
+                    self.failure_detector.add(node_id, endpoint.host, endpoint.port)
+                self.failure_detector.heard(node_id)
                 if known.in_controlled_shutdown and node_id != self.config.node_id:
                     self.lifecycle.hurry()
 
@@ -423,36 +422,36 @@ class Broker:
         """
         clock = self.world.clock
         since_ms = clock.monotonic_ms()
-        for node_id in self.doors.recently_closed() if self._may_fence_early else ():
-            self.doors.confirm(node_id)
+        for node_id in self.failure_detector.recently_closed() if self._may_fence_early else ():
+            self.failure_detector.confirm(node_id)
 
-        def knock() -> None:
+        def probe() -> None:
             if self.controller.active:
                 for node_id in self.controller.unheard_brokers(since_ms):
-                    self.doors.suspect(node_id)
+                    self.failure_detector.suspect(node_id)
 
-        clock.call_at(since_ms + UNHEARD_MS, knock)
+        clock.call_at(since_ms + UNHEARD_MS, probe)
 
     def _peer_lost(self, node_id: int) -> None:
         """A connection with a node has ended."""
         self.controller.doubt(node_id)
-        self.doors.suspect(node_id)
+        self.failure_detector.suspect(node_id)
 
-    def _door_closed(self, node_id: int) -> None:
-        self.driver.door_closed(node_id)
+    def _node_down(self, node_id: int) -> None:
+        self.driver.node_down(node_id)
         if not self._may_fence_early or not self.controller.active:
             return
-        if node_id not in self.doors.silent or self._reaches_a_majority:
-            self.controller.door_closed(node_id)
+        if node_id not in self.failure_detector.silent or self._reaches_a_majority:
+            self.controller.node_down(node_id)
         else:
             # The fence could not be committed now, but after the network has healed.
-            self.world.clock.call_at(self.world.clock.monotonic_ms() + UNHEARD_MS, lambda: self.doors.confirm(node_id))
+            self.world.clock.call_at(self.world.clock.monotonic_ms() + UNHEARD_MS, lambda: self.failure_detector.confirm(node_id))
 
     @property
     def _reaches_a_majority(self) -> bool:
         """If not, it may be this node that is cut off."""
         voters = self.driver.voters
-        return 2 * sum(not self.doors.in_doubt(one) or self.controller.is_heard(one) for one in voters) > len(voters)
+        return 2 * sum(not self.failure_detector.in_doubt(one) or self.controller.is_heard(one) for one in voters) > len(voters)
 
     @property
     def _may_fence_early(self) -> bool:
@@ -500,7 +499,7 @@ class Broker:
             self.world.clock.call_at(now + STOP_POLL_MS, lambda: self._finish_when_quiet(on_stopped, deadline_ms))
             return
         self.channel.stop()
-        self.doors.stop()
+        self.failure_detector.stop()
         self.disk_watch.stop()
         # Before the partitions are opened nothing is known of them: their logs are as the previous life left them, clean or not.
         if self._begun:
@@ -536,8 +535,3 @@ class Broker:
         names = [endpoint.name for endpoint in self.config.broker_listeners]
         advertised = self.metadata.image.brokers[self.config.node_id]
         return ",".join(f"{one.host}:{one.port}" for one in advertised.endpoints if one.name in names)
-
-
-def topic_id_of(image: MetadataImage, name: str) -> UUID | None:
-    topic = image.topics.get(name)
-    return topic.topic_id if topic is not None else None

@@ -33,8 +33,8 @@ from tinykraft.principal import Caller, address_of
 from tinykraft.raft.driver import RaftDriver
 
 log = logging.getLogger("tinykraft.node")
-SIGNS_OF_LIFE = (BrokerRegistrationRequest, BrokerHeartbeatRequest)
-OWN_REQUESTS = (*SIGNS_OF_LIFE, AlterPartitionRequest, AllocateProducerIdsRequest, ControllerRegistrationRequest)
+LIVENESS_REQUESTS = (BrokerRegistrationRequest, BrokerHeartbeatRequest)
+OWN_REQUESTS = (*LIVENESS_REQUESTS, AlterPartitionRequest, AllocateProducerIdsRequest, ControllerRegistrationRequest)
 OWN_TIMEOUT_MS = 4_000
 FORWARD_TIMEOUT_MS = 30_000
 RETRY_MS = 50
@@ -51,7 +51,7 @@ OnDone = Callable[[Any], None]
 class Line(Enum):
     """What a connection is for."""
 
-    LIFE = "life"
+    LIVENESS = "liveness"
     OWN = "own"
     CLIENTS = "clients"
 
@@ -105,15 +105,15 @@ class ControllerChannel:
         if self._local.active:
             self._local.submit(request, version, on_done)
             return
-        connection = self._connection(Line.LIFE if isinstance(request, SIGNS_OF_LIFE) else Line.OWN)
+        connection = self._connection(Line.LIVENESS if isinstance(request, LIVENESS_REQUESTS) else Line.OWN)
         if connection is None:
             on_done(refuse(request, ErrorCode.NOT_CONTROLLER))
             return
 
-        def answered(outcome: Outcome) -> None:
+        def on_response(outcome: Outcome) -> None:
             on_done(refuse(request, ErrorCode.NOT_CONTROLLER) if isinstance(outcome, RequestFailed) else outcome)
 
-        connection.submit(request, OWN_TIMEOUT_MS, answered, version_max=version)
+        connection.submit(request, OWN_TIMEOUT_MS, on_response, version_max=version)
 
     def forward(self, request: Request, version: int, timeout_ms: int, on_done: OnDone, caller: Caller | None = None) -> None:
         """Once, for a client; refused as NOT_CONTROLLER when nobody leads or answers."""
@@ -125,13 +125,13 @@ class ControllerChannel:
             on_done(refuse(request, ErrorCode.NOT_CONTROLLER))
             return
 
-        def answered(outcome: Outcome) -> None:
+        def on_response(outcome: Outcome) -> None:
             on_done(_opened(request, version, outcome))
 
         if caller is None:
-            connection.submit(request, timeout_ms, answered, version_max=version)
+            connection.submit(request, timeout_ms, on_response, version_max=version)
         else:
-            connection.submit(_envelope(request, version, caller.client_id, *_sender(caller)), timeout_ms, answered)
+            connection.submit(_envelope(request, version, caller.client_id, *_sender(caller)), timeout_ms, on_response)
 
     def _connection(self, line: Line) -> ClientConnection | None:
         leader_id = self._driver.leader_id
@@ -176,9 +176,9 @@ class _Forwarding:
 
     def attempt(self) -> None:
         left_ms = max(self._deadline_ms - self._clock.monotonic_ms(), 1)
-        self._channel.forward(self._request, self._version, left_ms, self._answered, self._caller)
+        self._channel.forward(self._request, self._version, left_ms, self._on_response, self._caller)
 
-    def _answered(self, response: Response) -> None:
+    def _on_response(self, response: Response) -> None:
         if not is_undecided(response):
             self._on_done(response)
         elif self._clock.monotonic_ms() + RETRY_MS >= self._deadline_ms:

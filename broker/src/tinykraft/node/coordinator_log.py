@@ -107,8 +107,8 @@ class NodeCoordinatorLog:
 
     def _created(self, response: CreateTopicsResponse) -> None:
         self._creating = False
-        (answer,) = response.topics
-        refusal = answer.error_message if answer.error_code != ErrorCode.TOPIC_ALREADY_EXISTS else None
+        (result,) = response.topics
+        refusal = result.error_message if result.error_code != ErrorCode.TOPIC_ALREADY_EXISTS else None
         if refusal and refusal != self._refusal:
             topic = self._topic
             text = "no %s coordinator is available: failed to create %s: %s (%s=%d)"

@@ -82,7 +82,7 @@ class Lifecycle:
         self._on_fatal = on_fatal
         self._log_ends = log_ends
         # Whether there are log ends that no heartbeat has taken along.
-        self._has_news = False
+        self._has_update = False
         self._timer: Timer | None = None
         self._under_way = False
         self._on_stopped: Callable[[], None] = lambda: None
@@ -103,7 +103,7 @@ class Lifecycle:
 
     def report(self) -> None:
         """An election may wait for `log_ends()`: send them now, or right after the heartbeat in flight."""
-        self._has_news = True
+        self._has_update = True
         self.hurry()
 
     def leave(self, timeout_ms: int, on_stopped: Callable[[], None]) -> None:
@@ -132,9 +132,9 @@ class Lifecycle:
     def _next(self, delay_ms: int) -> None:
         if self._timer is not None:
             self._timer.cancel()
-        self._timer = self._clock.call_at(self._clock.monotonic_ms() + delay_ms, self._turn)
+        self._timer = self._clock.call_at(self._clock.monotonic_ms() + delay_ms, self._on_timer)
 
-    def _turn(self) -> None:
+    def _on_timer(self) -> None:
         self._timer = None
         if self._under_way or self.phase is Phase.STOPPED:
             return
@@ -149,7 +149,7 @@ class Lifecycle:
             want_shut_down=self.phase is Phase.STOPPING,
             log_ends=self._log_ends(),
         )
-        self._has_news = False
+        self._has_update = False
         self._controller.submit(request, HEARTBEAT_VERSION, self._heard)
 
     def _registered(self, response: BrokerRegistrationResponse) -> None:
@@ -202,7 +202,7 @@ class Lifecycle:
             if self.phase is Phase.FENCED:
                 self.phase = Phase.SERVING
                 self._on_unfenced()
-            self._next(0 if self._has_news else self._interval_ms)
+            self._next(0 if self._has_update else self._interval_ms)
 
     def _heard_while_stopping(self, code: ErrorCode, response: BrokerHeartbeatResponse) -> None:
         """Without a controller nobody can give leave: the others may have stopped as well."""

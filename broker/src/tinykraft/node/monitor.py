@@ -6,13 +6,13 @@ Only a node that is asked for them has this timer: simulated ones run as without
 from tinykraft.clock.port import Timer
 from tinykraft.metrics import Summary
 from tinykraft.node.broker import Broker
-from tinykraft.node.figures import page_of
+from tinykraft.node.metrics_page import page_of
 from tinykraft.server.metrics_listener import MetricsListener
 from tinykraft.storage.port import Lane
 
-LOOK_MS = 200
+SAMPLE_MS = 200
 # In a lull a late loop keeps nobody waiting.
-QUIET_LOOK_MS = 1000
+QUIET_SAMPLE_MS = 1000
 # Quantiles are about the last period and the one under way.
 PERIOD_MS = 60_000
 
@@ -44,22 +44,22 @@ class Monitor:
         return page_of(self._broker, self._loop_delay, self._started_ms).text()
 
     def _schedule(self) -> None:
-        due_ms = self._clock.monotonic_ms() + (QUIET_LOOK_MS if self._broker.services.replicas.lull.is_quiet else LOOK_MS)
-        self._timer = self._clock.call_at(due_ms, lambda: self._look(due_ms))
+        due_ms = self._clock.monotonic_ms() + (QUIET_SAMPLE_MS if self._broker.services.replicas.lull.is_quiet else SAMPLE_MS)
+        self._timer = self._clock.call_at(due_ms, lambda: self._sample(due_ms))
 
-    def _look(self, due_ms: int) -> None:
+    def _sample(self, due_ms: int) -> None:
         now = self._clock.monotonic_ms()
         self._loop_delay.observe(max(0, now - due_ms))
         if now - self._turned_ms >= PERIOD_MS:
             self._turned_ms = now
-            self._turn()
+            self._rotate()
         self._schedule()
 
-    def _turn(self) -> None:
+    def _rotate(self) -> None:
         """Begin a new period for everything that has quantiles."""
-        self._loop_delay.turn()
+        self._loop_delay.rotate()
         for lane in Lane:
-            self._broker.world.storage.fsync_times(lane).turn()
+            self._broker.world.storage.fsync_times(lane).rotate()
         for of in self._broker.acceptor.requests.values():
-            of.queued_ms.turn()
-            of.total_ms.turn()
+            of.queued_ms.rotate()
+            of.total_ms.rotate()

@@ -112,9 +112,9 @@ class ControllerRegistration:
         known = after.controllers.get(request.controller_id)
         self._asked = True
         if known is None or known.incarnation_id != request.incarnation_id:
-            self._controller.submit(request, CONTROLLER_REGISTRATION_VERSION, self._answered)
+            self._controller.submit(request, CONTROLLER_REGISTRATION_VERSION, self._on_response)
 
-    def _answered(self, response: controllers.ControllerRegistrationResponse) -> None:
+    def _on_response(self, response: controllers.ControllerRegistrationResponse) -> None:
         if response.error_code == ErrorCode.INCONSISTENT_VOTER_SET:
             log.error("the registration of this node's controller was rejected: %s", response.error_message)
         elif response.error_code != ErrorCode.NONE and not self._stopped:
@@ -122,7 +122,7 @@ class ControllerRegistration:
 
     def _again(self) -> None:
         self._timer = None
-        self._controller.submit(self._request(), CONTROLLER_REGISTRATION_VERSION, self._answered)
+        self._controller.submit(self._request(), CONTROLLER_REGISTRATION_VERSION, self._on_response)
 
     def stop(self) -> None:
         """Say nothing more."""

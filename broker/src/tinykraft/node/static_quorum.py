@@ -6,7 +6,7 @@ import posixpath
 from tinykraft.config import BrokerConfig
 from tinykraft.log.file_names import LOG
 from tinykraft.metadata.topic_names import CLUSTER_METADATA
-from tinykraft.node import origin
+from tinykraft.node import last_location
 from tinykraft.raft import election_store, snapshots
 from tinykraft.raft.kraft_version import check_file
 from tinykraft.storage.port import Storage
@@ -27,6 +27,6 @@ def _ran_here_last(storage: Storage, log_directory: str, metadata_directory: str
     """Only this broker writes `origin.json`, and in a dynamic quorum Apache Kafka writes version 1 of `quorum-state`."""
     try:
         state = json.loads(storage.read(posixpath.join(metadata_directory, election_store.FILE)))
-        return state["data_version"] == 0 and storage.exists(posixpath.join(log_directory, origin.FILE))
+        return state["data_version"] == 0 and storage.exists(posixpath.join(log_directory, last_location.FILE))
     except (FileNotFoundError, ValueError, KeyError, TypeError):
         return False

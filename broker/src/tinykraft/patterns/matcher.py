@@ -21,7 +21,7 @@ class Pattern:
         self._length = len(text)
         self._has_positions = any(instruction.at for instruction in self._program)
         self._known: dict[tuple[Ways, str, str], Ways] = {}
-        self._remembered = 0
+        self._cached = 0
         self._work = 0
 
     def matches(self, text: str) -> Steps[bool]:
@@ -60,8 +60,8 @@ class Pattern:
                 following.append(index + 1)
         # The test of a class tries each of its members, and the pattern's length bounds those of all classes.
         self._work += len(seen) + self._length
-        self._remembered += len(seen)
-        if self._remembered > REMEMBERED_MAX:
-            self._known, self._remembered = {}, len(seen)
+        self._cached += len(seen)
+        if self._cached > REMEMBERED_MAX:
+            self._known, self._cached = {}, len(seen)
         known = self._known[key] = frozenset(following)
         return known

@@ -2,7 +2,7 @@
 
 `observe_*` takes messages and `now` (monotonic milliseconds); `take_ready` returns the effects in two lists: those to perform
 at once, and those to perform when the present election state and log are durable. The core only reads the log (`LogView`); the
-shell changes a follower's log as `observe_answer` returns, and reports completion by `log_changed`.
+shell changes a follower's log as `observe_response` returns, and reports completion by `log_changed`.
 
 Invariants: the epoch never goes back; one vote per epoch, durable before it is sent; a replica requests votes and
 fetches only with a durable log; the high watermark never goes back. Source: KIP-595, KIP-996, ``KafkaRaftClient``.
@@ -25,15 +25,15 @@ from tinykraft.raft.leader_state import Parked, QuorumLeader
 from tinykraft.raft.messages import (
     NO_EPOCH,
     NOT_TOLD,
-    Answer,
-    AnyAnswer,
+    AnyResponse,
     Append,
     BeginEpoch,
     Effect,
     EndEpoch,
     EpochEnd,
+    EpochResponse,
     Fetch,
-    FetchAnswer,
+    FetchResponse,
     LoadSnapshot,
     LogChange,
     OpenEpoch,
@@ -43,10 +43,10 @@ from tinykraft.raft.messages import (
     Send,
     Truncate,
     Vote,
-    VoteAnswer,
+    VoteResponse,
 )
 from tinykraft.raft.ports import LogView, Timing
-from tinykraft.raft.questions import Kind, Questions
+from tinykraft.raft.request_manager import Kind, RequestManager
 from tinykraft.raft.roles import Role, check
 
 # How long to wait at most before a vote is asked for when the leader is known to be gone, or this replica has just started.
@@ -107,7 +107,7 @@ class RaftCore:
         self._leader_committed = 0
         self.busy = False
         self.successors: tuple[int, ...] = ()
-        self.questions = Questions()
+        self.requests = RequestManager()
         # When the role's time-out is over.
         self._deadline: int | None = None
         # Nodes whose door is closed, until something is heard from them.
@@ -146,7 +146,7 @@ class RaftCore:
 
     def next_deadline(self) -> int | None:
         """When `on_deadline` is due."""
-        times = [not_before for peer, kind, not_before in self._wishes() if not self.questions.is_open(peer, kind)]
+        times = [not_before for peer, kind, not_before in self._wishes() if not self.requests.is_open(peer, kind)]
         if self._deadline is not None:
             times.append(self._deadline)
         if self.leader is not None:
@@ -163,7 +163,7 @@ class RaftCore:
             if quorum_ms is not None and quorum_ms <= now:
                 self.resign(now)
             else:
-                self._answer_parked(now)
+                self._respond_to_parked(now)
         elif self._deadline is not None and self._deadline <= now:
             self._time_out(now)
         self._poll(now)
@@ -193,7 +193,7 @@ class RaftCore:
             self._end_catching_up()
         self._poll(now)
 
-    def door_closed(self, node_id: int, now: int) -> None:
+    def node_down(self, node_id: int, now: int) -> None:
         """That node is dead as far as can be seen."""
         if node_id in self.peers:
             self._shut[node_id] = None
@@ -202,11 +202,11 @@ class RaftCore:
                 self._lose(now)
         self._poll(now)
 
-    def _reply(self, token: int, answer: AnyAnswer, *, read_from: int = -1, max_bytes: int = 0) -> None:
-        self._at_once.append(Reply(token, answer, read_from, max_bytes))
+    def _reply(self, token: int, response: AnyResponse, *, read_from: int = -1, max_bytes: int = 0) -> None:
+        self._at_once.append(Reply(token, response, read_from, max_bytes))
 
-    def _answer(self, error: ErrorCode) -> Answer:
-        return Answer(error, self.epoch, self.leader_id)
+    def _epoch_response(self, error: ErrorCode) -> EpochResponse:
+        return EpochResponse(error, self.epoch, self.leader_id)
 
     def _raise_high_watermark(self, offset: int) -> None:
         self.high_watermark = max(self.high_watermark, offset)
@@ -220,7 +220,7 @@ class RaftCore:
             self._dismiss()
         self._deadline = deadline if self.is_voter or role is Role.FOLLOWER else None
         self._gone = self._fetched = self.busy = False
-        self.questions.clear()
+        self.requests.clear()
 
     def _set_election(self, election: ElectionState) -> None:
         assert election.epoch >= self.epoch
@@ -307,14 +307,14 @@ class RaftCore:
         """A vote is answered when it is durable; a refusal, and a pre-vote, at once."""
         error = self._vote_error(vote)
         if error is not ErrorCode.NONE:
-            self._reply(token, VoteAnswer(error, self.epoch, self.leader_id, False))
+            self._reply(token, VoteResponse(error, self.epoch, self.leader_id, False))
             return
         self._shut.pop(vote.candidate_id, None)
         candidate = EpochEnd(vote.last_epoch, vote.last_offset)
         self.other_logs.observe(vote.candidate_id, candidate)
         self._observe_leader(vote.epoch, NOBODY, now)
         granted = self.may_grant(vote, now)
-        effect = Reply(token, VoteAnswer(ErrorCode.NONE, self.epoch, self.leader_id, granted))
+        effect = Reply(token, VoteResponse(ErrorCode.NONE, self.epoch, self.leader_id, granted))
         if granted and not vote.pre_vote:
             self._set_election(replace(self.election, voted_id=vote.candidate_id))
             if candidate == EMPTY_LOG:
@@ -388,16 +388,16 @@ class RaftCore:
             if self.role is Role.PROSPECTIVE and (begin.leader_id, begin.epoch) == (self.leader_id, self.epoch):
                 self._follow(begin.leader_id, begin.epoch, now)
             self._observe_leader(begin.epoch, begin.leader_id, now)
-        self._reply(token, self._answer(error))
+        self._reply(token, self._epoch_response(error))
         self._poll(now)
 
     def observe_end_epoch(self, token: int, end: EndEpoch, now: int) -> None:
         error = self._begin_error(end)
         if error is ErrorCode.NONE:
             self._observe_leader(end.epoch, end.leader_id, now)
-            turn = end.successors.index(self.node_id) if self.node_id in end.successors else len(end.successors)
-            self._leader_gone(end.leader_id, now + turn * JITTER_MS)
-        self._reply(token, self._answer(error))
+            rank = end.successors.index(self.node_id) if self.node_id in end.successors else len(end.successors)
+            self._leader_gone(end.leader_id, now + rank * JITTER_MS)
+        self._reply(token, self._epoch_response(error))
         self._poll(now)
 
     def _begin_error(self, request: BeginEpoch | EndEpoch) -> ErrorCode:
@@ -416,7 +416,7 @@ class RaftCore:
     def _ask_anew(self, now: int, jitter_ms: int) -> None:
         self._deadline = now + self._election_timeout()
         self.vote_at = now + (self._randomness.randint(0, jitter_ms) if jitter_ms else 0)
-        self.questions.clear()
+        self.requests.clear()
         self.tally = Tally(self.voters)
         # An epoch above 0 shows that the cluster is not new, so an empty voter must not found it again with another empty one.
         is_unsure = self.election.catching_up and self.epoch > 0 and bool(self.other_logs.unknown)
@@ -424,13 +424,13 @@ class RaftCore:
         if self.tally.won:
             self._run(now)
 
-    def _vote_answered(self, peer: int, answer: VoteAnswer, now: int) -> None:
-        if self.role is Role.PROSPECTIVE and (answer.leader_id, answer.epoch) == (peer, self.epoch):
+    def _on_vote_response(self, peer: int, response: VoteResponse, now: int) -> None:
+        if self.role is Role.PROSPECTIVE and (response.leader_id, response.epoch) == (peer, self.epoch):
             # It does lead, whatever its silence was, and can be reached: a fetch may have to wait for news.
             self._follow(peer, self.epoch, now)
             self._fetched = True
             return
-        self._record_vote(peer, granted=answer.granted and answer.error is ErrorCode.NONE, now=now)
+        self._record_vote(peer, granted=response.granted and response.error is ErrorCode.NONE, now=now)
 
     def _record_vote(self, voter: int, *, granted: bool, now: int) -> None:
         self.tally.record(voter, granted=granted)
@@ -464,7 +464,7 @@ class RaftCore:
         leader = self.leader
         if leader is None or error is not ErrorCode.NONE:
             error = error if error is not ErrorCode.NONE else ErrorCode.NOT_LEADER_OR_FOLLOWER
-            self._reply(token, FetchAnswer(error, self.epoch, self.leader_id))
+            self._reply(token, FetchResponse(error, self.epoch, self.leader_id))
             return
         self._shut.pop(fetch.replica_id, None)
         leader.heard_of(fetch.replica_id, now)
@@ -474,7 +474,7 @@ class RaftCore:
         if diverging is not None or snapshot is not None:
             self._reply(
                 token,
-                replace(self._fetch_answer(), diverging=diverging, snapshot=snapshot, log_start_offset=self.log.start_offset),
+                replace(self._fetch_response(), diverging=diverging, snapshot=snapshot, log_start_offset=self.log.start_offset),
             )
             return
         leader.observe_fetch(fetch.replica_id, fetch.offset, self.log.end_offset, now)
@@ -495,9 +495,9 @@ class RaftCore:
             return ErrorCode.INVALID_REQUEST
         return ErrorCode.NONE
 
-    def _fetch_answer(self) -> FetchAnswer:
+    def _fetch_response(self) -> FetchResponse:
         """What a leader answers, without the records."""
-        return FetchAnswer(ErrorCode.NONE, self.epoch, self.leader_id, self.told_high_watermark, self.log.start_offset)
+        return FetchResponse(ErrorCode.NONE, self.epoch, self.leader_id, self.told_high_watermark, self.log.start_offset)
 
     def observe_snapshot_fetch(self, replica_id: int, now: int) -> None:
         """A replica reads a snapshot of this leader."""
@@ -506,23 +506,23 @@ class RaftCore:
 
     def observe_appended(self, now: int) -> None:
         """The leader's log has grown."""
-        self._answer_parked(now)
+        self._respond_to_parked(now)
 
-    def _answer_parked(self, now: int) -> None:
+    def _respond_to_parked(self, now: int) -> None:
         leader = self.leader
         if leader is None:
             return
         for token, parked in list(leader.parked.items()):
             fetch = parked.fetch
-            news = fetch.offset < self.log.end_offset or fetch.high_watermark < self.told_high_watermark
-            if news or parked.deadline_ms <= now:
+            has_update = fetch.offset < self.log.end_offset or fetch.high_watermark < self.told_high_watermark
+            if has_update or parked.deadline_ms <= now:
                 del leader.parked[token]
-                self._reply(token, self._fetch_answer(), read_from=fetch.offset, max_bytes=fetch.max_bytes)
+                self._reply(token, self._fetch_response(), read_from=fetch.offset, max_bytes=fetch.max_bytes)
 
     def _commit(self, now: int) -> None:
         assert self.leader is not None
         self._raise_high_watermark(self.leader.committed(self.high_watermark))
-        self._answer_parked(now)
+        self._respond_to_parked(now)
 
     @property
     def told_high_watermark(self) -> int:
@@ -543,46 +543,46 @@ class RaftCore:
         assert self.leader is not None
         tokens, self.leader = list(self.leader.parked), None
         for token in tokens:
-            self._reply(token, FetchAnswer(ErrorCode.NOT_LEADER_OR_FOLLOWER, self.epoch, self.leader_id))
+            self._reply(token, FetchResponse(ErrorCode.NOT_LEADER_OR_FOLLOWER, self.epoch, self.leader_id))
 
     # A follower: copying the leader's log.
 
-    def _fetch_answered(self, peer: int, answer: FetchAnswer, now: int) -> LogChange | None:
+    def _on_fetch_response(self, peer: int, response: FetchResponse, now: int) -> LogChange | None:
         if self.role is not Role.FOLLOWER:
-            self.questions.turn += 1
-            self.questions.pause(peer, now + ASK_AGAIN_MS)
+            self.requests.next_peer += 1
+            self.requests.pause(peer, now + ASK_AGAIN_MS)
             return None
-        if answer.error is not ErrorCode.NONE:
-            self.questions.pause(peer, now + self.timing.retry_backoff_ms)
-            if answer.error is ErrorCode.NOT_LEADER_OR_FOLLOWER and answer.epoch == self.epoch:
+        if response.error is not ErrorCode.NONE:
+            self.requests.pause(peer, now + self.timing.retry_backoff_ms)
+            if response.error is ErrorCode.NOT_LEADER_OR_FOLLOWER and response.epoch == self.epoch:
                 self._leader_gone(peer, now + self._randomness.randint(0, JITTER_MS))
             return None
         self._fetched, self._gone = True, False
         if self._deadline is not None:
             self._deadline = now + self.timing.fetch_timeout_ms
         self.busy = True
-        if answer.snapshot is not None:
-            return LoadSnapshot(peer, self.epoch, answer.snapshot)
-        if answer.diverging is not None:
-            offset = self.log.truncation_offset(answer.diverging)
+        if response.snapshot is not None:
+            return LoadSnapshot(peer, self.epoch, response.snapshot)
+        if response.diverging is not None:
+            offset = self.log.truncation_offset(response.diverging)
             if offset < self.high_watermark:
                 raise RaftError(
                     f"node {peer} asks to truncate the log to {offset}, below the high watermark {self.high_watermark}"
                 )
             return Truncate(offset)
-        self._leader_committed = answer.high_watermark
-        if len(answer.records):
-            return Append(answer.records)
+        self._leader_committed = response.high_watermark
+        if len(response.records):
+            return Append(response.records)
         self.log_changed(now)
         return None
 
     def log_changed(self, now: int, *, refused: bool = False) -> None:
-        """A follower's shell has done with the log what `observe_answer` said; `refused`: it could not, so not at once again."""
+        """A follower's shell has done with the log what `observe_response` said; `refused`: it could not, so back off."""
         self.busy = False
         if self.role is Role.FOLLOWER:
             self._raise_high_watermark(min(self._leader_committed, self.log.end_offset))
             if refused:
-                self.questions.pause(self.leader_id, now + self.timing.fetch_timeout_ms // 2)
+                self.requests.pause(self.leader_id, now + self.timing.fetch_timeout_ms // 2)
         self._poll(now)
 
     def snapshot_loaded(self, end_offset: int) -> None:
@@ -606,19 +606,19 @@ class RaftCore:
     def _poll(self, now: int) -> None:
         """Ask everything that may be asked now."""
         for peer, kind, not_before in self._wishes():
-            if not_before <= now and not self.questions.is_open(peer, kind):
+            if not_before <= now and not self.requests.is_open(peer, kind):
                 request = self._request(kind)
-                self.questions.put(peer, request)
+                self.requests.put(peer, request)
                 effects = self._after_persist if self._needs_persistence(kind) else self._at_once
                 effects.append(Send(peer, request))
 
     def _wishes(self) -> list[tuple[int, Kind, int]]:
         """Whom this replica would ask what, and from when on."""
-        pause = self.questions.not_before
+        pause = self.requests.not_before
         if self.role is Role.PROSPECTIVE:
             return [(peer, Vote, max(pause(peer), self.vote_at)) for peer in self.peers if not self.tally.granted_by(peer)]
         if self.role is Role.CANDIDATE:
-            return [(peer, Vote, pause(peer)) for peer in self.peers if not self.tally.answered(peer)]
+            return [(peer, Vote, pause(peer)) for peer in self.peers if not self.tally.has_responded(peer)]
         if self.leader is not None:
             fetched, quiet_ms = self.leader.voters, self.timing.begin_epoch_ms
             return [
@@ -629,7 +629,7 @@ class RaftCore:
             return [(peer, EndEpoch, pause(peer)) for peer in self.peers]
         if self.busy or not self.peers:
             return []
-        peer = self.leader_id if self.role is Role.FOLLOWER else self.peers[self.questions.turn % len(self.peers)]
+        peer = self.leader_id if self.role is Role.FOLLOWER else self.peers[self.requests.next_peer % len(self.peers)]
         return [(peer, Fetch, pause(peer))]
 
     def _request(self, kind: Kind) -> Request:
@@ -655,7 +655,7 @@ class RaftCore:
         """A candidate's vote and a fetch tell what this replica has: it must have it for good."""
         return kind is Fetch or (kind is Vote and self.role is Role.CANDIDATE)
 
-    def observe_answer(self, peer: int, request: Request, answer: AnyAnswer | None, now: int) -> LogChange | None:
+    def observe_response(self, peer: int, request: Request, answer: AnyResponse | None, now: int) -> LogChange | None:
         """What became of a `Send`; None when it got no answer. What is returned is to be done to the log at once."""
         change = None
         if answer is not None:
@@ -667,30 +667,30 @@ class RaftCore:
             self._shut.pop(peer, None)
             self._observe_leader(answer.epoch, answer.leader_id, now)
         # What was asked in another role or epoch says nothing more.
-        if self.questions.close(peer, request, answered=answer is not None):
+        if self.requests.close(peer, request, answered=answer is not None):
             if answer is None:
-                self._not_answered(peer, request, now)
+                self._on_no_response(peer, request, now)
             else:
-                change = self._answered(peer, request, answer, now)
+                change = self._on_response(peer, request, answer, now)
         self._poll(now)
         return change
 
-    def _not_answered(self, peer: int, request: Request, now: int) -> None:
+    def _on_no_response(self, peer: int, request: Request, now: int) -> None:
         first_ms = self.timing.retry_backoff_ms
         if isinstance(request, Fetch):
-            self.questions.pause(peer, now + first_ms)
-            self.questions.turn += self.role is Role.UNATTACHED
+            self.requests.pause(peer, now + first_ms)
+            self.requests.next_peer += self.role is Role.UNATTACHED
         else:
             longest_ms = ASK_AGAIN_MS if isinstance(request, Vote) else self.timing.begin_epoch_ms
-            self.questions.back_off(peer, now, first_ms, longest_ms)
+            self.requests.back_off(peer, now, first_ms, longest_ms)
 
-    def _answered(self, peer: int, request: Request, answer: AnyAnswer, now: int) -> LogChange | None:
-        if isinstance(answer, FetchAnswer):
-            return self._fetch_answered(peer, answer, now)
-        if isinstance(answer, VoteAnswer):
-            self.questions.pause(peer, now + ASK_AGAIN_MS)
-            self._vote_answered(peer, answer, now)
+    def _on_response(self, peer: int, request: Request, response: AnyResponse, now: int) -> LogChange | None:
+        if isinstance(response, FetchResponse):
+            return self._on_fetch_response(peer, response, now)
+        if isinstance(response, VoteResponse):
+            self.requests.pause(peer, now + ASK_AGAIN_MS)
+            self._on_vote_response(peer, response, now)
         else:
             told_ms = self.timing.begin_epoch_ms if isinstance(request, BeginEpoch) else 2 * self.timing.election_timeout_ms
-            self.questions.pause(peer, now + told_ms)
+            self.requests.pause(peer, now + told_ms)
         return None

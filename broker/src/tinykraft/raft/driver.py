@@ -36,12 +36,12 @@ from tinykraft.raft.history import ADVICE, CommittedHistory
 from tinykraft.raft.kraft_version import UnsupportedQuorum, check_batches, check_file
 from tinykraft.raft.messages import (
     NOT_TOLD,
-    AnyAnswer,
+    AnyResponse,
     Append,
     Effect,
     EndEpoch,
     Fetch,
-    FetchAnswer,
+    FetchResponse,
     LoadSnapshot,
     LogChange,
     OpenEpoch,
@@ -243,10 +243,10 @@ class RaftDriver(Requests):
         else:
             self._publication.wait(self.log.log_end_offset - 1, done)
 
-    def door_closed(self, node_id: int) -> None:
+    def node_down(self, node_id: int) -> None:
         """That node does not open when one knocks: as a leader it is given up at once."""
         if not self._stopped:
-            self.core.door_closed(node_id, self.now)
+            self.core.node_down(node_id, self.now)
             self.pump()
 
     def stop(self) -> None:
@@ -328,7 +328,7 @@ class RaftDriver(Requests):
         self._publication.announce(self.core.leader_id, self.core.epoch, start)
         if self.core.leader is not None and (followed_ms := self.core.leader.majority_fetched_ms()) is not None:
             self._confirm(self.core.told_high_watermark, followed_ms)
-        self._publication.answer()
+        self._publication.complete_delivered()
         self._snapshotting.consider()
 
     def _confirm(self, high_watermark: int, at_ms: int) -> None:
@@ -485,14 +485,14 @@ class RaftDriver(Requests):
             probe, own = probing
             self._ask(peer, probe, partial(self._probed, peer, request, own))
         else:
-            self._ask(peer, request, lambda answer: self._answered(peer, request, answer, sent_ms))
+            self._ask(peer, request, lambda response: self._on_response(peer, request, response, sent_ms))
 
-    def _ask(self, peer: int, request: Request, then: Callable[[AnyAnswer | None], None]) -> None:
+    def _ask(self, peer: int, request: Request, then: Callable[[AnyResponse | None], None]) -> None:
         def done(outcome: Outcome) -> None:
             if self._stopped:
                 return
             try:
-                then(self._answer_in(peer, outcome))
+                then(self._respond_in(peer, outcome))
             except RaftError as error:
                 self._leave_quorum(f"{error}. {ADVICE}")
             except UnsupportedQuorum as error:
@@ -500,44 +500,44 @@ class RaftDriver(Requests):
 
         self.peers.ask(peer, self.wire.request(peer, request), self.settings.request_timeout_ms, done)
 
-    def _answer_in(self, peer: int, outcome: Outcome) -> AnyAnswer | None:
+    def _respond_in(self, peer: int, outcome: Outcome) -> AnyResponse | None:
         if isinstance(outcome, RequestFailed):
             return None
         try:
-            answer = self.wire.answer_of(outcome)
+            response = self.wire.response_of(outcome)
         except KafkaError as error:
-            self._misfits.answered(peer, error.code)
+            self._misfits.observe_response(peer, error.code)
             return None
-        self._misfits.answered(peer, answer.error)
-        if answer.error is ErrorCode.INCONSISTENT_VOTER_SET:
+        self._misfits.observe_response(peer, response.error)
+        if response.error is ErrorCode.INCONSISTENT_VOTER_SET:
             # Its epoch and its leader are those of another quorum, so they neither replace nor contradict this node's.
             return None
-        if answer.epoch == self.core.epoch:
+        if response.epoch == self.core.epoch:
             leads = self.core.role in (Role.LEADER, Role.RESIGNED)
-            self._misfits.told_of_leader(peer, answer.leader_id, leads=leads, now_ms=self.now)
-        return answer
+            self._misfits.told_of_leader(peer, response.leader_id, leads=leads, now_ms=self.now)
+        return response
 
-    def _probed(self, peer: int, fetch: Fetch, own: BatchHeader, answer: AnyAnswer | None) -> None:
+    def _probed(self, peer: int, fetch: Fetch, own: BatchHeader, response: AnyResponse | None) -> None:
         """Send the fetch that has waited. The core takes a probe that failed for a failure of that fetch."""
-        if not isinstance(answer, FetchAnswer) or answer.error is not ErrorCode.NONE:
-            self._answered(peer, fetch, answer, self.now)
+        if not isinstance(response, FetchResponse) or response.error is not ErrorCode.NONE:
+            self._on_response(peer, fetch, response, self.now)
             return
         try:
-            self._history.check_probe(peer, fetch.epoch, own, answer)
+            self._history.check_probe(peer, fetch.epoch, own, response)
         except CorruptBatch:
-            self._answered(peer, fetch, None, self.now)
+            self._on_response(peer, fetch, None, self.now)
         else:
             self._send(peer, fetch)
 
-    def _answered(self, peer: int, request: Request, answer: AnyAnswer | None, sent_ms: int) -> None:
-        change = self.core.observe_answer(peer, request, answer, self.now)
+    def _on_response(self, peer: int, request: Request, response: AnyResponse | None, sent_ms: int) -> None:
+        change = self.core.observe_response(peer, request, response, self.now)
         if change is not None:
             self._history.check_change(peer, change)
             self._change_log(change)
         self.pump()
-        if isinstance(answer, FetchAnswer) and (peer, answer.epoch) == (self.core.leader_id, self.core.epoch):
+        if isinstance(response, FetchResponse) and (peer, response.epoch) == (self.core.leader_id, self.core.epoch):
             # The response may have been under way for long, so it proves only how things stood when the request was sent.
-            self._confirm(answer.high_watermark, sent_ms)
+            self._confirm(response.high_watermark, sent_ms)
 
     def _change_log(self, change: LogChange) -> None:
         """Apply the leader's response to this follower's log. An earlier download becomes stale."""

@@ -8,7 +8,7 @@ class Tally:
 
     def __init__(self, voters: tuple[int, ...]) -> None:
         self._voters = voters
-        self._answers: dict[int, bool] = {}
+        self._votes: dict[int, bool] = {}
 
     @property
     def majority(self) -> int:
@@ -17,17 +17,17 @@ class Tally:
     def record(self, voter: int, *, granted: bool) -> None:
         """The latest answer counts, but what was granted stays granted."""
         if voter in self._voters:
-            self._answers[voter] = granted or self._answers.get(voter, False)
+            self._votes[voter] = granted or self._votes.get(voter, False)
 
-    def answered(self, voter: int) -> bool:
-        return voter in self._answers
+    def has_responded(self, voter: int) -> bool:
+        return voter in self._votes
 
     def granted_by(self, voter: int) -> bool:
-        return self._answers.get(voter, False)
+        return self._votes.get(voter, False)
 
     @property
     def granting(self) -> tuple[int, ...]:
-        return tuple(sorted(voter for voter, granted in self._answers.items() if granted))
+        return tuple(sorted(voter for voter, granted in self._votes.items() if granted))
 
     @property
     def won(self) -> bool:
@@ -35,5 +35,5 @@ class Tally:
 
     def lost(self, silent: Container[int] = ()) -> bool:
         """Whether a majority has become impossible; no vote is expected from `silent` voters."""
-        open_voters = [voter for voter in self._voters if voter not in self._answers and voter not in silent]
+        open_voters = [voter for voter in self._voters if voter not in self._votes and voter not in silent]
         return len(self.granting) + len(open_voters) < self.majority

@@ -15,7 +15,7 @@ from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft_wire.record.batch import BatchHeader, iter_batches
 
 from tinykraft.raft.core import RaftError
-from tinykraft.raft.messages import Fetch, FetchAnswer, LoadSnapshot, LogChange, Truncate
+from tinykraft.raft.messages import Fetch, FetchResponse, LoadSnapshot, LogChange, Truncate
 from tinykraft.raft.quorum_log import QuorumLog
 from tinykraft.storage.port import Storage
 
@@ -87,7 +87,7 @@ class CommittedHistory:
             return None  # The log has reported the read error, and the next fetch tries again.
         return Fetch(fetch.replica_id, fetch.epoch, own.base_offset, own.partition_leader_epoch, max_bytes=own.size), own
 
-    def check_probe(self, leader_id: int, epoch: int, own: BatchHeader, answer: FetchAnswer) -> None:
+    def check_probe(self, leader_id: int, epoch: int, own: BatchHeader, answer: FetchResponse) -> None:
         """RaftError if the leader has another batch there. One that has only a snapshot of that offset cannot be compared."""
         theirs = next((header for header, _ in iter_batches(answer.records)), None)
         if answer.diverging is not None or (theirs is not None and theirs != own):

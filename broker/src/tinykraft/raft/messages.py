@@ -35,7 +35,7 @@ class Vote:
 
 
 @dataclass(frozen=True, slots=True)
-class VoteAnswer:
+class VoteResponse:
     error: ErrorCode
     epoch: int
     leader_id: int
@@ -60,7 +60,7 @@ class EndEpoch:
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class EpochResponse:
     """What is answered to BeginEpoch and EndEpoch."""
 
     error: ErrorCode
@@ -82,7 +82,7 @@ class Fetch:
 
 
 @dataclass(frozen=True, slots=True)
-class FetchAnswer:
+class FetchResponse:
     """Batches from the offset asked for; or where the logs part; or the snapshot to begin with."""
 
     error: ErrorCode
@@ -97,7 +97,7 @@ class FetchAnswer:
 
 
 Request = Vote | BeginEpoch | EndEpoch | Fetch
-AnyAnswer = VoteAnswer | Answer | FetchAnswer
+AnyResponse = VoteResponse | EpochResponse | FetchResponse
 
 
 # What the core wants done.
@@ -116,7 +116,7 @@ class Reply:
     """Answer the request that came in under this token. `read_from`: put in what the log has from there."""
 
     token: int
-    answer: AnyAnswer
+    answer: AnyResponse
     read_from: int = -1
     max_bytes: int = 0
 

@@ -49,7 +49,7 @@ class Misfits:
                 " or ".join(map(str, awaited)),
             )
 
-    def answered(self, peer: int, code: ErrorCode) -> None:
+    def observe_response(self, peer: int, code: ErrorCode) -> None:
         """A peer's answer has this error, or none."""
         advice = ADVICE.get(code)
         if advice is None:

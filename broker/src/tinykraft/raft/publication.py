@@ -115,7 +115,7 @@ class Publication:
         """Call when the record at `offset` was delivered. Offsets come in order."""
         self._pending.append((offset, done))
 
-    def answer(self) -> None:
+    def complete_delivered(self) -> None:
         """Those whose offsets are delivered."""
         while self._pending and self._pending[0][0] < self.delivered:
             self._pending.popleft()[1](ErrorCode.NONE)

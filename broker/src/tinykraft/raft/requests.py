@@ -23,7 +23,7 @@ from tinykraft.log.log_manager import METADATA_TOPIC
 from tinykraft.raft import snapshot_transfer, wire
 from tinykraft.raft.core import RaftCore
 from tinykraft.raft.leader_state import UNKNOWN, Progress
-from tinykraft.raft.messages import AnyAnswer, BeginEpoch, EndEpoch, Fetch, Request, Vote
+from tinykraft.raft.messages import AnyResponse, BeginEpoch, EndEpoch, Fetch, Request, Vote
 from tinykraft.raft.peers import Peers
 from tinykraft.raft.quorum_log import QuorumLog
 from tinykraft.raft.settings import QuorumSettings
@@ -113,7 +113,7 @@ class Requests:
             self.core.observe_fetch(token, asked, now)
         self._on_observed()
 
-    def reply(self, token: int, answer: AnyAnswer, records: Sequence[Buffer]) -> None:
+    def reply(self, token: int, answer: AnyResponse, records: Sequence[Buffer]) -> None:
         """The core has answered."""
         request, context = self._asked.pop(token)
         context.respond(self.wire.response(request, context.api_version, answer, records))

@@ -113,9 +113,9 @@ class Download:
 
     def _ask(self, file: File) -> None:
         request = self._wire.snapshot_request(self._load.snapshot, self._load.epoch, file.size, PIECE_BYTES)
-        self._peers.ask(self._load.leader_id, request, self._timeout_ms, lambda outcome: self._answered(file, outcome))
+        self._peers.ask(self._load.leader_id, request, self._timeout_ms, lambda outcome: self._on_response(file, outcome))
 
-    def _answered(self, file: File, outcome: Outcome) -> None:
+    def _on_response(self, file: File, outcome: Outcome) -> None:
         if not self._is_wanted():
             self._log.snapshots.abandon(self._load.snapshot, file)
             return

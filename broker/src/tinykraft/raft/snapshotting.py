@@ -44,16 +44,16 @@ class Snapshotting:
         self._on_failure = on_failure
         self._bytes_then = 0
         # Since when there is news that no snapshot has, monotonic.
-        self._news_since_ms: int | None = None
+        self._changed_since_ms: int | None = None
         self._writing = False
         self._stopped = False
 
     def next_deadline(self) -> int | None:
         """When news is old enough for a snapshot; monotonic."""
         interval_ms = self._settings.snapshot_interval_ms
-        if self._news_since_ms is None or self._records is None or self._writing or not interval_ms:
+        if self._changed_since_ms is None or self._records is None or self._writing or not interval_ms:
             return None
-        return self._news_since_ms + interval_ms
+        return self._changed_since_ms + interval_ms
 
     def consider(self) -> None:
         """Something was delivered, or time has passed."""
@@ -61,8 +61,8 @@ class Snapshotting:
         if self._records is None or self._writing or self._stopped or delivered <= self._log.newest.end_offset:
             return
         now = self._clock.monotonic_ms()
-        if self._news_since_ms is None:
-            self._news_since_ms = now
+        if self._changed_since_ms is None:
+            self._changed_since_ms = now
         enough = self._publication.delivered_bytes - self._bytes_then >= self._settings.snapshot_bytes
         deadline = self.next_deadline()
         if enough or (deadline is not None and deadline <= now):
@@ -73,7 +73,7 @@ class Snapshotting:
 
     def _begin(self, snapshot: EpochEnd) -> None:
         assert self._records is not None
-        self._news_since_ms = None
+        self._changed_since_ms = None
         self._bytes_then = self._publication.delivered_bytes
         try:
             file = self._log.snapshots.begin(snapshot)

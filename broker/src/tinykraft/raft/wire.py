@@ -15,16 +15,16 @@ from tinykraft_wire.protocol.messages import begin_quorum_epoch, end_quorum_epoc
 
 from tinykraft.log.log_manager import METADATA_TOPIC
 from tinykraft.raft.messages import (
-    Answer,
-    AnyAnswer,
+    AnyResponse,
     BeginEpoch,
     EndEpoch,
     EpochEnd,
+    EpochResponse,
     Fetch,
-    FetchAnswer,
+    FetchResponse,
     Request,
     Vote,
-    VoteAnswer,
+    VoteResponse,
 )
 from tinykraft.storage.port import Buffer
 
@@ -108,7 +108,7 @@ class Wire:
             topics=[fetch.FetchTopic(topic_id=TOPIC_ID, partitions=[data])],
         )
 
-    def answer_of(self, response: Any) -> AnyAnswer:
+    def response_of(self, response: Any) -> AnyResponse:
         """What a voter said. KafkaError when it refused the whole request, or said nothing of the partition."""
         if response.error_code != ErrorCode.NONE:
             raise KafkaError(error_of(response.error_code))
@@ -117,7 +117,7 @@ class Wire:
             known = data.diverging_epoch.epoch >= 0
             diverging = EpochEnd(data.diverging_epoch.epoch, data.diverging_epoch.end_offset) if known else None
             snapshot = EpochEnd(data.snapshot_id.epoch, data.snapshot_id.end_offset) if data.snapshot_id.epoch >= 0 else None
-            return FetchAnswer(
+            return FetchResponse(
                 error_of(data.error_code),
                 data.current_leader.leader_epoch,
                 data.current_leader.leader_id,
@@ -130,8 +130,8 @@ class Wire:
         data = _only(_only(response.topics).partitions)
         error = error_of(data.error_code)
         if isinstance(response, vote.VoteResponse):
-            return VoteAnswer(error, data.leader_epoch, data.leader_id, data.vote_granted)
-        return Answer(error, data.leader_epoch, data.leader_id)
+            return VoteResponse(error, data.leader_epoch, data.leader_id, data.vote_granted)
+        return EpochResponse(error, data.leader_epoch, data.leader_id)
 
     # Being asked.
 
@@ -180,9 +180,9 @@ class Wire:
 
     # Answering.
 
-    def response(self, request: Any, api_version: int, answer: AnyAnswer, records: Sequence[Buffer] = ()) -> KafkaResponse:
+    def response(self, request: Any, api_version: int, answer: AnyResponse, records: Sequence[Buffer] = ()) -> KafkaResponse:
         """The response, as far as the version has its fields; `records` of a fetch, not joined."""
-        if isinstance(answer, FetchAnswer):
+        if isinstance(answer, FetchResponse):
             return self._fetch_response(api_version, answer, records)
         fields = {
             "partition_index": 0,
@@ -193,7 +193,7 @@ class Wire:
         messages: Any = (
             begin_quorum_epoch if isinstance(request, begin_quorum_epoch.BeginQuorumEpochRequest) else end_quorum_epoch
         )
-        if isinstance(answer, VoteAnswer):
+        if isinstance(answer, VoteResponse):
             messages = vote
             fields["vote_granted"] = answer.granted
         topic = messages.ResponseTopicData(topic_name=METADATA_TOPIC, partitions=[messages.ResponsePartitionData(**fields)])
@@ -201,23 +201,23 @@ class Wire:
         endpoints = self._endpoints(messages, answer.leader_id) if api_version >= ENDPOINTS_SINCE else []
         return cls(topics=[topic], node_endpoints=endpoints)  # type: ignore[no-any-return]
 
-    def _fetch_response(self, api_version: int, answer: FetchAnswer, records: Sequence[Buffer]) -> KafkaResponse:
+    def _fetch_response(self, api_version: int, response: FetchResponse, records: Sequence[Buffer]) -> KafkaResponse:
         data = fetch.PartitionData(
             partition_index=0,
-            error_code=answer.error,
-            high_watermark=answer.high_watermark,
-            last_stable_offset=answer.high_watermark,
-            log_start_offset=answer.log_start_offset,
-            current_leader=fetch.LeaderIdAndEpoch(leader_id=answer.leader_id, leader_epoch=answer.epoch),
+            error_code=response.error,
+            high_watermark=response.high_watermark,
+            last_stable_offset=response.high_watermark,
+            log_start_offset=response.log_start_offset,
+            current_leader=fetch.LeaderIdAndEpoch(leader_id=response.leader_id, leader_epoch=response.epoch),
             aborted_transactions=None,
             records=list(records) or b"",
         )
-        if answer.diverging is not None:
-            data.diverging_epoch = fetch.EpochEndOffset(epoch=answer.diverging.epoch, end_offset=answer.diverging.end_offset)
-        if answer.snapshot is not None:
-            data.snapshot_id = fetch.SnapshotId(end_offset=answer.snapshot.end_offset, epoch=answer.snapshot.epoch)
+        if response.diverging is not None:
+            data.diverging_epoch = fetch.EpochEndOffset(epoch=response.diverging.epoch, end_offset=response.diverging.end_offset)
+        if response.snapshot is not None:
+            data.snapshot_id = fetch.SnapshotId(end_offset=response.snapshot.end_offset, epoch=response.snapshot.epoch)
         topic = fetch.FetchableTopicResponse(topic=METADATA_TOPIC, topic_id=TOPIC_ID, partitions=[data])
-        endpoints = self._endpoints(fetch, answer.leader_id) if api_version >= FETCH_ENDPOINTS_SINCE else []
+        endpoints = self._endpoints(fetch, response.leader_id) if api_version >= FETCH_ENDPOINTS_SINCE else []
         return fetch.FetchResponse(responses=[topic], node_endpoints=endpoints)
 
     def _endpoints(self, messages: Any, leader_id: int) -> list[Any]:

@@ -187,7 +187,7 @@ class ReplicaFetcher:
             return
         self._under_way = True
         timeout_ms = self._limits.max_wait_ms + REQUEST_SLACK_MS
-        self._connection.submit(self._request(), timeout_ms, self._answered, version_max=VERSION)
+        self._connection.submit(self._request(), timeout_ms, self._on_response, version_max=VERSION)
 
     def _wake_rested(self) -> None:
         now = self._clock.monotonic_ms()
@@ -237,7 +237,7 @@ class ReplicaFetcher:
 
     # Answers.
 
-    def _answered(self, outcome: Outcome) -> None:
+    def _on_response(self, outcome: Outcome) -> None:
         self._under_way = False
         if self._closed:
             return
@@ -279,11 +279,11 @@ class ReplicaFetcher:
     def _take(self, topic_id: UUID, data: PartitionData) -> None:
         """One partition's part of an answer."""
         key = (topic_id, data.partition_index)
-        partition, question = self._partitions.get(key), self._told.get(key)
-        if partition is None or question is None or key in self._resting or key in self._flushing:
+        partition, request = self._partitions.get(key), self._told.get(key)
+        if partition is None or request is None or key in self._resting or key in self._flushing:
             return
         self._changed[key] = None
-        offset, _, _, epoch = question
+        offset, _, _, epoch = request
         if partition.is_leader or partition.leader_epoch != epoch or partition.log.log_end_offset != offset:
             return
         code = error_of(data.error_code)

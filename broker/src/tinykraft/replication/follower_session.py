@@ -34,7 +34,17 @@ class PartitionKeys(NamedTuple):
 class FollowerSession:
     """See the module. `fetched_ms`: when this follower last fetched (monotonic)."""
 
-    __slots__ = ("__weakref__", "_answer", "_by_id", "_look", "_recheck_ms", "_unchecked", "fetched_ms", "replica_id", "unread")
+    __slots__ = (
+        "__weakref__",
+        "_by_id",
+        "_complete",
+        "_recheck_ms",
+        "_try_complete",
+        "_unchecked",
+        "fetched_ms",
+        "replica_id",
+        "unread",
+    )
 
     def __init__(self, replica_id: int, *, by_id: bool) -> None:
         self.replica_id = replica_id
@@ -45,8 +55,8 @@ class FollowerSession:
         self._recheck_ms: int | None = None
         self._unchecked: list[PartitionKey] = []
         # Of the fetch that waits: let it look again, or answer it with what there is.
-        self._look: Callable[[], None] | None = None
-        self._answer: Callable[[], None] | None = None
+        self._try_complete: Callable[[], None] | None = None
+        self._complete: Callable[[], None] | None = None
 
     def asked(self, keys: Iterable[PartitionKey]) -> None:
         """A fetch names these partitions: it may ask for something else than before."""
@@ -74,20 +84,20 @@ class FollowerSession:
 
     @property
     def is_waiting(self) -> bool:
-        return self._look is not None
+        return self._try_complete is not None
 
     def wait(self, look: Callable[[], None], answer: Callable[[], None]) -> None:
-        self._look, self._answer = look, answer
+        self._try_complete, self._complete = look, answer
 
     def leave(self) -> None:
-        self._look = self._answer = None
+        self._try_complete = self._complete = None
 
     def wake(self) -> None:
         """There may be enough to answer."""
-        if self._look is not None:
-            self._look()
+        if self._try_complete is not None:
+            self._try_complete()
 
     def hurry(self) -> Callable[[], None] | None:
         """What answers the fetch that waits, so that the follower asks again; None when there is none, or it was hurried."""
-        answer, self._answer = self._answer, None
-        return answer
+        response, self._complete = self._complete, None
+        return response

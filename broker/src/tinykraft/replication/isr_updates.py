@@ -105,7 +105,7 @@ class IsrUpdates:
             return
         self._sent = sent
         request = AlterPartitionRequest(broker_id=self._node_id, broker_epoch=self._own_epoch(), topics=list(topics.values()))
-        self._controller.submit(request, VERSION, self._answered)
+        self._controller.submit(request, VERSION, self._on_response)
 
     def _member(self, partition: Partition, replica: int) -> BrokerState:
         assert partition.leader is not None
@@ -114,29 +114,29 @@ class IsrUpdates:
         follower = partition.leader.followers.get(replica)
         return BrokerState(broker_id=replica, broker_epoch=follower.broker_epoch if follower is not None else NO_BROKER_EPOCH)
 
-    def _answered(self, response: AlterPartitionResponse) -> None:
+    def _on_response(self, response: AlterPartitionResponse) -> None:
         sent, self._sent = self._sent, {}
-        answers = {(topic.topic_id, one.partition_index): one for topic in response.topics for one in topic.partitions}
+        responses = {(topic.topic_id, one.partition_index): one for topic in response.topics for one in topic.partitions}
         failed = response.error_code != ErrorCode.NONE
         again = False
         for key, (partition, epoch) in sent.items():
             leader = partition.leader
             if leader is None or partition.leader_epoch != epoch:
                 continue
-            answer = answers.get(key)
-            if failed or answer is None or not self._settle(partition, answer):
+            result = responses.get(key)
+            if failed or result is None or not self._settle(partition, result):
                 again = True
                 if leader.pending_isr is not None:
                     self._wanted[key] = partition
         self._schedule(RETRY_MS if again else 0)
 
-    def _settle(self, partition: Partition, answer: ResponsePartitionData) -> bool:
+    def _settle(self, partition: Partition, response: ResponsePartitionData) -> bool:
         """Apply the response; False when the proposal must be sent again."""
         leader = partition.leader
         assert leader is not None
-        code = error_of(answer.error_code)
+        code = error_of(response.error_code)
         if code is ErrorCode.NONE:
-            image = replace(leader.image, isr=tuple(answer.isr), partition_epoch=answer.partition_epoch)
+            image = replace(leader.image, isr=tuple(response.isr), partition_epoch=response.partition_epoch)
             if leader.settle(image):
                 self._on_settled(partition)
         elif code in WITHDRAWN:

@@ -15,9 +15,9 @@ from tinykraft.log.log_manager import LogManager
 from tinykraft.metadata.image import BROKER_RESOURCE, TOPIC_RESOURCE, MetadataImage, PartitionImage, TopicImage
 from tinykraft.metadata.topic_names import INTERNAL, TRANSACTION_STATE
 from tinykraft.replication.fetchers import Fetchers
-from tinykraft.replication.figures import PartitionFigures
 from tinykraft.replication.hosting import Hosting, Key
 from tinykraft.replication.leader_state import NO_BROKER_EPOCH
+from tinykraft.replication.metrics import PartitionMetrics
 from tinykraft.replication.partition import Limits, Partition
 from tinykraft.replication.purgatory import Purgatory
 
@@ -34,7 +34,7 @@ class LocalPartitions:
         slices: Slices,
         fetchers: Fetchers,
         purgatory: Purgatory,
-        figures: PartitionFigures,
+        figures: PartitionMetrics,
         on_configured: Callable[[Partition], None] = lambda partition: None,
     ) -> None:
         self._config = config
@@ -43,7 +43,7 @@ class LocalPartitions:
         self._slices = slices
         self._fetchers = fetchers
         self._purgatory = purgatory
-        self._figures = figures
+        self._metrics = figures
         self._on_configured = on_configured
         self._hosting = Hosting(logs, slices)
         self.partitions: dict[Key, Partition] = {}
@@ -174,7 +174,7 @@ class LocalPartitions:
             self._fetchers.remove(partition)
             partition.lead(state, self._clock.monotonic_ms())
             if before is not None:
-                self._figures.led(before, state)
+                self._metrics.led(before, state)
             self._purgatory.progressed(partition)
             self._purgatory.hurry_followers(partition)
         else:

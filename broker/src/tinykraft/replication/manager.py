@@ -22,21 +22,19 @@ from tinykraft.log.verification import VerificationGuard
 from tinykraft.metadata.image import TOPIC_RESOURCE, MetadataImage
 from tinykraft.metadata.topic_names import TRANSACTION_STATE
 from tinykraft.replication.fetchers import Fetchers, MakeFetcher
-from tinykraft.replication.figures import PartitionFigures
 from tinykraft.replication.flushing import Flusher
 from tinykraft.replication.follower_session import FollowerSession
-from tinykraft.replication.gathering import Gatherer
+from tinykraft.replication.group_commit import GroupCommit
 from tinykraft.replication.hosting import Key
 from tinykraft.replication.isr_updates import ControllerChannel, IsrUpdates
 from tinykraft.replication.leader_state import NO_BROKER_EPOCH
 from tinykraft.replication.local_partitions import LocalPartitions, dynamic_broker_settings
 from tinykraft.replication.lull import Lull
+from tinykraft.replication.metrics import PartitionMetrics
 from tinykraft.replication.partition import ALL_REPLICAS, DivergingEpoch, FollowerFetch, Partition
 from tinykraft.replication.purgatory import Purgatory
-from tinykraft.replication.waiting import OnAnswer
+from tinykraft.replication.waiting import OnResponse
 from tinykraft.storage.port import Buffer
-
-__all__ = ["NEVER_MS", "Key", "MakeFetcher", "ReplicaManager", "dynamic_broker_settings"]
 
 # A deadline that does not come.
 NEVER_MS = 2**62
@@ -59,11 +57,11 @@ class ReplicaManager:
         self._config = config
         self._clock = clock
         self._logs = logs
-        self.figures = PartitionFigures()
+        self.metrics = PartitionMetrics()
         self._isr_updates = IsrUpdates(config.node_id, clock, controller, own_epoch, self._settled)
         self._purgatory = Purgatory(clock)
         self._flusher = Flusher(clock, self._flushed)
-        self._gatherer = Gatherer(clock, self._pass_on)
+        self._group_commit = GroupCommit(clock, self._pass_on)
         self.lull = Lull(clock)
         self._fetchers = Fetchers(config, make_fetcher, self._fetched, self.lull.wait_ms)
         self._local = LocalPartitions(
@@ -73,7 +71,7 @@ class ReplicaManager:
             slices=slices,
             fetchers=self._fetchers,
             purgatory=self._purgatory,
-            figures=self.figures,
+            figures=self.metrics,
             on_configured=self._configured,
         )
         # To read only: `LocalPartitions` keeps both current.
@@ -158,9 +156,9 @@ class ReplicaManager:
         return self._appended(partition, info, MARKER_BYTES)
 
     def _appended(self, partition: Partition, info: AppendInfo, size: int) -> AppendInfo:
-        self.figures.appended(info, size)
+        self.metrics.appended(info, size)
         if partition.limits.flush_messages == 1 and not info.duplicate:
-            self._gatherer.appended(partition, info.first_offset, size)
+            self._group_commit.appended(partition, info.first_offset, size)
         else:
             self._pass_on(partition)
         self.lull.disturb()
@@ -175,7 +173,7 @@ class ReplicaManager:
         self._flusher.check(partition)
         self.lull.disturb()
 
-    def when_flushed(self, partition: Partition, info: AppendInfo, timeout_ms: int, answer: OnAnswer) -> None:
+    def when_flushed(self, partition: Partition, info: AppendInfo, timeout_ms: int, answer: OnResponse) -> None:
         """`answer(NONE)` when this node has fsynced the records, if flush.messages asks for that; else at once."""
         if partition.flushed_offset > info.last_offset:
             answer(ErrorCode.NONE)
@@ -196,7 +194,7 @@ class ReplicaManager:
         else:
             self._fetchers.flushed(partition)
 
-    def when_committed(self, partition: Partition, info: AppendInfo, timeout_ms: int, answer: OnAnswer) -> None:
+    def when_committed(self, partition: Partition, info: AppendInfo, timeout_ms: int, answer: OnResponse) -> None:
         """`answer(NONE)` when the records are below the high watermark: at once, or when the followers have them."""
         end_offset = info.last_offset + 1
         if partition.high_watermark >= end_offset:
@@ -216,10 +214,10 @@ class ReplicaManager:
         partition.log.advance_start(offset)
         partition.mark()
 
-    def when_deleted(self, partition: Partition, timeout_ms: int, answer: OnAnswer) -> None:
+    def when_deleted(self, partition: Partition, timeout_ms: int, answer: OnResponse) -> None:
         """`answer(NONE)` when every live replica begins where this one does now, or later."""
         self._purgatory.wait(partition, partition.deletions, partition.log.log_start_offset, timeout_ms, answer)
-        partition.answer_deletions()
+        partition.complete_deletions()
 
     # Followers.
 
@@ -253,7 +251,7 @@ class ReplicaManager:
         follower.observe_fetch(fetch.offset, fetch.log_start_offset, fetch.broker_epoch, partition.released_offset, now)
         if partition.advance(now):
             self._purgatory.progressed(partition)
-        partition.answer_deletions()
+        partition.complete_deletions()
         isr = leader.expanded_isr(fetch.replica_id, partition.high_watermark)
         if isr is not None:
             self._isr_updates.propose(partition, isr)

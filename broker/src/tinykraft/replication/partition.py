@@ -269,7 +269,7 @@ class Partition:
         self.mark()
         return True
 
-    def answer_produces(self) -> None:
+    def complete_produces(self) -> None:
         """Answer produces whose records are committed. Below the minimum ISR nothing more will be committed, and the others fail.
 
         Kafka lets the rest wait for its time-out, since the high watermark stands still (docs/adr/0011).
@@ -281,7 +281,7 @@ class Partition:
             if self.leader.is_under_minimum(self.limits.min_insync_replicas):
                 self.produces.fail(ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND)
 
-    def answer_deletions(self) -> None:
+    def complete_deletions(self) -> None:
         """Answer DeleteRecords requests whose records no live replica has."""
         if self.leader is not None and self.deletions:
             self.deletions.advance(self.leader.low_watermark(self.log.log_start_offset), ErrorCode.NONE)

@@ -8,7 +8,7 @@ Source: ``DelayedOperationPurgatory``.
 from tinykraft.clock.port import Clock, Timer
 from tinykraft.replication.follower_session import FollowerSession
 from tinykraft.replication.partition import Partition
-from tinykraft.replication.waiting import SWEEP_MS, OnAnswer, ProduceWaiters
+from tinykraft.replication.waiting import SWEEP_MS, OnResponse, ProduceWaiters
 
 
 class Purgatory:
@@ -40,7 +40,7 @@ class Purgatory:
 
     def progressed(self, partition: Partition) -> None:
         """The high watermark may have moved, or the ISR changed."""
-        partition.answer_produces()
+        partition.complete_produces()
         if partition.consumers:
             self._wake_soon(self._woken_consumers, partition)
 
@@ -68,9 +68,9 @@ class Purgatory:
         """
         for replica_id in partition.leader.followers if partition.leader is not None else ():
             for session in self._waiting.get(replica_id, ()):
-                answer = session.hurry() if session is not partition.sessions.get(replica_id) else None
-                if answer is not None:
-                    self._clock.call_soon(answer)
+                response = session.hurry() if session is not partition.sessions.get(replica_id) else None
+                if response is not None:
+                    self._clock.call_soon(response)
 
     def _wake_soon(self, woken: dict[Partition, None], partition: Partition) -> None:
         if not self._woken_consumers and not self._woken_followers:
@@ -89,7 +89,7 @@ class Purgatory:
 
     # Time-outs.
 
-    def wait(self, partition: Partition, waiters: ProduceWaiters, offset: int, timeout_ms: int, answer: OnAnswer) -> None:
+    def wait(self, partition: Partition, waiters: ProduceWaiters, offset: int, timeout_ms: int, answer: OnResponse) -> None:
         """Add a request to `waiters`, which are those of `partition`, for `timeout_ms` at most."""
         waiters.add(offset, self._clock.monotonic_ms() + timeout_ms, answer)
         self._waited_for[partition] = None
@@ -105,7 +105,7 @@ class Purgatory:
         for partition in list(self._waited_for):
             partition.produces.expire(now)
             partition.flushes.expire(now)
-            partition.answer_deletions()
+            partition.complete_deletions()
             partition.deletions.expire(now)
             if not (partition.produces or partition.flushes or partition.deletions):
                 del self._waited_for[partition]

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from tinykraft_wire.protocol.errors import ErrorCode
 
 SWEEP_MS = 100
-OnAnswer = Callable[[ErrorCode], None]
+OnResponse = Callable[[ErrorCode], None]
 
 
 class ProduceWaiters:
@@ -21,12 +21,12 @@ class ProduceWaiters:
 
     def __init__(self) -> None:
         # (offset behind the batch, deadline, answer); offsets grow.
-        self._entries: deque[tuple[int, int, OnAnswer]] = deque()
+        self._entries: deque[tuple[int, int, OnResponse]] = deque()
 
     def __len__(self) -> int:
         return len(self._entries)
 
-    def add(self, end_offset: int, deadline_ms: int, answer: OnAnswer) -> None:
+    def add(self, end_offset: int, deadline_ms: int, answer: OnResponse) -> None:
         self._entries.append((end_offset, deadline_ms, answer))
 
     def advance(self, high_watermark: int, code: ErrorCode) -> None:
@@ -38,8 +38,8 @@ class ProduceWaiters:
     def fail(self, code: ErrorCode) -> None:
         """Fail all entries: this node is no longer the leader, or the partition was removed."""
         entries, self._entries = self._entries, deque()
-        for _, _, answer in entries:
-            answer(code)
+        for _, _, response in entries:
+            response(code)
 
     def expire(self, now_ms: int) -> None:
         """Answer entries that have timed out: their records may still be committed."""
@@ -47,5 +47,5 @@ class ProduceWaiters:
         if not overdue:
             return
         self._entries = deque(entry for entry in self._entries if entry[1] > now_ms)
-        for _, _, answer in overdue:
-            answer(ErrorCode.REQUEST_TIMED_OUT)
+        for _, _, response in overdue:
+            response(ErrorCode.REQUEST_TIMED_OUT)

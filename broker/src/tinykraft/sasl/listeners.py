@@ -168,17 +168,17 @@ def _login(config: BrokerConfig, listener: str, mechanism: str, randomness: Rand
 def _bearer_login(settings: Mapping[str, str]) -> SaslLogin:
     from tinykraft_wire.client.access_tokens import AccessTokens  # noqa: PLC0415 - an HTTP client, and a thread
 
-    from tinykraft.network.errand import Errand  # noqa: PLC0415
+    from tinykraft.network.background_job import BackgroundJob  # noqa: PLC0415
 
     try:
         tokens = AccessTokens.of(settings)
     except ValueError as error:
         raise ConfigError(f"between nodes, {error}") from None
-    errand = Errand("get this node's access token", tokens.refresh)
+    job = BackgroundJob("get this node's access token", tokens.refresh)
 
     def token() -> str | None:
         if tokens.is_due:
-            errand.start()
+            job.start()
         return tokens.current()
 
     return BearerLogin(token, spelling.extensions_of(settings))

@@ -15,7 +15,7 @@ from tinykraft_wire.client.access_tokens import read_url
 from tinykraft_wire.client.scram import unescape_name
 
 from tinykraft.clock.port import Clock
-from tinykraft.network.errand import Errand
+from tinykraft.network.background_job import BackgroundJob
 from tinykraft.sasl.mechanisms import OTHER_IDENTITY, SASL_NAME, Proven, Rejected
 
 INVALID_TOKEN = '{"status":"invalid_token"}'  # noqa: S105 - an error
@@ -49,21 +49,21 @@ class KeySet:
         self._url = url
         self._clock = clock
         self._keys: tuple[Key, ...] = ()
-        self._errand = Errand("read the JWKS of sasl.oauthbearer.jwks.endpoint.url", self._read)
+        self._job = BackgroundJob("read the JWKS of sasl.oauthbearer.jwks.endpoint.url", self._read)
         self._asked_ms = clock.monotonic_ms()
         if url.startswith("file:"):
             self._refresh_ms = READ_EVERY_MS
             self._read()
         else:
             self._refresh_ms = max(refresh_ms, READ_EVERY_MS)
-            self._errand.start()
+            self._job.start()
         # When the keys were last asked for with success, which the loop notices by a new tuple.
         self._noticed: tuple[Key, ...] = self._keys
         self._fresh_ms = self._asked_ms
 
     def find(self, key_id: object, since_ms: int) -> list[Key] | None:
         """The keys that a token can mean; None while a login that began at `since_ms` should wait for newer ones."""
-        now, is_reading = self._clock.monotonic_ms(), self._errand.is_running
+        now, is_reading = self._clock.monotonic_ms(), self._job.is_running
         keys = self._keys
         if keys is not self._noticed:
             self._noticed, self._fresh_ms = keys, self._asked_ms
@@ -77,7 +77,7 @@ class KeySet:
         if now - self._asked_ms < READ_EVERY_MS:
             return found or None
         self._asked_ms = max(now, since_ms + 1)
-        self._errand.start()
+        self._job.start()
         return None
 
     def _read(self) -> None:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from tinykraft.clock.port import Clock
 from tinykraft.config import BrokerConfig
-from tinykraft.metrics import RequestFigures
+from tinykraft.metrics import RequestMetrics
 from tinykraft.network.port import Listener, Network
 from tinykraft.server.api_table import BROKER, CONTROLLER
 from tinykraft.server.connection import FRAME_MS, WRITE_STALL_MS, Connection
@@ -51,7 +51,7 @@ class Acceptor:
         self.clock = clock
         self.services = services
         self.budget = Budget(config.queued_max_request_bytes)
-        self.requests = RequestFigures()
+        self.requests = RequestMetrics()
         self.scratch = memoryview(bytearray(SCRATCH_BYTES))
         self.connections: dict[Connection, None] = {}
         self.listeners: dict[str, Listener] = {}
@@ -106,7 +106,7 @@ class Acceptor:
 
     def log_closing(self, host: str, listener: str, reason: str, *, once: bool = False) -> None:
         """`once`: not again for this host and reason. A line that would be left out below does not count as said."""
-        if once and self._closing_lines < CLOSING_LINES_PER_SWEEP and not self.services.missing.is_news(host, reason):
+        if once and self._closing_lines < CLOSING_LINES_PER_SWEEP and not self.services.missing.is_first_report(host, reason):
             return
         self._closing_lines += 1
         if self._closing_lines <= CLOSING_LINES_PER_SWEEP:
@@ -130,7 +130,7 @@ class Acceptor:
                 connection.abort(f"client did not finish a request within {FRAME_MS} ms")
             elif self.budget.is_contended and connection.is_slow(now):
                 connection.abort("client sends a large request slowly while others wait for memory (queued.max.request.bytes)")
-            elif connection.is_peer or connection.awaits_answer:
+            elif connection.is_peer or connection.awaits_response:
                 continue
             elif now - connection.last_active_ms > self.config.connections_max_idle_ms:
                 connection.abort(f"client was idle for connections.max.idle.ms={self.config.connections_max_idle_ms}")

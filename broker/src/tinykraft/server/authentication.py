@@ -141,7 +141,7 @@ class Session:
         if self._client is None:
             return
         try:
-            reply = self._answer(frame, self._client)
+            reply = self._response_to(frame, self._client)
         except MalformedMessage:
             # Bytes that are no request may be a password, and the error may quote them.
             self._fail(_Failure("a malformed request, or a version of it that is not supported"))
@@ -157,7 +157,7 @@ class Session:
             else:
                 self._client.reply(reply)
 
-    def _answer(self, frame: bytes, client: Client) -> list[Buffer] | None:
+    def _response_to(self, frame: bytes, client: Client) -> list[Buffer] | None:
         """None when it is too early to say."""
         if self._is_raw:
             try:

@@ -1,9 +1,8 @@
 """What a client may do with a resource, as responses say it: a bit field of ``AclOperation`` codes (KIP-430)."""
 
-from tinykraft_wire.protocol import acls
 from tinykraft_wire.protocol.acls import ResourceType
 
-from tinykraft.authorizer.port import DESCRIBE_CLUSTER, SUPPORTED, Authorizer
+from tinykraft.authorizer.port import DESCRIBE_CLUSTER, Authorizer
 from tinykraft.principal import Caller
 
 # The value of the field when the request did not ask for it.
@@ -13,9 +12,3 @@ NOT_ASKED = -(2**31)
 def cluster_operations(authorizer: Authorizer, caller: Caller) -> int:
     """Whoever may not describe the cluster is told of none."""
     return authorizer.operations(caller, ResourceType.CLUSTER) if authorizer.allows(caller, DESCRIBE_CLUSTER) else 0
-
-
-# Aliases for programs that import them from here.
-AclOperation, bits = acls.AclOperation, acls.bits
-TOPIC_OPERATIONS, GROUP_OPERATIONS = SUPPORTED[ResourceType.TOPIC], SUPPORTED[ResourceType.GROUP]
-CLUSTER_OPERATIONS = SUPPORTED[ResourceType.CLUSTER]

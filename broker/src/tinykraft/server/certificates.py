@@ -1,6 +1,6 @@
 """The key store and trust store of one listener, and their renewal.
 
-They are read again when their settings change, and when a connection begins, at most once in `LOOK_MS`: an idle node polls
+They are read again when their settings change, and when a connection begins, at most once in `CHECK_MS`: an idle node polls
 nothing. Open connections keep what they began with. A renewal that cannot work is refused, and the stores from before stay in
 use. Source: ``SslFactory``, which renews only when it is told to.
 """
@@ -27,7 +27,7 @@ from tinykraft.config.setting import Password
 from tinykraft.storage.port import Storage
 
 log = logging.getLogger("tinykraft.tls")
-LOOK_MS = 1_000
+CHECK_MS = 1_000
 # The same files are tried again after this time: a certificate may have been issued by a clock that is ahead.
 RETRY_MS = 60_000
 
@@ -89,10 +89,10 @@ class ListenerCertificates:
         self._config = config
         self._clock = clock
         self._storage = storage
-        self._looked_ms = clock.monotonic_ms()
+        self._checked_ms = clock.monotonic_ms()
         # Settings and files as they were last tried, when that was, and why they were refused.
         self._tried = self._sources()
-        self._tried_ms = self._looked_ms
+        self._tried_ms = self._checked_ms
         self._refusal: str | None = None
         try:
             self._loaded = self._load(config)
@@ -111,7 +111,7 @@ class ListenerCertificates:
     def reconfigure(self, config: BrokerConfig) -> None:
         """Settings have changed at run time."""
         self._config = config
-        self._look()
+        self._check_files()
 
     def check(self, config: BrokerConfig) -> None:
         """ConfigError when `reconfigure` would refuse these settings."""
@@ -120,15 +120,15 @@ class ListenerCertificates:
         except TlsConfigError as error:
             raise ConfigError(f"the listener {self._listener} cannot use these stores: {error}") from None
         # Naming the same file again is how Kafka is told to read it, and changes no setting.
-        self._look()
+        self._check_files()
 
     def _current(self) -> _Loaded:
-        if self._clock.monotonic_ms() - self._looked_ms >= LOOK_MS:
-            self._look()
+        if self._clock.monotonic_ms() - self._checked_ms >= CHECK_MS:
+            self._check_files()
         return self._loaded
 
-    def _look(self) -> None:
-        now = self._looked_ms = self._clock.monotonic_ms()
+    def _check_files(self) -> None:
+        now = self._checked_ms = self._clock.monotonic_ms()
         sources = self._sources()
         if sources == self._tried and (self._refusal is None or now - self._tried_ms < RETRY_MS):
             return

@@ -16,7 +16,7 @@ from tinykraft.principal import Caller
 
 RATES_MAX = 10_000
 # Clients whose ids begin with the same so many characters share a rate: an id may have 32 kB.
-CLIENT_ID_KEPT = 256
+CLIENT_ID_PREFIX_LENGTH = 256
 THROTTLE_MS_MAX = 2**31 - 1
 
 
@@ -86,7 +86,7 @@ class ClientQuotas:
             if limit is not None:
                 named = dict(entity)
                 quota = self._quota(
-                    key, user if USER in named else None, client_id[:CLIENT_ID_KEPT] if CLIENT_ID in named else None
+                    key, user if USER in named else None, client_id[:CLIENT_ID_PREFIX_LENGTH] if CLIENT_ID in named else None
                 )
                 quota.limit = limit
                 return quota

@@ -26,10 +26,10 @@ from tinykraft.clock.port import Clock
 from tinykraft.clock.slices import Steps
 from tinykraft.config import BrokerConfig
 from tinykraft.log.file_slice import FileSlice
-from tinykraft.metrics import RequestFigures
+from tinykraft.metrics import RequestMetrics
 from tinykraft.network.port import Network
 from tinykraft.principal import ANONYMOUS, Principal
-from tinykraft.server import frames, pace, requests
+from tinykraft.server import frames, pace
 from tinykraft.server.api_table import NODES
 from tinykraft.server.frames import FrameReader
 from tinykraft.server.missing import NotServed
@@ -58,7 +58,7 @@ class Server(Protocol):
     services: BrokerServices
     budget: Budget
     scratch: memoryview
-    requests: RequestFigures
+    requests: RequestMetrics
 
     def opened(self, connection: "Connection") -> None: ...
 
@@ -240,14 +240,14 @@ class Connection(asyncio.BufferedProtocol):
                 return
             if array := long_array(response, response_version, LONG_ARRAY_MIN):
                 steps = framed_in_steps(response_header, response, response_version, array)
-                self._acceptor.services.slices.add(self._answer_in_steps(slot, response, steps))
+                self._acceptor.services.slices.add(self._respond_in_steps(slot, response, steps))
                 return
             try:
                 parts = framed(response_header, response, response_version)
             except Exception as error:  # noqa: BLE001 - it closes this connection, not the node
                 self._unwritable(response, error)
                 return
-            self._answer(slot, parts)
+            self._respond(slot, parts)
 
         context = RequestContext(
             version,
@@ -307,7 +307,7 @@ class Connection(asyncio.BufferedProtocol):
 
     def _reply(self, reply: Reply, context: RequestContext, slot: Slot) -> None:
         if reply is NO_RESPONSE:
-            self._answer(slot, [])
+            self._respond(slot, [])
         elif isinstance(reply, Response):
             context.respond(reply)
         elif slot.parts is None:
@@ -330,12 +330,12 @@ class Connection(asyncio.BufferedProtocol):
 
     # Answers.
 
-    def _answer_in_steps(self, slot: Slot, response: Response, steps: Steps[list[Buffer]]) -> Iterator[None]:
+    def _respond_in_steps(self, slot: Slot, response: Response, steps: Steps[list[Buffer]]) -> Iterator[None]:
         try:
             while self._transport is not None and not self._transport.is_closing():
                 yield next(steps)
         except StopIteration as end:
-            self._answer(slot, end.value)
+            self._respond(slot, end.value)
         except Exception as error:  # noqa: BLE001 - it closes this connection, not the node
             self._unwritable(response, error)
 
@@ -344,15 +344,15 @@ class Connection(asyncio.BufferedProtocol):
         log.error("failed to write %s", type(response).__name__, exc_info=error)
         self.abort(f"an internal error while answering: {error}")
 
-    def _answer(self, slot: Slot, parts: list[Buffer]) -> None:
+    def _respond(self, slot: Slot, parts: list[Buffer]) -> None:
         slot.context = None
         slot.parts = parts
         self._flush()
 
     def _flush(self) -> None:
         """Send the responses at the head of the queue. Those to Produce requests that arrived together go out together."""
-        gathers = self._cutting and self._slots and self._slots[-1].api_key == ApiKey.PRODUCE
-        if self._transport is None or (gathers and len(self._slots) < self._acceptor.config.queued_max_requests):
+        lingers = self._cutting and self._slots and self._slots[-1].api_key == ApiKey.PRODUCE
+        if self._transport is None or (lingers and len(self._slots) < self._acceptor.config.queued_max_requests):
             return
         ready = self._slots.take_ready(self._acceptor.clock.monotonic_ms())
         if FileSlice in map(type, ready):
@@ -426,7 +426,7 @@ class Connection(asyncio.BufferedProtocol):
         return self._frames.since_ms
 
     @property
-    def awaits_answer(self) -> bool:
+    def awaits_response(self) -> bool:
         return bool(self._slots) or self.transfer is not None
 
     @property
@@ -483,11 +483,3 @@ class Connection(asyncio.BufferedProtocol):
         """Send what is buffered, then close (the node stops)."""
         if self._transport is not None:
             self._transport.close()
-
-
-# Aliases for programs that import them from here.
-LENGTH, LENGTH_BYTES, FRAME_BYTES_MIN = frames.LENGTH, frames.LENGTH_BYTES, frames.FRAME_BYTES_MIN
-FRAME_ROOM_BYTES, SMALL_FRAME_BYTES = frames.FRAME_ROOM_BYTES, frames.SMALL_FRAME_BYTES
-WAITING_BYTES_MIN, SLOW_BYTES_PER_MS, SLOW_AFTER_MS = frames.WAITING_BYTES_MIN, frames.SLOW_BYTES_PER_MS, frames.SLOW_AFTER_MS
-FETCH_CONSUMER, OTHER_REQUEST_BYTES_MAX = requests.FETCH_CONSUMER, requests.OTHER_REQUEST_BYTES_MAX
-REQUESTS_PER_TURN, BUSY_MS_PER_TURN = pace.REQUESTS_PER_TURN, pace.BUSY_MS_PER_TURN

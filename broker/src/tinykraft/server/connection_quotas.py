@@ -41,7 +41,7 @@ class Client(Protocol):
     def is_stranger(self) -> bool: ...
 
     @property
-    def awaits_answer(self) -> bool: ...
+    def awaits_response(self) -> bool: ...
 
     def abort(self, reason: str) -> None: ...
 
@@ -62,11 +62,11 @@ class ConnectionQuotas:
         self._apart = {*config.controller_listener_names}
         if len(config.broker_listeners) > 1:
             self._apart.add(config.inter_broker_listener_name)
-        self._look_at = NEWCOMERS_MAX
+        self._check = NEWCOMERS_MAX
 
     def opened(self, connections: Collection[Client], now_ms: int) -> None:
         """Enforce the limits when more than `NEWCOMERS_MAX` connections were added since the last time."""
-        if len(connections) > self._look_at:
+        if len(connections) > self._check:
             self.enforce(connections, now_ms)
 
     def enforce(self, connections: Collection[Client], now_ms: int) -> None:
@@ -89,7 +89,7 @@ class ConnectionQuotas:
                     _limit(some, limit, settled_ms, f"listener.name.{name.lower()}.max.connections={limit}")
             for some in hosts.values():
                 _limit(some, self._max_per_ip, settled_ms, f"max.connections.per.ip={self._max_per_ip}")
-        self._look_at = len(connections) + NEWCOMERS_MAX
+        self._check = len(connections) + NEWCOMERS_MAX
 
 
 def _limit(clients: list[Client], limit: int, settled_ms: int, name: str) -> None:
@@ -104,7 +104,7 @@ def _limit(clients: list[Client], limit: int, settled_ms: int, name: str) -> Non
     excess = len(clients) - limit
     if excess <= 0:
         return
-    by_use = sorted(clients, key=lambda one: (one.awaits_answer, one.last_active_ms))
+    by_use = sorted(clients, key=lambda one: (one.awaits_response, one.last_active_ms))
     newcomers = [one for one in by_use if one.opened_ms > settled_ms]
     settled = [one for one in by_use if one.opened_ms <= settled_ms]
     crowd = max(len(newcomers) - max(limit, NEWCOMERS_MAX), 0)

@@ -56,7 +56,7 @@ class Reader(Protocol):
     def arrived(self, found: Sequence[Found], now_ms: int) -> None:
         """The partitions were read for the first time."""
 
-    def looked(self, found: Sequence[Found]) -> None:
+    def after_read(self, found: Sequence[Found]) -> None:
         """The partitions were read, for the first time or again."""
 
     def wait(self, found: Sequence[Found], lacking: int, look: Callable[[], None], answer: Callable[[], None]) -> None:
@@ -82,7 +82,7 @@ class ConsumerReader:
         # While it waits: the partitions with their epochs and sizes at the last read, and how many bytes were missing then.
         self._seen: dict[Partition, tuple[int, int]] = {}
         self._lacking = 0
-        self._look = self._answer = _nothing
+        self._try_complete = self._complete = _nothing
 
     def due(self) -> Iterable[tuple[PartitionKey, Wanted]]:
         return self._asked.partitions.items()
@@ -95,11 +95,11 @@ class ConsumerReader:
     def arrived(self, found: Sequence[Found], now_ms: int) -> None:
         """Nothing depends on a consumer's position."""
 
-    def looked(self, found: Sequence[Found]) -> None:
+    def after_read(self, found: Sequence[Found]) -> None:
         """Every read checks all partitions."""
 
     def wait(self, found: Sequence[Found], lacking: int, look: Callable[[], None], answer: Callable[[], None]) -> None:
-        self._lacking, self._look, self._answer = lacking, look, answer
+        self._lacking, self._try_complete, self._complete = lacking, look, answer
         self._seen = {one.partition: (one.partition.leader_epoch, _known_size(one.partition)) for one in found if one.partition}
         self._register()
 
@@ -109,11 +109,11 @@ class ConsumerReader:
 
     def _wake(self) -> None:
         if any(self._is_gone(partition) for partition in self._seen):
-            self._answer()
+            self._complete()
         elif self._lacking > 1 and self._grown() < self._lacking:
             self._register()
         else:
-            self._look()
+            self._try_complete()
 
     def _is_gone(self, partition: Partition) -> bool:
         """Whether the partition was deleted, or its leader or epoch changed, since the wait began."""
@@ -128,7 +128,7 @@ class ConsumerReader:
         for partition in self._seen:
             partition.consumers.pop(self._wake, None)
         self._seen = {}
-        self._look = self._answer = _nothing
+        self._try_complete = self._complete = _nothing
 
 
 def _known_size(partition: Partition) -> int:
@@ -192,7 +192,7 @@ class FollowerReader:
         self._session.fetched_ms = now_ms
         self._session.recheck(self._asked.partitions, now_ms)
 
-    def looked(self, found: Sequence[Found]) -> None:
+    def after_read(self, found: Sequence[Found]) -> None:
         for one in found:
             if one.partition is not None and not (one.error or one.size or one.diverging):
                 one.partition.served(self._session, one.wanted.fetch_offset, one.wanted.told)

@@ -78,9 +78,9 @@ def submit_in_parts(
         return part
 
     def submit() -> None:
-        broker.controller.submit(with_items(parts.popleft()), context.api_version, answered, context)
+        broker.controller.submit(with_items(parts.popleft()), context.api_version, on_response, context)
 
-    def answered(response: Any) -> None:
+    def on_response(response: Any) -> None:
         latest = getattr(response, lists.answered)
         results.extend(latest)
         if parts and latest and latest[0].error_code in NO_CONTROLLER:

@@ -99,14 +99,14 @@ class MetricsConnection(asyncio.BufferedProtocol):
             return
         end = self._buffer.find(END, 0, self._filled)
         if end >= 0:
-            self._transport.write(self._answer(bytes(self._buffer[:end])))
+            self._transport.write(self._response_to(bytes(self._buffer[:end])))
         elif self._filled == REQUEST_BYTES_MAX:
             self._transport.write(_response("431 Request Header Fields Too Large", f"more than {REQUEST_BYTES_MAX} bytes\n"))
         else:
             return
         self._transport.close()
 
-    def _answer(self, request: bytes) -> bytes:
+    def _response_to(self, request: bytes) -> bytes:
         words = request.partition(b"\r\n")[0].decode("latin-1").split(" ")
         if len(words) != 3 or not words[2].startswith("HTTP/1."):
             return _response("400 Bad Request", "this is no HTTP/1 request\n")

@@ -1,6 +1,6 @@
 """Tells the operator, once for each client, what it has asked for and this broker lacks (docs/adr/0056).
 
-A client is its host and its `client.id`. Bound: `REMEMBERED_MAX` lines in `FORGET_AFTER_MS`.
+A client is its host and its `client.id`. Bound: `ENTRIES_MAX` lines in `FORGET_AFTER_MS`.
 """
 
 import logging
@@ -11,13 +11,10 @@ from tinykraft_wire.protocol.codec import MalformedMessage
 from tinykraft.clock.port import Clock
 
 log = logging.getLogger("tinykraft.connection")
-REMEMBERED_MAX = 1000
+ENTRIES_MAX = 1000
 FORGET_AFTER_MS = 3_600_000
 # A client id may have 32 kB.
 CLIENT_ID_SHOWN = 100
-# Two released names. What a refusal says depends on its cause, and is in `metadata.features`.
-CONSUMER_GROUPS = "consumer groups of KIP-848 are switched off; raise group.version, or set group.protocol=classic"
-SHARE_GROUPS = "share groups (KIP-932) are switched off; raise share.version, or use a consumer group"
 STREAMS_GROUPS = "this broker does not support streams groups (KIP-1071); set group.protocol=classic"
 SASL = "the client logs in, and this listener has no SASL; use a listener with SASL, or a security.protocol without"
 TLS = "the client speaks TLS, and this listener does not; use a listener with SSL, or a security.protocol without"
@@ -47,20 +44,20 @@ class MissingFeatures:
     def note(self, asker: Asker, what: str) -> None:
         """`what` says what is missing, and what the client can do instead."""
         text = f"refused {client_named(asker.client_id)} at {asker.client_host}: {what}"
-        if self.is_news(asker.client_host, text):
+        if self.is_first_report(asker.client_host, text):
             log.warning("%s", text)
 
-    def is_news(self, host: str, text: str) -> bool:
+    def is_first_report(self, host: str, text: str) -> bool:
         """Whether this is to be logged; from then on it is not."""
         if (host, text) in self._said:
             return False
-        if len(self._said) >= REMEMBERED_MAX:
+        if len(self._said) >= ENTRIES_MAX:
             if self._clock.monotonic_ms() - self._since_ms < FORGET_AFTER_MS:
                 return False
             self._said, self._since_ms = set(), self._clock.monotonic_ms()
         self._said.add((host, text))
-        if len(self._said) == REMEMBERED_MAX:
-            log.warning("%d clients have asked for what this broker lacks; more are not logged for up to an hour", REMEMBERED_MAX)
+        if len(self._said) == ENTRIES_MAX:
+            log.warning("%d clients have asked for what this broker lacks; more are not logged for up to an hour", ENTRIES_MAX)
         return True
 
 

@@ -18,7 +18,7 @@ PASSING = frozenset(
     }
 )
 # An entry matters while requests are in flight; beyond this number the oldest is forgotten.
-REMEMBERED_MAX = 10_000
+ENTRIES_MAX = 10_000
 
 
 class Refusals:
@@ -31,7 +31,7 @@ class Refusals:
     def __len__(self) -> int:
         return len(self._last)
 
-    def answer(self, topic: str, index: int, batch: Buffer, error: KafkaError) -> KafkaError:
+    def error_to_report(self, topic: str, index: int, batch: Buffer, error: KafkaError) -> KafkaError:
         """What the producer is told of a batch that was refused with `error`."""
         if error.code not in PASSING and error.code is not ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER:
             return error
@@ -48,6 +48,6 @@ class Refusals:
                 return error
             error = KafkaError(code, f"the batch before sequence number {following} was refused; send both again")
         self._last[key] = (add_sequence(header.last_sequence, 1), error.code)
-        if len(self._last) > REMEMBERED_MAX:
+        if len(self._last) > ENTRIES_MAX:
             del self._last[next(iter(self._last))]
         return error

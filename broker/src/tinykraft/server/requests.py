@@ -48,8 +48,8 @@ def read_request(frame: Buffer, listener_name: str, listener_kind: str) -> Recei
     if not supported and key != ApiKey.API_VERSIONS:
         raise _not_served(f"version {version} of {api.key.name} is not supported; supported are {api.first} to {api.last}", frame)
     header, position = decode_request_header(frame, api.flexible_from if supported else None)
-    answered_as = version if supported else 0
-    flexible = api.flexible_from is not None and answered_as >= api.flexible_from
+    response_version = version if supported else 0
+    flexible = api.flexible_from is not None and response_version >= api.flexible_from
     head = encode_response_header(correlation_id, key, flexible=flexible)
     # Bytes after the message are ignored, as in Kafka: librdkafka sends some after a Metadata request for all topics.
     body = codec.decode_prefix(api.request, version, frame, position)[0] if supported else api.request()
@@ -57,7 +57,7 @@ def read_request(frame: Buffer, listener_name: str, listener_kind: str) -> Recei
     if isinstance(body, FetchRequest):
         is_follower = max(body.replica_id, body.replica_state.replica_id) >= 0
         counted_as = FETCH_FOLLOWER if is_follower else FETCH_CONSUMER
-    return Received(api, version, header.client_id, body, counted_as, head, answered_as)
+    return Received(api, version, header.client_id, body, counted_as, head, response_version)
 
 
 def _not_served(what: str, frame: Buffer) -> NotServed:

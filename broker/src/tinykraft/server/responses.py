@@ -13,7 +13,7 @@ from tinykraft_wire.protocol.types import Buffer, Field
 
 from tinykraft.clock.slices import Steps
 from tinykraft.log.file_slice import FileSlice
-from tinykraft.metrics import ApiFigures
+from tinykraft.metrics import ApiMetrics
 from tinykraft.server.frames import LENGTH
 from tinykraft.server.services import RequestContext
 
@@ -24,12 +24,12 @@ LONG_ARRAY_MIN, ELEMENTS_PER_STEP = 200, 20
 class Slot:
     """The place of one request in the order of responses."""
 
-    __slots__ = ("api_key", "arrived_ms", "context", "figures", "frame_bytes", "parts", "queued_ms")
+    __slots__ = ("api_key", "arrived_ms", "context", "frame_bytes", "metrics", "parts", "queued_ms")
 
-    def __init__(self, api_key: int, figures: ApiFigures, frame_bytes: int, arrived_ms: int, queued_ms: int) -> None:
+    def __init__(self, api_key: int, figures: ApiMetrics, frame_bytes: int, arrived_ms: int, queued_ms: int) -> None:
         self.api_key = api_key
         # Metrics of the request, recorded with its response: its size, when it arrived, how long it waited for earlier requests.
-        self.figures = figures
+        self.metrics = figures
         self.frame_bytes = frame_bytes
         self.arrived_ms = arrived_ms
         self.queued_ms = queued_ms
@@ -48,7 +48,7 @@ class ResponseQueue(deque[Slot]):
         while self and self[0].parts is not None:
             slot = self.popleft()
             ready += slot.parts or []
-            slot.figures.observe(slot.queued_ms, now_ms - slot.arrived_ms, slot.frame_bytes)
+            slot.metrics.observe(slot.queued_ms, now_ms - slot.arrived_ms, slot.frame_bytes)
         return ready
 
     def abandon(self) -> None:

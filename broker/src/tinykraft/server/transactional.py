@@ -7,19 +7,19 @@ from typing import TYPE_CHECKING
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
 from tinykraft.server.services import BrokerServices
-from tinykraft.transaction.decisions import Answer, Decide, OnAnswer
+from tinykraft.transaction.decisions import Decide, OnResponse, ResponseData
 
 if TYPE_CHECKING:
     # Idempotent producers come here too, and need none of it.
     from tinykraft.transaction.shard import TransactionShard
 
 
-def submit(broker: BrokerServices, transactional_id: str, decide: Decide, on_answer: OnAnswer) -> None:
+def submit(broker: BrokerServices, transactional_id: str, decide: Decide, on_answer: OnResponse) -> None:
     """As `TransactionShard.submit`; the answer also says when this broker is not the coordinator."""
     try:
         shard = broker.transactions.find(transactional_id)
     except KafkaError as error:
-        on_answer(Answer(error.code))
+        on_answer(ResponseData(error.code))
     else:
         shard.submit(transactional_id, decide, on_answer)
 

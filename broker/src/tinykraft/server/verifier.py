@@ -99,7 +99,7 @@ class Verifier:
         elif (coordinator := self._coordinator_of(write.transactional_id)) < 0:
             write.on_done(verdicts | dict.fromkeys(asked, Verdict(ErrorCode.COORDINATOR_NOT_AVAILABLE)))
         else:
-            self._peers.send(coordinator, _request(write, asked), partial(self._answered, write, verdicts, asked))
+            self._peers.send(coordinator, _request(write, asked), partial(self._on_response, write, verdicts, asked))
 
     def _guard(self, write: _Write, partition: Partition) -> Verdict:
         try:
@@ -115,7 +115,7 @@ class Verifier:
         topic = self._metadata.image.topics.get(TRANSACTION_STATE)
         return topic.partitions[partition_of(transactional_id, len(topic.partitions))].leader if topic is not None else -1
 
-    def _answered(self, write: _Write, verdicts: Verdicts, asked: list[Partition], outcome: Outcome) -> None:
+    def _on_response(self, write: _Write, verdicts: Verdicts, asked: list[Partition], outcome: Outcome) -> None:
         codes = _codes(outcome, asked)
         now_ms = self._clock.monotonic_ms()
         if write.add and ErrorCode.CONCURRENT_TRANSACTIONS in codes and now_ms < write.retry_until_ms:

@@ -33,7 +33,7 @@ RETRY_MS = 500
 
 
 @dataclass
-class Figures:
+class ShareMetrics:
     """Since the start of the node, in records."""
 
     acknowledged: Counter[int] = field(default_factory=Counter)
@@ -49,7 +49,7 @@ class Node:
     decoders: WorkPool
     cached_reads: Callable[[], CachedReads]
     on_closed: Callable[["ShareLeader"], None]
-    figures: Figures
+    figures: ShareMetrics
 
 
 class ShareLeader:
@@ -160,7 +160,7 @@ class ShareLeader:
             return
         since_ms = max(0, self._node.clock.wall_ms() - duration_ms)
 
-        def look() -> Search | KafkaError:
+        def check() -> Search | KafkaError:
             try:
                 return partition.log.offset_for_timestamp(since_ms, end_offset) if self.is_current else _lost()
             except KafkaError as error:
@@ -176,7 +176,7 @@ class ShareLeader:
             else:
                 self._begin_at(stored, end_offset if record is None else record.offset)
 
-        self._node.cached_reads().run(look, lambda search: self._node.decoders.add(decode(search)))
+        self._node.cached_reads().run(check, lambda search: self._node.decoders.add(decode(search)))
 
     def _begin_at(self, stored: ShareState, start_offset: int) -> None:
         """Store it first: the next leader would choose a later one, and skip the records between."""

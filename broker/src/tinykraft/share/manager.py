@@ -19,7 +19,7 @@ from tinykraft.metadata.group_configs import GroupConfigs
 from tinykraft.metadata.image import MetadataImage
 from tinykraft.metadata.publisher import MetadataPublisher
 from tinykraft.replication.manager import ReplicaManager
-from tinykraft.share.leader import Figures, Node, OnAcknowledged, ShareLeader
+from tinykraft.share.leader import Node, OnAcknowledged, ShareLeader, ShareMetrics
 from tinykraft.share.ports import Persister, SharePartitionKey
 from tinykraft.share.sessions import ShareSession, ShareSessions
 
@@ -40,8 +40,8 @@ class SharePartitionManager:
         self._metadata, self._replicas = metadata, replicas
         self._clock: Clock = decoders.slices.clock
         self._configs = GroupConfigs(config)
-        self.figures = Figures()
-        self._node = Node(self._clock, persister, decoders, cached_reads, self._forget, self.figures)
+        self.metrics = ShareMetrics()
+        self._node = Node(self._clock, persister, decoders, cached_reads, self._forget, self.metrics)
         self.sessions = ShareSessions(config.value("group.share.max.share.sessions"), self.end_session)
         # By group.
         self._leaders: dict[str, dict[SharePartitionKey, ShareLeader]] = {}
@@ -82,7 +82,7 @@ class SharePartitionManager:
         def count(error: KafkaError | None) -> None:
             for batch in batches if error is None else ():
                 types = batch.acknowledge_types
-                self.figures.acknowledged.update(
+                self.metrics.acknowledged.update(
                     types if len(types) > 1 else {types[0]: batch.last_offset - batch.first_offset + 1}
                 )
             done(error)

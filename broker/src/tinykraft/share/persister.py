@@ -216,9 +216,9 @@ class StatePersister:
             return
         keys = [waiting.popleft() for _ in range(min(len(waiting), KEYS_AT_ONCE))]
         request = make_request(route.kind, route.group_id, ((key, self._queues[key][0].given) for key in keys))
-        self._send(route.node_id, request, partial(self._answered, route, keys))
+        self._send(route.node_id, request, partial(self._on_response, route, keys))
 
-    def _answered(self, route: _Route, keys: list[SharePartitionKey], outcome: Outcome) -> None:
+    def _on_response(self, route: _Route, keys: list[SharePartitionKey], outcome: Outcome) -> None:
         results = {}
         if isinstance(outcome, RequestFailed):
             # They look for their coordinator anew, rather than each wait for a time-out of this one.

@@ -152,11 +152,11 @@ class ShareStateShard:
         """The whole state. A new leader's epoch is written, which fences the earlier ones."""
         known = self._led_by(key, asked.leader_epoch)
         self._check_exists(key)
-        answer = partial(_answer, done, known.whole())
+        response = partial(_answer, done, known.whole())
         if asked.leader_epoch in (UNSET, known.state.leader_epoch):
-            self._journal.when_committed(answer)
+            self._journal.when_committed(response)
         else:
-            self._change(key, known, known.state._replace(leader_epoch=asked.leader_epoch, batches=()), answer)
+            self._change(key, known, known.state._replace(leader_epoch=asked.leader_epoch, batches=()), response)
 
     def write(self, key: SharePartitionKey, change: ShareState, done: OnState) -> None:
         known = self._led_by(key, change.leader_epoch)

@@ -11,7 +11,7 @@ import os
 
 NOWAIT = getattr(os, "RWF_NOWAIT", 0)
 # One call covers at most this much.
-LOOK_BYTES_MAX = 1 << 20
+PROBE_BYTES_MAX = 1 << 20
 
 _libc = ctypes.CDLL(None)
 _mmap, _mincore, _munmap = _libc.mmap, _libc.mincore, _libc.munmap
@@ -26,7 +26,7 @@ _LOWEST_BIT = bytes(number & 1 for number in range(256))
 
 def cached_bytes(descriptor: int, length: int, position: int) -> int:
     """How many bytes from `position` on are in memory, at most `length`. `length` where the kernel does not report it."""
-    length = min(length, LOOK_BYTES_MAX)
+    length = min(length, PROBE_BYTES_MAX)
     start = position - position % mmap.PAGESIZE
     size = position + length - start
     address = _mmap(None, size, mmap.PROT_READ, mmap.MAP_SHARED, descriptor, start)

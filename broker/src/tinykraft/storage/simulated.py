@@ -83,7 +83,7 @@ class SimulatedStorage:
         self.fail_fsync = False
         self.fsync_errno = errno.EIO
         self.fail_writes = False
-        self.life = 0
+        self.incarnation = 0
         # The number of changes, for observers.
         self.changes = 0
         # How many operations the node survives, and the chance that decides how much of the last one happens.
@@ -227,10 +227,10 @@ class SimulatedStorage:
             directory.change((name, None))
 
     def remove_soon(self, paths: Sequence[str], done: OnDone) -> None:
-        life = self.life
+        incarnation = self.incarnation
 
         def remove() -> None:
-            if self.life == life:
+            if self.incarnation == incarnation:
                 for path in paths:
                     self.remove_tree(path)
                 done(None)
@@ -240,10 +240,10 @@ class SimulatedStorage:
     def read_soon(self, file: File, length: int, position: int, done: OnDone) -> None:
         if not isinstance(file, SimulatedFile):
             raise TypeError(f"{file.path} was not opened by this storage")
-        life, inode, path = self.life, file.inode, file.path
+        incarnation, inode, path = self.incarnation, file.inode, file.path
 
         def finish() -> None:
-            if self.life != life:
+            if self.incarnation != incarnation:
                 return
             self.occurred["read from the disk"] += 1
             failure = None
@@ -296,7 +296,7 @@ class SimulatedStorage:
     ) -> None:
         """Covers all writes before the call, and takes simulated time, after the earlier calls of the lane."""
         self.operate()
-        life = self.life
+        incarnation = self.incarnation
         synced: list[tuple[Inode, int]] = []
         found: list[Directory] = []
         first = ""
@@ -315,11 +315,11 @@ class SimulatedStorage:
         except OSError as error:
             self.descriptors -= len(synced) + len(found)
             failure = error.with_traceback(None)  # The frames hold `files`, and with them an open one.
-            self._clock.call_at(self._clock.monotonic_ms(), lambda: done(failure) if self.life == life else None)
+            self._clock.call_at(self._clock.monotonic_ms(), lambda: done(failure) if self.incarnation == incarnation else None)
             return
 
         def finish() -> None:
-            if self.life != life:
+            if self.incarnation != incarnation:
                 return
             self.descriptors -= len(synced) + len(found)
             waiting, count = self._fsyncs[lane]
@@ -428,7 +428,7 @@ class SimulatedStorage:
 
     def crash(self, rng: RandomSource, mode: CrashMode = "process") -> None:
         """The node dies: locks are released, open files and pending callbacks are dead. `torn`: the power fails, too."""
-        self.life += 1
+        self.incarnation += 1
         self.changes += 1
         self._operations_left, self.is_interrupted = None, False
         self._fsyncs = {lane: Fsyncs(0, fsyncs.done) for lane, fsyncs in self._fsyncs.items()}

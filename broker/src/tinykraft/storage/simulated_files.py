@@ -11,7 +11,7 @@ from tinykraft.storage.simulated_nodes import Inode
 class Disk(Protocol):
     """What open files and locks need of `SimulatedStorage`."""
 
-    life: int
+    incarnation: int
     used_bytes: int
     descriptors: int
     locks: dict[str, "SimulatedLock"]
@@ -28,11 +28,11 @@ class Disk(Protocol):
 class SimulatedFile:
     """An open file of `SimulatedStorage`."""
 
-    __slots__ = ("_life", "_storage", "inode", "path")
+    __slots__ = ("_incarnation", "_storage", "inode", "path")
 
     def __init__(self, storage: Disk, path: str, inode: Inode) -> None:
         self._storage = storage
-        self._life = storage.life
+        self._incarnation = storage.incarnation
         self.path = path
         self.inode = inode
 
@@ -75,12 +75,12 @@ class SimulatedFile:
         self.inode.sync()
 
     def close(self) -> None:
-        if self._life == self._storage.life:
+        if self._incarnation == self._storage.incarnation:
             self._storage.descriptors -= 1
-        self._life = -1
+        self._incarnation = -1
 
     def _check(self) -> None:
-        if self._life != self._storage.life:
+        if self._incarnation != self._storage.incarnation:
             raise OSError(errno.EBADF, "closed, or the node crashed since it was opened", self.path)
 
 

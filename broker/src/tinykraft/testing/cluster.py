@@ -251,14 +251,14 @@ class Cluster(Access):
         """The leader's node id, waiting while there is none. LookupError when there is no such partition either."""
         found: int | None = None
 
-        def look() -> bool:
+        def check() -> bool:
             nonlocal found
             states = [state for one in self.metadata(topic).topics for state in one.partitions]
             found = next((state.leader_id for state in states if state.partition_index == partition), None)
             return found is not None and found >= 0
 
         try:
-            self._wait(look, f"{topic}-{partition} has no leader", timeout_s)
+            self._wait(check, f"{topic}-{partition} has no leader", timeout_s)
         except TimeoutError as error:
             if found is None:
                 raise LookupError(f"after {timeout_s} s: partition {partition} of topic {topic!r} does not exist") from error
@@ -273,36 +273,36 @@ class Cluster(Access):
     def wait_until_in_sync(self, timeout_s: float = WAIT_TIMEOUT_S) -> None:
         """Until every replica of every partition is in the ISR."""
 
-        def look() -> bool:
+        def check() -> bool:
             states = [state for topic in self.metadata().topics for state in topic.partitions]
             return all(len(state.isr_nodes) == len(state.replica_nodes) and state.leader_id >= 0 for state in states)
 
-        self._wait(look, "replicas are out of sync", timeout_s)
+        self._wait(check, "replicas are out of sync", timeout_s)
 
     def controller_id(self) -> int:
         """The node whose controller is active, waiting while there is none. (Metadata names any broker, as Kafka's does.)"""
         found = -1
 
-        def look() -> bool:
+        def check() -> bool:
             nonlocal found
             found = self.controller_seen_by(self.bootstrap_servers)
             return found >= 0
 
-        self._wait(look, "no controller is active")
+        self._wait(check, "no controller is active")
         return found
 
     def transaction_coordinator_of(self, transactional_id: str) -> int:
         """The node that coordinates a transactional id, waiting while there is none. The id need not have been used yet."""
         found = -1
 
-        def look() -> bool:
+        def check() -> bool:
             nonlocal found
             with self._connect() as connections:
                 found = connections.transaction_coordinator(transactional_id).node_id
             # For a moment after a kill, the others still name the dead one.
             return self.brokers[found].running
 
-        self._wait(look, f"the transactional id {transactional_id!r} has no coordinator")
+        self._wait(check, f"the transactional id {transactional_id!r} has no coordinator")
         return found
 
     def controller_seen_by(self, bootstrap_servers: str) -> int:

@@ -26,7 +26,7 @@ from tinykraft.transaction.metadata import (
 )
 
 
-class Answer(NamedTuple):
+class ResponseData(NamedTuple):
     """What the response says."""
 
     error: ErrorCode = ErrorCode.NONE
@@ -36,7 +36,7 @@ class Answer(NamedTuple):
     missing: frozenset[TopicPartition] = NO_PARTITIONS
 
 
-Decision = Result[TransactionMetadata, Answer]
+Decision = Result[TransactionMetadata, ResponseData]
 
 
 class NeedsProducerId(Exception):
@@ -76,7 +76,7 @@ class Situation(NamedTuple):
 
 
 Decide = Callable[[Situation], Decision]
-OnAnswer = Callable[[Answer], None]
+OnResponse = Callable[[ResponseData], None]
 
 
 def init_producer_id(situation: Situation, timeout_ms: int, expected: Producer) -> Decision:
@@ -90,7 +90,7 @@ def init_producer_id(situation: Situation, timeout_ms: int, expected: Producer) 
             raise KafkaError(ErrorCode.PRODUCER_FENCED)
     if current.state is State.ONGOING:
         # The producer gets its epoch by asking again, when these markers are written.
-        return Result(Answer(ErrorCode.CONCURRENT_TRANSACTIONS), [_fenced(situation, current)])
+        return Result(ResponseData(ErrorCode.CONCURRENT_TRANSACTIONS), [_fenced(situation, current)])
     producer_id, epoch, last_epoch = current.producer_id, current.producer_epoch, current.last_epoch
     if expected == NO_PRODUCER or epoch in (NO_PRODUCER_EPOCH, expected.epoch):
         last_epoch = NO_PRODUCER_EPOCH if expected == NO_PRODUCER else epoch
@@ -98,15 +98,15 @@ def init_producer_id(situation: Situation, timeout_ms: int, expected: Producer) 
     elif expected.epoch != last_epoch:
         raise KafkaError(ErrorCode.PRODUCER_FENCED)
     initialised = current.initialised(producer_id, epoch, last_epoch, timeout_ms, situation.now_ms)
-    return Result(Answer(producer=Producer(producer_id, epoch)), [initialised])
+    return Result(ResponseData(producer=Producer(producer_id, epoch)), [initialised])
 
 
 def add_partitions(situation: Situation, producer: Producer, partitions: frozenset[TopicPartition], version: int) -> Decision:
     current = situation.settled()
     _check_producer(current, producer)
     if current.state is State.ONGOING and partitions <= current.partitions:
-        return Result(Answer())
-    return Result(Answer(), [current.with_partitions(partitions, version, situation.now_ms)])
+        return Result(ResponseData())
+    return Result(ResponseData(), [current.with_partitions(partitions, version, situation.now_ms)])
 
 
 def verify_partitions(situation: Situation, producer: Producer, partitions: frozenset[TopicPartition]) -> Decision:
@@ -115,7 +115,7 @@ def verify_partitions(situation: Situation, producer: Producer, partitions: froz
     _check_producer(current, producer)
     if current.state in PREPARED:
         raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS)
-    return Result(Answer(missing=partitions - current.partitions))
+    return Result(ResponseData(missing=partitions - current.partitions))
 
 
 def end_in_version_0(situation: Situation, producer: Producer, *, commit: bool) -> Decision:
@@ -123,12 +123,12 @@ def end_in_version_0(situation: Situation, producer: Producer, *, commit: bool) 
     current = situation.known()
     _check_producer(current, producer)
     if current.state is State.ONGOING:
-        return Result(Answer(), [current.prepared(VERSION_0, NO_PRODUCER_ID, situation.now_ms, commit=commit)])
+        return Result(ResponseData(), [current.prepared(VERSION_0, NO_PRODUCER_ID, situation.now_ms, commit=commit)])
     if current.state in PREPARED:
         # Not `StillEnding`: a retry that waited could come after the start of the next transaction, and end that.
         raise KafkaError(ErrorCode.CONCURRENT_TRANSACTIONS)
     _check_outcome(current, commit=commit)
-    return Result(Answer())
+    return Result(ResponseData())
 
 
 def end_in_version_2(situation: Situation, producer: Producer, *, commit: bool) -> Decision:
@@ -138,12 +138,12 @@ def end_in_version_2(situation: Situation, producer: Producer, *, commit: bool) 
         if current.state not in COMPLETE:
             raise KafkaError(ErrorCode.PRODUCER_FENCED)
         _check_outcome(current, commit=commit)
-        return Result(Answer(producer=Producer(current.producer_id, current.producer_epoch)))
+        return Result(ResponseData(producer=Producer(current.producer_id, current.producer_epoch)))
     _check_producer(current, producer)
     if commit and current.state is not State.ONGOING:
         raise KafkaError(ErrorCode.INVALID_TXN_STATE)
     prepared = _prepared_in_version_2(situation, current, commit=commit)
-    return Result(Answer(producer=prepared.next_producer), [prepared])
+    return Result(ResponseData(producer=prepared.next_producer), [prepared])
 
 
 def is_retry(current: TransactionMetadata, producer: Producer) -> bool:
@@ -155,7 +155,7 @@ def is_retry(current: TransactionMetadata, producer: Producer) -> bool:
 
 def abort_if_timed_out(situation: Situation) -> Decision:
     current = situation.known()
-    return Result(Answer(), [_fenced(situation, current)] if current.has_timed_out(situation.now_ms) else [])
+    return Result(ResponseData(), [_fenced(situation, current)] if current.has_timed_out(situation.now_ms) else [])
 
 
 def _fenced(situation: Situation, current: TransactionMetadata) -> TransactionMetadata:

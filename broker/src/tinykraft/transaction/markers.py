@@ -70,7 +70,7 @@ class MarkerDelivery:
             else:
                 by_leader.setdefault(partition.leader, []).append((name, index))
         for leader, led in by_leader.items():
-            self._node.send(leader, self._request(led), partial(self._answered, led))
+            self._node.send(leader, self._request(led), partial(self._on_response, led))
         self._go_on()
 
     def _request(self, partitions: list[TopicPartition]) -> WriteTxnMarkersRequest:
@@ -85,7 +85,7 @@ class MarkerDelivery:
         )
         return WriteTxnMarkersRequest(markers=[marker])
 
-    def _answered(self, asked: list[TopicPartition], outcome: Outcome) -> None:
+    def _on_response(self, asked: list[TopicPartition], outcome: Outcome) -> None:
         """All other errors are tried again: also TRANSACTION_COORDINATOR_FENCED, until this node hears of its successor."""
         if not self._journal.is_open:
             return

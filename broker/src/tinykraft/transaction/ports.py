@@ -12,7 +12,7 @@ from tinykraft.metadata.image import MetadataImage
 
 
 @dataclass(slots=True)
-class Figures:
+class TransactionMetrics:
     """Of all partitions of `__transaction_state` that this node leads. The first two are what its bounds are about."""
 
     id_bytes: int = 0
@@ -35,4 +35,4 @@ class Node:
     send: Callable[[int, Request, OnDone], None]
     # Calls back with an error code and a producer id that nobody has had.
     next_producer_id: Callable[[Callable[[ErrorCode, int], None]], None]
-    figures: Figures = field(default_factory=Figures)
+    figures: TransactionMetrics = field(default_factory=TransactionMetrics)

@@ -19,7 +19,7 @@ from tinykraft.clock.port import Timer
 from tinykraft.coordinator.journal import Journal
 from tinykraft.metadata.features import transaction_version
 from tinykraft.transaction import decisions, records
-from tinykraft.transaction.decisions import Answer, Decide, NeedsProducerId, OnAnswer, Situation, StillEnding
+from tinykraft.transaction.decisions import Decide, NeedsProducerId, OnResponse, ResponseData, Situation, StillEnding
 from tinykraft.transaction.markers import MarkerDelivery
 from tinykraft.transaction.metadata import PREPARED, State, TransactionMetadata
 from tinykraft.transaction.ports import Node
@@ -44,10 +44,10 @@ class Ending:
 
     markers: MarkerDelivery
     hold_until_ms: int
-    held: list[tuple[Decide, OnAnswer]] = field(default_factory=list)
+    held: list[tuple[Decide, OnResponse]] = field(default_factory=list)
     hold_timer: Timer | None = None
 
-    def release(self) -> list[tuple[Decide, OnAnswer]]:
+    def release(self) -> list[tuple[Decide, OnResponse]]:
         if self.hold_timer is not None:
             self.hold_timer.cancel()
         held, self.held, self.hold_timer = self.held, [], None
@@ -55,7 +55,7 @@ class Ending:
 
     def refuse(self, error: ErrorCode) -> None:
         for _, on_answer in self.release():
-            on_answer(Answer(error))
+            on_answer(ResponseData(error))
 
 
 class TransactionShard:
@@ -104,8 +104,8 @@ class TransactionShard:
             if len(self._loaded) % DECODED_PER_STEP == 0:
                 yield
         self._loaded = {}
-        figures = self._node.figures
-        figures.load_ms_max = max(figures.load_ms_max, self._node.clock.monotonic_ms() - self._elected_ms)
+        metrics = self._node.figures
+        metrics.load_ms_max = max(metrics.load_ms_max, self._node.clock.monotonic_ms() - self._elected_ms)
 
     def on_unloaded(self) -> None:
         self._count(-self._id_bytes, -self._open_partitions)
@@ -114,7 +114,7 @@ class TransactionShard:
 
     # Requests.
 
-    def submit(self, transactional_id: str, decide: Decide, on_answer: OnAnswer, spare_id: int = NO_PRODUCER_ID) -> None:
+    def submit(self, transactional_id: str, decide: Decide, on_answer: OnResponse, spare_id: int = NO_PRODUCER_ID) -> None:
         """Decide, write, and call `on_answer` once, when that is committed."""
         level = transaction_version(self._node.image())
         try:
@@ -122,27 +122,29 @@ class TransactionShard:
             for metadata in decision.records:
                 self._check_room(transactional_id, metadata)
                 self._write(transactional_id, metadata)
-            answer = decision.response
+            response = decision.response
         except KafkaError as error:
-            answer = Answer(error.code)
+            response = ResponseData(error.code)
         except NeedsProducerId:
             self._node.next_producer_id(partial(self._submit_with_id, transactional_id, decide, on_answer))
             return
         except StillEnding:
             self._hold(self.endings[transactional_id], decide, on_answer)
             return
-        self.journal.when_committed(lambda code: on_answer(answer if code is ErrorCode.NONE else Answer(code)))
+        self.journal.when_committed(lambda code: on_answer(response if code is ErrorCode.NONE else ResponseData(code)))
 
-    def _submit_with_id(self, transactional_id: str, decide: Decide, on_answer: OnAnswer, code: ErrorCode, spare_id: int) -> None:
+    def _submit_with_id(
+        self, transactional_id: str, decide: Decide, on_answer: OnResponse, code: ErrorCode, spare_id: int
+    ) -> None:
         if code is not ErrorCode.NONE or not self.journal.is_open:
-            on_answer(Answer(code if self.journal.is_open else ErrorCode.NOT_COORDINATOR))
+            on_answer(ResponseData(code if self.journal.is_open else ErrorCode.NOT_COORDINATOR))
         else:
             self.submit(transactional_id, decide, on_answer, spare_id)
 
-    def _hold(self, ending: Ending, decide: Decide, on_answer: OnAnswer) -> None:
+    def _hold(self, ending: Ending, decide: Decide, on_answer: OnResponse) -> None:
         left_ms = ending.hold_until_ms - self._node.clock.monotonic_ms()
         if left_ms <= 0 or len(ending.held) >= HELD_MAX:
-            on_answer(Answer(ErrorCode.CONCURRENT_TRANSACTIONS))
+            on_answer(ResponseData(ErrorCode.CONCURRENT_TRANSACTIONS))
             return
         ending.held.append((decide, on_answer))
         if ending.hold_timer is None:
@@ -204,8 +206,8 @@ class TransactionShard:
 
     def _check_room(self, transactional_id: str, metadata: TransactionMetadata) -> None:
         """Only what adds is refused: known ids go on working, and transactions can always end."""
-        figures, before = self._node.figures, self.transactions.get(transactional_id)
-        if before is None and figures.id_bytes + _bytes_of(transactional_id) > ID_BYTES_MAX:
+        metrics, before = self._node.figures, self.transactions.get(transactional_id)
+        if before is None and metrics.id_bytes + _bytes_of(transactional_id) > ID_BYTES_MAX:
             self._warn(
                 f"refused the new transactional id {transactional_id[:100]!r}: those of this broker fill "
                 f"{ID_BYTES_MAX >> 20} MiB; let producers reuse their ids, or lower transactional.id.expiration.ms"
@@ -213,16 +215,16 @@ class TransactionShard:
             # The only refusal of an id on which every client stops.
             raise KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
         added = len(metadata.partitions) - len(before.partitions) if before is not None else 0
-        if added > 0 and figures.open_partitions + added > OPEN_PARTITIONS_MAX:
+        if added > 0 and metrics.open_partitions + added > OPEN_PARTITIONS_MAX:
             self._warn(
                 f"open transactions have {OPEN_PARTITIONS_MAX} partitions: {transactional_id[:100]!r} waits until some end"
             )
             raise KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
 
     def _warn(self, text: str) -> None:
-        figures, now_ms = self._node.figures, self._node.clock.monotonic_ms()
-        if figures.warned_ms is None or now_ms - figures.warned_ms >= WARNING_INTERVAL_MS:
-            figures.warned_ms = now_ms
+        metrics, now_ms = self._node.figures, self._node.clock.monotonic_ms()
+        if metrics.warned_ms is None or now_ms - metrics.warned_ms >= WARNING_INTERVAL_MS:
+            metrics.warned_ms = now_ms
             log.warning("%s", text)
 
     # Background work, in steps.
@@ -247,8 +249,8 @@ class TransactionShard:
                 self.submit(found[0], decisions.abort_if_timed_out, partial(self._timed_out, *found))
                 yield
 
-    def _timed_out(self, transactional_id: str, metadata: TransactionMetadata, answer: Answer) -> None:
-        if answer.error is ErrorCode.NONE:
+    def _timed_out(self, transactional_id: str, metadata: TransactionMetadata, response: ResponseData) -> None:
+        if response.error is ErrorCode.NONE:
             self._node.figures.timeouts += 1
             text = "aborted the transaction of %r: it was open for more than its transaction.timeout.ms=%d"
             log.info(text, transactional_id[:100], metadata.timeout_ms)

@@ -89,14 +89,14 @@ class Scene:
         """The list gets the response. `owned` are partitions of "t"."""
         if owned is not None:
             fields["topic_partitions"] = [TopicPartitions(topic_id=T, partitions=sorted(owned))] if owned else []
-        answers: list[Any] = []
+        responses: list[Any] = []
         request = ConsumerGroupHeartbeatRequest(group_id="g", member_id=member_id, member_epoch=epoch, **fields)
-        self.coordinator.heartbeats.handle(request, CLIENT, answers.append)
-        return answers
+        self.coordinator.heartbeats.handle(request, CLIENT, responses.append)
+        return responses
 
     def beat(self, member_id: str, epoch: int, owned: set[int] | None = None, **fields: Any) -> Any:
-        (answer,) = self.send(member_id, epoch, owned, **fields)
-        return answer
+        (response,) = self.send(member_id, epoch, owned, **fields)
+        return response
 
     def join(self, member_id: str, **fields: Any) -> Any:
         return self.beat(member_id, 0, set(), **{"rebalance_timeout_ms": REBALANCE_MS, "subscribed_topic_names": ["t"]} | fields)
@@ -113,9 +113,9 @@ class Scene:
         offsets = [OffsetCommitRequestPartition(partition_index=partition, committed_offset=7)]
         topics = [OffsetCommitRequestTopic(name="t", topic_id=T, partitions=offsets)]
         request = OffsetCommitRequest(group_id="g", member_id=member_id, generation_id_or_member_epoch=epoch, topics=topics)
-        answers: list[Any] = []
-        self.manager.offset_commit(request, version, answers.append, producer)
-        return error(answers[0].topics[0].partitions[0])
+        responses: list[Any] = []
+        self.manager.offset_commit(request, version, responses.append, producer)
+        return error(responses[0].topics[0].partitions[0])
 
 
 def partitions(response: Any, topic_id: UUID = T) -> set[int]:

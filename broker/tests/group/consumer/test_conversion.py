@@ -43,35 +43,35 @@ class Classic:
             protocol_type="consumer",
             protocols=[JoinGroupRequestProtocol(name=name, metadata=metadata) for name in self.assignors],
         )
-        answers: list[Any] = []
+        responses: list[Any] = []
 
         def joined(response: Any) -> None:
-            answers.append(response)
+            responses.append(response)
             if error(response) == "NONE":
                 self.member_id, self.generation = response.member_id, response.generation_id
 
         self.scene.manager.join_group(request, version, CLIENT, joined)
         self.scene.wait(0)
-        return answers
+        return responses
 
     def sync(self, shares: dict[str, set[int]] | None = None) -> list[Any]:
         request = SyncGroupRequest(**self.who, member_id=self.member_id, generation_id=self.generation)
         for member_id, share in (shares or {}).items():
             assignment = encode_assignment(("t", index) for index in share)
             request.assignments.append(SyncGroupRequestAssignment(member_id=member_id, assignment=assignment))
-        answers: list[Any] = []
-        self.scene.manager.sync_group(request, answers.append)
-        return answers
+        responses: list[Any] = []
+        self.scene.manager.sync_group(request, responses.append)
+        return responses
 
     def rejoin(self, owned: set[int] = frozenset()) -> set[int]:
         self.join(owned)
         return share_in(self.sync()[0])
 
     def heartbeat(self) -> str:
-        answers: list[Any] = []
+        responses: list[Any] = []
         request = HeartbeatRequest(**self.who, member_id=self.member_id, generation_id=self.generation)
-        self.scene.manager.heartbeat(request, answers.append)
-        return error(answers[0])
+        self.scene.manager.heartbeat(request, responses.append)
+        return error(responses[0])
 
     def leave(self) -> None:
         request = LeaveGroupRequest(group_id="g", members=[MemberIdentity(member_id=self.member_id)] * 2)

@@ -119,9 +119,9 @@ def test_who_may_fetch(scene: Scene) -> None:
     scene.pair()
     assert error(fetched(scene)) == error(fetched(scene, member_id="a", member_epoch=3)) == "NONE"
     assert error(fetched(scene, member_id="a", member_epoch=2)) == "STALE_MEMBER_EPOCH"
-    answers: list[Any] = []
-    scene.manager.offset_fetch_stable(OffsetFetchRequestGroup(group_id="g", member_id="c", member_epoch=3), answers.append)
-    assert [error(one) for one in answers] == ["UNKNOWN_MEMBER_ID"]
+    responses: list[Any] = []
+    scene.manager.offset_fetch_stable(OffsetFetchRequestGroup(group_id="g", member_id="c", member_epoch=3), responses.append)
+    assert [error(one) for one in responses] == ["UNKNOWN_MEMBER_ID"]
 
 
 def test_offsets_of_subscribed_topics_neither_expire_nor_can_be_deleted(scene: Scene) -> None:
@@ -130,9 +130,9 @@ def test_offsets_of_subscribed_topics_neither_expire_nor_can_be_deleted(scene: S
     scene.join("a")
     scene.coordinator.offsets.expire()
     topics = [OffsetDeleteRequestTopic(name=name, partitions=[OffsetDeleteRequestPartition()]) for name in "tu"]
-    answers: list[Any] = []
-    scene.manager.offset_delete(OffsetDeleteRequest(group_id="g", topics=topics), answers.append)
-    assert [error(topic.partitions[0]) for topic in answers[0].topics] == ["GROUP_SUBSCRIBED_TO_TOPIC", "NONE"]
+    responses: list[Any] = []
+    scene.manager.offset_delete(OffsetDeleteRequest(group_id="g", topics=topics), responses.append)
+    assert [error(topic.partitions[0]) for topic in responses[0].topics] == ["GROUP_SUBSCRIBED_TO_TOPIC", "NONE"]
     assert len(fetched(scene).topics) == 1
     scene.beat("a", -1)
     scene.coordinator.offsets.expire()
@@ -142,11 +142,11 @@ def test_offsets_of_subscribed_topics_neither_expire_nor_can_be_deleted(scene: S
 def test_only_an_empty_group_is_deleted(scene: Scene) -> None:
     scene.join("a")
     scene.commit("a", 2, 0)
-    answers: list[Any] = []
-    scene.manager.delete_groups(DeleteGroupsRequest(groups_names=["g"]), answers.append)
+    responses: list[Any] = []
+    scene.manager.delete_groups(DeleteGroupsRequest(groups_names=["g"]), responses.append)
     scene.beat("a", -1)
-    scene.manager.delete_groups(DeleteGroupsRequest(groups_names=["g"]), answers.append)
-    assert [error(one.results[0]) for one in answers] == ["NON_EMPTY_GROUP", "NONE"]
+    scene.manager.delete_groups(DeleteGroupsRequest(groups_names=["g"]), responses.append)
+    assert [error(one.results[0]) for one in responses] == ["NON_EMPTY_GROUP", "NONE"]
     scene.load()
     assert (scene.group, fetched(scene).topics) == (None, [])
 

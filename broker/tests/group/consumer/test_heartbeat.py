@@ -146,10 +146,10 @@ def test_many_different_subscriptions_are_read_in_steps(scene: Scene, monkeypatc
 
 def test_a_member_learns_only_what_is_committed(scene: Scene) -> None:
     scene.log.hold = True
-    answers = scene.send("a", 0, set(), rebalance_timeout_ms=1, subscribed_topic_names=["t"])
-    assert answers == []
+    responses = scene.send("a", 0, set(), rebalance_timeout_ms=1, subscribed_topic_names=["t"])
+    assert responses == []
     scene.log.release(ErrorCode.REQUEST_TIMED_OUT)
-    assert (error(answers[0]), answers[0].assignment) == ("COORDINATOR_NOT_AVAILABLE", None)
+    assert (error(responses[0]), responses[0].assignment) == ("COORDINATOR_NOT_AVAILABLE", None)
     scene.log.release()
     assert partitions(scene.join("a")) == ALL
 
@@ -246,9 +246,9 @@ def test_no_partition_has_two_owners_whatever_is_lost(scene: Scene, seed: int) -
 
     def beat(name: str, *, is_lost: bool = False) -> None:
         epoch, owned = clients[name]
-        answer: Any = scene.beat(name, epoch, owned, rebalance_timeout_ms=REBALANCE_MS, subscribed_topic_names=["t"])
-        if not is_lost and error(answer) != "COORDINATOR_NOT_AVAILABLE":
-            clients[name] = (0, set()) if answer.error_code else (answer.member_epoch, partitions(answer))
+        response: Any = scene.beat(name, epoch, owned, rebalance_timeout_ms=REBALANCE_MS, subscribed_topic_names=["t"])
+        if not is_lost and error(response) != "COORDINATOR_NOT_AVAILABLE":
+            clients[name] = (0, set()) if response.error_code else (response.member_epoch, partitions(response))
         held = [index for _, indexes in clients.values() for index in indexes]
         assert len(held) == len(set(held))
 

@@ -27,9 +27,9 @@ def join(scene: Scene) -> Any:
     request = ConsumerGroupHeartbeatRequest(
         group_id=NAME, member_id="a", rebalance_timeout_ms=10_000, subscribed_topic_names=[NAME], topic_partitions=[]
     )
-    answers: list[Any] = []
-    scene.coordinator.heartbeats.handle(request, Client("raw", "/127.0.0.1"), answers.append)
-    return answers[0]
+    responses: list[Any] = []
+    scene.coordinator.heartbeats.handle(request, Client("raw", "/127.0.0.1"), responses.append)
+    return responses[0]
 
 
 def test_the_group_goes_on_here_without_a_change() -> None:
@@ -37,8 +37,8 @@ def test_the_group_goes_on_here_without_a_change() -> None:
     scene.topic(NAME, TOPIC_ID, 2)
     scene.log.add(list(RECORDS.items()))
     scene.load()
-    answer = join(scene)
-    assert (answer.member_epoch, partitions(answer, TOPIC_ID), scene.written(1)) == (2, {0, 1}, [])
+    response = join(scene)
+    assert (response.member_epoch, partitions(response, TOPIC_ID), scene.written(1)) == (2, {0, 1}, [])
 
 
 def test_the_same_join_writes_the_same_here() -> None:

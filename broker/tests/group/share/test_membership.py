@@ -109,21 +109,21 @@ def test_a_member_that_must_wait_for_the_next_assignment_asks_again_soon(node: N
 
 def test_a_topic_that_a_member_gives_up_is_not_its_own_until_the_next_assignment(node: Node) -> None:
     epoch = node.ask(beat()).member_epoch
-    answer = node.ask(beat("a", epoch, ["other"]))
-    assert (answer.member_epoch, assigned(answer)) == (epoch, [])
+    response = node.ask(beat("a", epoch, ["other"]))
+    assert (response.member_epoch, assigned(response)) == (epoch, [])
 
 
 @pytest.mark.parametrize(("code", "rest_ms"), [(ErrorCode.COORDINATOR_NOT_AVAILABLE, 0), (ErrorCode.INVALID_REQUEST, 30_000)])
 def test_partitions_are_assigned_only_once_they_are_initialized(node: Node, code: ErrorCode, rest_ms: int) -> None:
     release, began = hold(node, "initialize"), node.clock.now_ms
-    answer = node.ask(beat())
-    assert (assigned(answer), node.clock.now_ms - began) == ([], JOIN_WAIT_MS)
+    response = node.ask(beat())
+    assert (assigned(response), node.clock.now_ms - began) == ([], JOIN_WAIT_MS)
     release(code)
     began = node.clock.now_ms
-    while answer.assignment is None or not assigned(answer):
+    while response.assignment is None or not assigned(response):
         node.pass_time(1000)
-        answer = node.ask(beat("a", answer.member_epoch))
-    assert assigned(answer) == [0, 1]
+        response = node.ask(beat("a", response.member_epoch))
+    assert assigned(response) == [0, 1]
     assert rest_ms <= node.clock.now_ms - began <= rest_ms + 2000
 
 
@@ -179,8 +179,8 @@ def test_each_alteration_has_a_higher_state_epoch(node: Node) -> None:
 def test_nothing_else_happens_to_a_group_while_it_is_altered(node: Node) -> None:
     release = hold(node, "initialize")
     altering = node.send(move(5))
-    answers = [node.ask(beat()), node.ask(move(6)), *node.ask(DELETE).results]
-    assert codes(answers) == ["COORDINATOR_LOAD_IN_PROGRESS"] * 3
+    responses = [node.ask(beat()), node.ask(move(6)), *node.ask(DELETE).results]
+    assert codes(responses) == ["COORDINATOR_LOAD_IN_PROGRESS"] * 3
     release()
     assert codes(altering.answers[0].responses[0].partitions) == ["NONE"]
     assert (assigned(node.ask(beat())), starts(node)) == ([0, 1], [5, -1])
@@ -202,9 +202,9 @@ def test_a_group_stays_until_its_states_are_gone(node: Node) -> None:
 
 
 def test_a_group_whose_records_were_lost_goes_on_where_it_was(node: Node) -> None:
-    answered: list[object] = []
-    node.services.persister.initialize("g", 9, {(node.topic_id("t"), 0): 5}, answered.append)
-    node.until(lambda: bool(answered))
+    responded: list[object] = []
+    node.services.persister.initialize("g", 9, {(node.topic_id("t"), 0): 5}, responded.append)
+    node.until(lambda: bool(responded))
     assert (assigned(node.ask(beat())), starts(node)) == ([0, 1], [5, -1])
 
 
@@ -224,8 +224,8 @@ def test_a_new_coordinator_restores_only_the_states_that_were_lost(node: Node) -
 
 
 def refusals(node: Node) -> list[str]:
-    answers = [node.ask(move(0)), *node.ask(DESCRIBE).groups, *node.ask(OFFSETS).groups]
-    return codes([*answers, node.ask(DeleteShareGroupOffsetsRequest(group_id="g"))])
+    responses = [node.ask(move(0)), *node.ask(DESCRIBE).groups, *node.ask(OFFSETS).groups]
+    return codes([*responses, node.ask(DeleteShareGroupOffsetsRequest(group_id="g"))])
 
 
 def test_at_level_0_nothing_is_served_and_no_topic_is_made(node: Node) -> None:

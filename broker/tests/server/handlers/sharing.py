@@ -60,8 +60,8 @@ class Coordinator:
     def answer(self, error: ErrorCode = ErrorCode.NONE) -> None:
         assert self._waiting, "nothing was asked"
         waiting, self._waiting, self.is_slow, self.error = self._waiting, [], False, error
-        for answer in waiting:
-            answer()
+        for response in waiting:
+            response()
         self.error = ErrorCode.NONE
 
 
@@ -71,8 +71,8 @@ def configure(node: Node, **settings: object) -> None:
         configs.AlterableConfig(name=f"share.{name.replace('_', '.')}", value=str(value)) for name, value in settings.items()
     ]
     resource = configs.AlterConfigsResource(resource_type=GROUP_RESOURCE, resource_name="g", configs=changes)
-    answer = node.ask(configs.IncrementalAlterConfigsRequest(resources=[resource]))
-    assert codes(answer.responses) == ["NONE"], answer
+    response = node.ask(configs.IncrementalAlterConfigsRequest(resources=[resource]))
+    assert codes(response.responses) == ["NONE"], response
 
 
 def _batches(acks: tuple[Ack, ...]) -> list[AcknowledgementBatch]:

@@ -67,9 +67,9 @@ def test_every_version(ready: Node, version: int) -> None:
     ],
 )
 def test_what_is_refused(ready: Node, fields: dict[str, Any], code: str, words: str) -> None:
-    answer = ready.ask(joining(**fields))
-    assert codes([answer]) == [code]
-    assert words in answer.error_message
+    response = ready.ask(joining(**fields))
+    assert codes([response]) == [code]
+    assert words in response.error_message
 
 
 def test_a_topic_that_may_not_be_described_hides_the_group(ready: Node, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -29,5 +29,5 @@ def test_every_version(node: Node, version: int, listener: str) -> None:
 @pytest.mark.parametrize(("topic", "index"), [("__cluster_metadata", 1), ("t", 0)])
 def test_there_is_one_quorum(node: Node, topic: str, index: int) -> None:
     node.topic("t")
-    answers = node.ask(request(topic, index)).topics[0].partitions
-    assert codes(answers) == ["UNKNOWN_TOPIC_OR_PARTITION"]
+    responses = node.ask(request(topic, index)).topics[0].partitions
+    assert codes(responses) == ["UNKNOWN_TOPIC_OR_PARTITION"]

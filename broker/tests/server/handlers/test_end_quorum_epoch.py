@@ -12,6 +12,6 @@ from ..world import Node
 def test_a_leader_is_ended_by_itself_alone(node: Node, leader: int, code: ErrorCode, version: int) -> None:
     data = PartitionData(leader_id=leader, leader_epoch=1)
     request = EndQuorumEpochRequest(topics=[TopicData(topic_name="__cluster_metadata", partitions=[data])])
-    (answer,) = node.ask(request, version, listener="CONTROLLER").topics[0].partitions
-    assert (answer.error_code, answer.leader_id, answer.leader_epoch) == (code, 1, 1)
+    (response,) = node.ask(request, version, listener="CONTROLLER").topics[0].partitions
+    assert (response.error_code, response.leader_id, response.leader_epoch) == (code, 1, 1)
     assert node.broker.driver.is_leader

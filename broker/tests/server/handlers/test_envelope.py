@@ -47,27 +47,27 @@ def opened(answer: Any, request: type[Request], response: Any, version: int) -> 
 @pytest.mark.parametrize("version", [2, 4, 5, 7])
 def test_a_forwarded_request_is_decided_in_its_version(node: Node, version: int) -> None:
     topic = CreatableTopic(name="t", num_partitions=2, replication_factor=1)
-    answer = ask(node, enveloped(CreateTopicsRequest(topics=[topic], timeout_ms=1000), version))
-    response = opened(answer, CreateTopicsRequest, CreateTopicsResponse, version)
+    result = ask(node, enveloped(CreateTopicsRequest(topics=[topic], timeout_ms=1000), version))
+    response = opened(result, CreateTopicsRequest, CreateTopicsResponse, version)
     assert [(one.name, one.error_code) for one in response.topics] == [("t", ErrorCode.NONE)]
     assert len(node.services.metadata.image.topics["t"].partitions) == 2
 
 
 def test_refusals_of_the_request_itself_are_inside(node: Node) -> None:
-    answer = ask(node, enveloped(UnregisterBrokerRequest(broker_id=9), 0))
-    response = opened(answer, UnregisterBrokerRequest, UnregisterBrokerResponse, 0)
+    result = ask(node, enveloped(UnregisterBrokerRequest(broker_id=9), 0))
+    response = opened(result, UnregisterBrokerRequest, UnregisterBrokerResponse, 0)
     assert response.error_code == ErrorCode.BROKER_ID_NOT_REGISTERED
-    answer = ask(node, enveloped(ElectLeadersRequest(election_type=0, topic_partitions=None), 2))
-    assert opened(answer, ElectLeadersRequest, ElectLeadersResponse, 2).error_code == ErrorCode.NONE
+    result = ask(node, enveloped(ElectLeadersRequest(election_type=0, topic_partitions=None), 2))
+    assert opened(result, ElectLeadersRequest, ElectLeadersResponse, 2).error_code == ErrorCode.NONE
 
 
 def test_what_is_only_read_is_answered_as_well(node: Node) -> None:
     """`kafka-topics --describe` and `kafka-metadata-quorum` ask a broker, and Apache Kafka's forwards that."""
-    answer = ask(node, enveloped(ListPartitionReassignmentsRequest(topics=None), 0))
-    assert opened(answer, ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, 0).topics == []
+    response = ask(node, enveloped(ListPartitionReassignmentsRequest(topics=None), 0))
+    assert opened(response, ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, 0).topics == []
     topic = TopicData(topic_name="__cluster_metadata", partitions=[PartitionData(partition_index=0)])
-    answer = ask(node, enveloped(DescribeQuorumRequest(topics=[topic]), 2))
-    (found,) = opened(answer, DescribeQuorumRequest, DescribeQuorumResponse, 2).topics
+    response = ask(node, enveloped(DescribeQuorumRequest(topics=[topic]), 2))
+    (found,) = opened(response, DescribeQuorumRequest, DescribeQuorumResponse, 2).topics
     assert found.partitions[0].leader_id == node.services.node_id
 
 
@@ -86,7 +86,7 @@ def test_a_controller_that_stops_before_the_commit(node: Node) -> None:
     asked = node.send(CREATE, 0, listener="CONTROLLER")
     assert asked.answers == []
     node.services.quorum.stop()
-    assert [answer.error_code for answer in asked.answers] == [ErrorCode.NOT_CONTROLLER]
+    assert [response.error_code for response in asked.answers] == [ErrorCode.NOT_CONTROLLER]
 
 
 def test_what_is_no_business_of_the_controller(node: Node) -> None:

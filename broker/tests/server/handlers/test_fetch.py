@@ -63,9 +63,9 @@ def test_every_version(node: Node, version: int) -> None:
     node.produce("t", b"a")
     topic = wanted("t", 0)
     topic.topic_id = node.topic_id("t")
-    (answer,) = node.ask(request(topic), version).responses
-    assert values(answer.partitions[0]) == [b"a"]
-    assert (answer.topic, answer.topic_id) == (("t", uuid.UUID(int=0)) if version < 13 else ("", node.topic_id("t")))
+    (response,) = node.ask(request(topic), version).responses
+    assert values(response.partitions[0]) == [b"a"]
+    assert (response.topic, response.topic_id) == (("t", uuid.UUID(int=0)) if version < 13 else ("", node.topic_id("t")))
 
 
 def test_the_batch_that_holds_the_offset_is_given_whole(node: Node) -> None:

@@ -33,8 +33,8 @@ def ask(
 ) -> ResponsePartitionSnapshot:
     data = PartitionSnapshot(current_leader_epoch=epoch, snapshot_id=SnapshotId(end_offset=end, epoch=1), position=position)
     request = FetchSnapshotRequest(max_bytes=size, topics=[TopicSnapshot(name="__cluster_metadata", partitions=[data])])
-    answer: ResponsePartitionSnapshot = node.ask(request, version, listener="CONTROLLER").topics[0].partitions[0]
-    return answer
+    response: ResponsePartitionSnapshot = node.ask(request, version, listener="CONTROLLER").topics[0].partitions[0]
+    return response
 
 
 @pytest.mark.parametrize("version", [0, 1])

@@ -15,9 +15,9 @@ def request(transactional_id: str | None = None, producer_id: int = -1, epoch: i
 
 @pytest.mark.parametrize("version", range(6))
 def test_every_producer_has_an_id_of_its_own(node: Node, version: int) -> None:
-    answers = [node.ask(request(), version) for _ in range(3)]
-    assert [(one.error_code, one.producer_epoch) for one in answers] == [(0, 0)] * 3
-    assert len({one.producer_id for one in answers}) == 3
+    responses = [node.ask(request(), version) for _ in range(3)]
+    assert [(one.error_code, one.producer_epoch) for one in responses] == [(0, 0)] * 3
+    assert len({one.producer_id for one in responses}) == 3
 
 
 def test_who_comes_back_without_a_transaction_gets_a_new_id(node: Node) -> None:
@@ -37,5 +37,5 @@ def test_who_comes_back_without_a_transaction_gets_a_new_id(node: Node) -> None:
     ],
 )
 def test_what_is_refused(node: Node, asked: InitProducerIdRequest, code: ErrorCode) -> None:
-    answer = node.ask(asked)
-    assert (answer.error_code, answer.producer_id, answer.producer_epoch) == (code, -1, -1)
+    response = node.ask(asked)
+    assert (response.error_code, response.producer_id, response.producer_epoch) == (code, -1, -1)

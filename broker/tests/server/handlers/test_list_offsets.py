@@ -21,9 +21,9 @@ def request(*timestamps: int, topic: str = "t", epoch: int = -1, index: int = 0)
 
 def found(node: Node, timestamp: int, version: int = 11) -> tuple[int, int, int]:
     """(timestamp, offset, leader epoch)"""
-    (answer,) = node.ask(request(timestamp), version).topics[0].partitions
-    assert answer.error_code == ErrorCode.NONE
-    return answer.timestamp, answer.offset, answer.leader_epoch
+    (response,) = node.ask(request(timestamp), version).topics[0].partitions
+    assert response.error_code == ErrorCode.NONE
+    return response.timestamp, response.offset, response.leader_epoch
 
 
 @pytest.fixture
@@ -76,8 +76,8 @@ def test_every_version(filled: Node, version: int) -> None:
 )
 def test_special_times_belong_to_versions(filled: Node, timestamp: int, since: int) -> None:
     for version in range(1, 12):
-        (answer,) = filled.ask(request(timestamp), version).topics[0].partitions
-        assert answer.error_code == (ErrorCode.NONE if version >= since else ErrorCode.UNSUPPORTED_VERSION), version
+        (response,) = filled.ask(request(timestamp), version).topics[0].partitions
+        assert response.error_code == (ErrorCode.NONE if version >= since else ErrorCode.UNSUPPORTED_VERSION), version
 
 
 def test_what_does_not_exist_or_is_asked_twice(filled: Node) -> None:
@@ -122,12 +122,12 @@ def test_a_new_leader_tells_no_end_before_that_of_the_former_one(
     partition = filled.partition("t")
     assert partition.leader is not None
     partition.leader.epoch_start_offset, partition.high_watermark = 4, 2
-    (answer,) = filled.ask(request(timestamp), version).topics[0].partitions
-    assert answer.error_code == expected
+    (response,) = filled.ask(request(timestamp), version).topics[0].partitions
+    assert response.error_code == expected
     partition.leader.epoch_start_offset = 2
-    (answer,) = filled.ask(request(timestamp), version).topics[0].partitions
-    assert answer.error_code == ErrorCode.NONE
-    assert answer.offset <= 2
+    (response,) = filled.ask(request(timestamp), version).topics[0].partitions
+    assert response.error_code == ErrorCode.NONE
+    assert response.offset <= 2
 
 
 def test_what_is_not_committed_is_not_the_newest(filled: Node) -> None:

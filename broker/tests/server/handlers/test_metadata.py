@@ -100,23 +100,23 @@ def test_old_versions_always_allow_it(node: Node) -> None:
 
 def test_nothing_is_made_when_the_broker_forbids_it() -> None:
     with running(auto_create_topics_enable="false") as node:
-        answer = node.ask(asked("new", allow_auto_topic_creation=True)).topics[0]
-        assert answer.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+        response = node.ask(asked("new", allow_auto_topic_creation=True)).topics[0]
+        assert response.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         node.pass_time(1000)
         assert "new" not in node.services.metadata.image.topics
 
 
 @pytest.mark.parametrize("name", ["", ".", "..", "a b", "ä", "x" * 250])
 def test_names_that_cannot_be(node: Node, name: str) -> None:
-    answer = node.ask(asked(name, allow_auto_topic_creation=True)).topics[0]
-    assert (answer.name, answer.error_code) == (name, ErrorCode.INVALID_TOPIC_EXCEPTION)
+    response = node.ask(asked(name, allow_auto_topic_creation=True)).topics[0]
+    assert (response.name, response.error_code) == (name, ErrorCode.INVALID_TOPIC_EXCEPTION)
 
 
 def test_a_name_that_collides_is_never_made(node: Node) -> None:
     node.topic("a.b")
     for _ in range(2):
-        answer = node.ask(asked("a_b", allow_auto_topic_creation=True)).topics[0]
-        assert answer.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+        response = node.ask(asked("a_b", allow_auto_topic_creation=True)).topics[0]
+        assert response.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         node.pass_time(1000)
     assert "a_b" not in node.services.metadata.image.topics
     assert node.services.creating == {}
@@ -124,11 +124,11 @@ def test_a_name_that_collides_is_never_made(node: Node) -> None:
 
 def test_internal_topics_are_made_as_they_must_be(node: Node) -> None:
     """Who asks for `__consumer_offsets` gets the one the coordinator wants, not one with the defaults."""
-    answer = node.ask(asked("__consumer_offsets", allow_auto_topic_creation=True)).topics[0]
-    assert (answer.error_code, answer.is_internal) == (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, True)
+    response = node.ask(asked("__consumer_offsets", allow_auto_topic_creation=True)).topics[0]
+    assert (response.error_code, response.is_internal) == (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, True)
     node.until(lambda: "__consumer_offsets" in node.services.metadata.image.topics)
-    answer = node.ask(asked("__consumer_offsets")).topics[0]
-    assert (len(answer.partitions), answer.is_internal) == (5, True)
+    response = node.ask(asked("__consumer_offsets")).topics[0]
+    assert (len(response.partitions), response.is_internal) == (5, True)
     assert node.services.replicas.topic_configs["__consumer_offsets"].cleanup_policy == "compact"
     node.ask(asked("__transaction_state", allow_auto_topic_creation=True))
     node.pass_time(1000)

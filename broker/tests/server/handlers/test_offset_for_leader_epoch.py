@@ -35,17 +35,17 @@ def filled(node: Node) -> Node:
     ("epoch", "expected"), [(0, (0, 2)), (1, (0, 2)), (2, (0, 2)), (3, (3, 5)), (4, (-1, -1)), (-1, (-1, -1))]
 )
 def test_where_an_epoch_ends(filled: Node, version: int, epoch: int, expected: tuple[int, int]) -> None:
-    (answer,) = filled.ask(request(epoch), version).topics[0].partitions
-    assert (answer.leader_epoch, answer.end_offset) == expected
+    (response,) = filled.ask(request(epoch), version).topics[0].partitions
+    assert (response.leader_epoch, response.end_offset) == expected
 
 
 @pytest.mark.parametrize(
     ("current", "code"), [(-1, "NONE"), (3, "NONE"), (2, "FENCED_LEADER_EPOCH"), (4, "UNKNOWN_LEADER_EPOCH")]
 )
 def test_the_epoch_of_the_reader(filled: Node, current: int, code: str) -> None:
-    answers = filled.ask(request(3, current=current)).topics[0].partitions
-    assert codes(answers) == [code]
-    assert (answers[0].end_offset == -1) == (code != "NONE")
+    responses = filled.ask(request(3, current=current)).topics[0].partitions
+    assert codes(responses) == [code]
+    assert (responses[0].end_offset == -1) == (code != "NONE")
 
 
 def test_what_does_not_exist(node: Node) -> None:

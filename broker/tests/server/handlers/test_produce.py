@@ -34,9 +34,9 @@ def test_the_answer_names_the_time_only_where_the_broker_sets_it(node: Node) -> 
 @pytest.mark.parametrize("version", range(3, 13))
 def test_every_version_that_names_topics(node: Node, version: int) -> None:
     node.topic("t")
-    answer = node.produce_batch("t", batch(b"v"), version=version)
-    assert (answer.error_code, answer.base_offset) == (ErrorCode.NONE, 0)
-    assert answer.log_start_offset == (0 if version >= 5 else -1)
+    response = node.produce_batch("t", batch(b"v"), version=version)
+    assert (response.error_code, response.base_offset) == (ErrorCode.NONE, 0)
+    assert response.log_start_offset == (0 if version >= 5 else -1)
 
 
 def test_topics_by_id(node: Node) -> None:
@@ -49,9 +49,9 @@ def test_topics_by_id(node: Node) -> None:
     ]
     response = node.ask(ProduceRequest(acks=1, timeout_ms=1000, topic_data=topics), 13)
     assert [topic.topic_id for topic in response.responses] == [known, known, unknown]
-    answers = [topic.partition_responses[0] for topic in response.responses]
-    assert codes(answers) == ["NONE", "UNKNOWN_TOPIC_OR_PARTITION", "UNKNOWN_TOPIC_ID"]
-    assert [answer.base_offset for answer in answers] == [0, -1, -1]
+    responses = [topic.partition_responses[0] for topic in response.responses]
+    assert codes(responses) == ["NONE", "UNKNOWN_TOPIC_OR_PARTITION", "UNKNOWN_TOPIC_ID"]
+    assert [result.base_offset for result in responses] == [0, -1, -1]
 
 
 def damaged(records: bytes) -> bytes:
@@ -73,10 +73,10 @@ def damaged(records: bytes) -> bytes:
 )
 def test_what_is_refused(node: Node, records: bytes | None, code: ErrorCode | None) -> None:
     node.topic("t")
-    answer = node.produce_batch("t", records)
-    assert answer.error_code == (code or ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
-    assert answer.base_offset == -1
-    assert answer.error_message
+    response = node.produce_batch("t", records)
+    assert response.error_code == (code or ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
+    assert response.base_offset == -1
+    assert response.error_message
     assert node.partition("t").log.log_end_offset == 0
 
 
@@ -96,10 +96,10 @@ def test_records_that_are_refused_are_named(node: Node) -> None:
     node.topic("t", message_timestamp_after_max_ms="1000")
     late = node.clock.wall_ms() + 100_000
     records = build_batch([Record(0, 1000, b"k", b"old"), Record(0, late, b"k", b"new")])
-    answer = node.produce_batch("t", records)
-    assert answer.error_code == ErrorCode.INVALID_TIMESTAMP
-    assert [one.batch_index for one in answer.record_errors] == [1]
-    assert "out of range" in answer.record_errors[0].batch_index_error_message
+    response = node.produce_batch("t", records)
+    assert response.error_code == ErrorCode.INVALID_TIMESTAMP
+    assert [one.batch_index for one in response.record_errors] == [1]
+    assert "out of range" in response.record_errors[0].batch_index_error_message
     # Before version 8 there is no place for it.
     assert node.produce_batch("t", records, version=7).record_errors == []
 
@@ -143,16 +143,16 @@ def test_nothing_is_said_to_acks_0(node: Node) -> None:
 def test_internal_topics_are_not_for_clients(node: Node) -> None:
     node.services.groups.ensure_topic()
     node.until(lambda: "__consumer_offsets" in node.services.metadata.image.topics)
-    answer = node.produce_batch("__consumer_offsets", batch(b"v"))
-    assert answer.error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
+    response = node.produce_batch("__consumer_offsets", batch(b"v"))
+    assert response.error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
 
 
 def test_a_transactional_id_alone_makes_no_transaction(node: Node) -> None:
     node.topic("t")
     request = produce_request("t", batch(b"v"))
     request.transactional_id = "tx"
-    answer = node.ask(request, 9).responses[0].partition_responses[0]
-    assert answer.error_code == ErrorCode.NONE
+    response = node.ask(request, 9).responses[0].partition_responses[0]
+    assert response.error_code == ErrorCode.NONE
     assert node.partition("t").last_stable_offset == 1
 
 
@@ -182,9 +182,9 @@ def test_who_asks_the_wrong_broker_is_told_the_leader(node: Node) -> None:
     assert partition.image is not None
     partition.follow(replace(partition.image, leader=2))
     response = node.ask(produce_request("t", batch(b"v")), 12)
-    answer = response.responses[0].partition_responses[0]
-    assert answer.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
-    assert (answer.current_leader.leader_id, answer.current_leader.leader_epoch) == (1, 0)
+    result = response.responses[0].partition_responses[0]
+    assert result.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    assert (result.current_leader.leader_id, result.current_leader.leader_epoch) == (1, 0)
     assert [(one.node_id, one.host, one.port) for one in response.node_endpoints] == [(1, "broker.example", 9092)]
     old = node.ask(produce_request("t", batch(b"v")), 9)
     assert (codes(old.responses[0].partition_responses), old.node_endpoints) == (["NOT_LEADER_OR_FOLLOWER"], [])
@@ -202,8 +202,8 @@ def test_who_waits_at_a_deleted_topic_is_not_sent_to_its_successor(node: Node, m
         encode_record(PartitionRecord(partition_id=0, topic_id=successor, replicas=[2], isr=[2], leader=2, leader_epoch=5)),
     ]
     metadata.handle_commit(values, metadata.image.offset + len(values))
-    (answer,) = waiting.answers[0].responses[0].partition_responses  # type: ignore[attr-defined]
-    assert (answer.error_code, answer.current_leader.leader_id) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, -1)
+    (response,) = waiting.answers[0].responses[0].partition_responses  # type: ignore[attr-defined]
+    assert (response.error_code, response.current_leader.leader_id) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, -1)
 
 
 def test_a_full_disk_is_said_and_gone_again() -> None:

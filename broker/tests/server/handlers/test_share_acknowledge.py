@@ -35,7 +35,7 @@ def test_the_answer_waits_until_it_is_stored(node: Node, coordinator: Coordinato
     assert not holder.transport.written
     coordinator.answer()
     assert (outcome(holder), coordinator.written[-1].start_offset) == (["NONE"], 2)
-    assert node.services.share_partitions.figures.acknowledged == {ACCEPT: 2}
+    assert node.services.share_partitions.metrics.acknowledged == {ACCEPT: 2}
 
 
 def test_after_a_failed_write_the_member_can_try_again(coordinator: Coordinator, holder: Member) -> None:
@@ -84,7 +84,7 @@ def test_a_renewed_lock_begins_anew_and_nothing_is_written(node: Node, coordinat
     node.pass_time(20_000)
     assert acquired(other.woken()) == [(1, 1, 2)]
     assert holder.acknowledge((1, 1, ACCEPT)) == "INVALID_RECORD_STATE"
-    assert node.services.share_partitions.figures.lock_timeouts == 3
+    assert node.services.share_partitions.metrics.lock_timeouts == 3
 
 
 def test_a_fetch_goes_on_waiting_while_another_connection_acknowledges(node: Node, holder: Member) -> None:

@@ -19,7 +19,7 @@ from tinykraft_wire.protocol.messages.find_coordinator import FindCoordinatorReq
 from tinykraft_wire.protocol.messages.init_producer_id import InitProducerIdRequest
 from tinykraft_wire.protocol.messages.list_transactions import ListTransactionsRequest
 
-from ...figures import Figures
+from ...scraped_metrics import ScrapedMetrics
 from ..world import Node, codes
 
 TOPIC = "__transaction_state"
@@ -187,6 +187,6 @@ def test_the_metrics_count_each_outcome(node: Node) -> None:
         add(node, producer, t=[0])
     node.ask(EndTxnRequest(committed=True, **committed))
     node.pass_time(11_000)
-    figures = Figures(Monitor(node.broker, ("127.0.0.1", 9404)).listener.text())
+    metrics = ScrapedMetrics(Monitor(node.broker, ("127.0.0.1", 9404)).listener.text())
     names = ["al_ids", "s_open{state=ongoing}", "s_open{state=prepared}", "s_total{outcome=commit}", "s_total{outcome=abort}"]
-    assert [figures[f"tinykraft_transaction{name}"] for name in (*names, "_timeouts_total")] == [3, 1, 0, 1, 1, 1]
+    assert [metrics[f"tinykraft_transaction{name}"] for name in (*names, "_timeouts_total")] == [3, 1, 0, 1, 1, 1]

@@ -6,9 +6,9 @@ from ..world import Node, codes
 
 
 def test_the_leader_accepts_and_says_who_it_is(node: Node) -> None:
-    answer = node.ask(UpdateRaftVoterRequest(cluster_id=node.services.cluster_id, voter_id=2), 0, listener="CONTROLLER")
-    assert codes([answer]) == ["NONE"]
-    assert (answer.current_leader.leader_id, answer.current_leader.leader_epoch) == (
+    response = node.ask(UpdateRaftVoterRequest(cluster_id=node.services.cluster_id, voter_id=2), 0, listener="CONTROLLER")
+    assert codes([response]) == ["NONE"]
+    assert (response.current_leader.leader_id, response.current_leader.leader_epoch) == (
         node.services.node_id,
         node.services.quorum.epoch,
     )

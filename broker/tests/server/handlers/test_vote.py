@@ -15,9 +15,9 @@ def request(candidate: int = 2, epoch: int = 5, **fields: object) -> VoteRequest
 @pytest.mark.parametrize("version", [0, 1, 2])
 def test_who_is_no_voter_gets_none_and_learns_who_leads(node: Node, version: int) -> None:
     response = node.ask(request(), version, listener="CONTROLLER")
-    (answer,) = response.topics[0].partitions
-    assert (answer.error_code, answer.vote_granted) == (ErrorCode.INCONSISTENT_VOTER_SET, False)
-    assert (answer.leader_id, answer.leader_epoch) == (1, 1)
+    (result,) = response.topics[0].partitions
+    assert (result.error_code, result.vote_granted) == (ErrorCode.INCONSISTENT_VOTER_SET, False)
+    assert (result.leader_id, result.leader_epoch) == (1, 1)
     told = [(one.node_id, one.host, one.port) for one in response.node_endpoints]
     assert told == ([(1, "127.0.0.1", 9093)] if version >= 1 else [])
 

@@ -4,12 +4,12 @@ from typing import Any
 
 import pytest
 from tinykraft.metrics import Summary
-from tinykraft.node.figures import LATE_TRANSACTION_BUFFER_MS, page_of
+from tinykraft.node.metrics_page import LATE_TRANSACTION_BUFFER_MS, page_of
 from tinykraft.server.services import PARTITIONS_AT_ONCE
 from tinykraft_wire.protocol.messages.describe_producers import DescribeProducersRequest, TopicRequest
 from tinykraft_wire.protocol.messages.write_txn_markers import WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest
 
-from ...figures import Figures
+from ...scraped_metrics import ScrapedMetrics
 from ..world import Node, batch, codes
 from . import test_list_offsets
 from .test_fetch import BY_NAME, parts, request, values, wanted
@@ -130,15 +130,15 @@ def test_list_offsets_ends_there_too(opened: Node, timestamp: int, uncommitted: 
 
 
 def test_the_metrics_show_what_is_held_back_and_what_is_late(opened: Node) -> None:
-    def figures() -> tuple[float, float]:
-        page = Figures(page_of(opened.broker, Summary(), 0).text())
+    def metrics() -> tuple[float, float]:
+        page = ScrapedMetrics(page_of(opened.broker, Summary(), 0).text())
         lag = page["kafka_cluster_partition_laststableoffsetlag{topic=t,partition=0}"]
         return lag, page["kafka_server_replicamanager_partitionswithlatetransactionscount"]
 
     late_ms = opened.clock.wall_ms() - opened.config.transaction_max_timeout_ms - LATE_TRANSACTION_BUFFER_MS
     write(opened, b"again", sequence=1, timestamp=late_ms)
-    assert figures() == (3, 0)
+    assert metrics() == (3, 0)
     opened.pass_time(1)
-    assert figures() == (3, 1)
+    assert metrics() == (3, 1)
     end(opened, marker())
-    assert figures() == (0, 0)
+    assert metrics() == (0, 0)

@@ -81,7 +81,7 @@ class Cluster:
         except IndexError:
             link = self.link(address)
         try:
-            answer = link.ask(request, response)
+            result = link.ask(request, response)
         except Unavailable:
             _close(idle)  # they are as old as this one
             raise
@@ -89,14 +89,14 @@ class Cluster:
             idle.append(link)
         else:
             link.close()
-        return answer
+        return result
 
     def ask_any(self, request: Request, response: type[R]) -> R:
         failures = []
         for address in self._addresses:
             others = [other for other in self._addresses if other != address]
             try:
-                answer = self.ask(address, request, response)
+                result = self.ask(address, request, response)
             except Unavailable as error:
                 failures.append(str(error))
                 self._addresses = [*others, address]
@@ -104,7 +104,7 @@ class Cluster:
                     break
             else:
                 self._addresses = [address, *others]
-                return answer
+                return result
         raise Unavailable("; ".join(failures))
 
     def persist(self, attempt: Callable[[], T], seconds: float | None = None) -> T:
@@ -131,11 +131,11 @@ class Cluster:
 
     def metadata(self, *names: str) -> MetadataResponse:
         request = MetadataRequest(topics=[MetadataRequestTopic(name=name) for name in names], allow_auto_topic_creation=False)
-        answer = self.ask_any(request, MetadataResponse)
-        current = [*((broker.host, broker.port) for broker in answer.brokers), *self.options.servers]
+        response = self.ask_any(request, MetadataResponse)
+        current = [*((broker.host, broker.port) for broker in response.brokers), *self.options.servers]
         self._addresses = list(dict.fromkeys([*(known for known in self._addresses if known in current), *current]))
-        self._broker_count = max(self._broker_count, len(answer.brokers))
-        return answer
+        self._broker_count = max(self._broker_count, len(response.brokers))
+        return response
 
     def find(self, topic: Topic) -> Placement | None:
         """None if there is no such topic. The placement may have the topic's fallback name."""
@@ -151,14 +151,14 @@ class Cluster:
         return found
 
     def _look_up(self, name: str) -> Placement | None:
-        answer = self.metadata(name)
-        if not answer.brokers or not answer.topics:
+        response = self.metadata(name)
+        if not response.brokers or not response.topics:
             raise Unavailable("the cluster is starting")
-        found = answer.topics[0]
+        found = response.topics[0]
         if found.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             return None
         check(found.error_code, "Describe", f"topic {name}")
-        brokers = {broker.node_id: (broker.host, broker.port) for broker in answer.brokers}
+        brokers = {broker.node_id: (broker.host, broker.port) for broker in response.brokers}
         leaders = tuple(brokers.get(one.leader_id) for one in sorted(found.partitions, key=lambda one: one.partition_index))
         return Placement(name, found.topic_id, leaders, time.monotonic())
 

@@ -30,7 +30,7 @@ from tinykraft_celery.topics import DUE, QueueTopics, Topic
 # Tasks that end sooner are neither parked nor reported.
 LONG_S = 1.0
 PARKED_LEASE_S = 15.0
-NOTE_LIFE_S = 10.0
+NOTE_TTL_S = 10.0
 RENEW_EVERY_S = 4.0
 WRITE_TIMEOUT_S = 3.0
 # A large task gets more time than that.
@@ -288,7 +288,7 @@ class Custody:
                 self._write(topic, Outgoing(self._note_key))
                 del self._notes[topic]
             elif count != noted or now >= noted_at + RENEW_EVERY_S:
-                due_ms = int((time.time() + (PARKED_LEASE_S if topic in leased else NOTE_LIFE_S)) * 1000)
+                due_ms = int((time.time() + (PARKED_LEASE_S if topic in leased else NOTE_TTL_S)) * 1000)
                 self._write(topic, Outgoing(self._note_key, b"", records.headers(due=due_ms, held=count)))
                 self._notes[topic] = count, now
         return LONG_S

@@ -47,12 +47,12 @@ class Progress(NamedTuple):
 def require_share_groups(cluster: Cluster) -> None:
     """NoShareGroups unless workers can run on this cluster."""
     request = ApiVersionsRequest(client_software_name="tinykraft-celery", client_software_version="0")
-    answer = cluster.ask_any(request, ApiVersionsResponse)
-    if not any(api.api_key == ShareFetchRequest.API_KEY and api.max_version >= 2 for api in answer.api_keys):
+    response = cluster.ask_any(request, ApiVersionsResponse)
+    if not any(api.api_key == ShareFetchRequest.API_KEY and api.max_version >= 2 for api in response.api_keys):
         raise NoShareGroups("the brokers have no share groups that renew locks; use tinykraft, or Apache Kafka 4.2 or later")
-    if answer.finalized_features_epoch < 0:
+    if response.finalized_features_epoch < 0:
         raise Unavailable("the cluster is starting")
-    if not any(feature.name == "share.version" and feature.max_version_level >= 1 for feature in answer.finalized_features):
+    if not any(feature.name == "share.version" and feature.max_version_level >= 1 for feature in response.finalized_features):
         raise NoShareGroups(
             "share groups are turned off in this cluster; run `tinykraft features` or `kafka-features.sh` with "
             "`--bootstrap-server HOST:PORT upgrade --feature share.version=1`"
@@ -102,10 +102,10 @@ def progress_of(cluster: Cluster, placement: Placement) -> list[Progress]:
     ends = [offset_of(cluster, placement, LATEST, partition) for partition in partitions]
     topics = [DescribeShareGroupOffsetsRequestTopic(topic_name=placement.name, partitions=list(partitions))]
     request = DescribeShareGroupOffsetsRequest(groups=[DescribeShareGroupOffsetsRequestGroup(group_id=group, topics=topics)])
-    answer = cluster.ask(cluster.coordinator(group), request, DescribeShareGroupOffsetsResponse).groups[0]
-    if answer.error_code != ErrorCode.GROUP_ID_NOT_FOUND:
-        check(answer.error_code, "Describe", f"group {group}", answer.error_message)
-    states = {state.partition_index: state for topic in answer.topics for state in topic.partitions}
+    response = cluster.ask(cluster.coordinator(group), request, DescribeShareGroupOffsetsResponse).groups[0]
+    if response.error_code != ErrorCode.GROUP_ID_NOT_FOUND:
+        check(response.error_code, "Describe", f"group {group}", response.error_message)
+    states = {state.partition_index: state for topic in response.topics for state in topic.partitions}
     found = []
     for partition, end in enumerate(ends):
         start, lag = offset_of(cluster, placement, EARLIEST, partition), end

@@ -36,7 +36,7 @@ CLOSE_TIMEOUT_S = 5.0
 # How long a fetch waits when other sessions wait for its credit.
 GLANCE_S = 0.01
 # A worker with plenty to do lets credit gather for this long, and then fetches many tasks at once.
-GATHER_S = 0.02
+LINGER_S = 0.02
 # How long a task that came beyond the prefetch count waits for room, before it is given back.
 SURPLUS_S = 1.0
 
@@ -152,7 +152,7 @@ class Intake:
         # The topic of due tasks is mostly empty, so a busy worker looks there only a few times a second.
         for session in (one for lane in self._lanes.values() if lane.level == DUE for one in lane.member.sessions.values()):
             session.promising |= not session.fetching and time.monotonic() > session.fetched_at + HOLDING_WAIT_S
-        self._wake_sessions(GATHER_S if self._has_plenty() else 0)
+        self._wake_sessions(LINGER_S if self._has_plenty() else 0)
         if any(self._inbox.values()):
             self._on_ready()
 
@@ -188,15 +188,15 @@ class Intake:
         pause_s = self._give_back_surplus()
         if self._suspect is not None and self._suspect in self._inbox[self._suspect.lane.level]:
             self._on_ready()
-            pause_s = min(pause_s, GATHER_S if self._is_held_back(self._suspect) else HOLDING_WAIT_S)
+            pause_s = min(pause_s, LINGER_S if self._is_held_back(self._suspect) else HOLDING_WAIT_S)
         free = self._limit - len(self._custody.deliveries)
         if is_isolating := self._is_isolating():
             pause_s = min(pause_s, HOLDING_WAIT_S)
         if lane.queue not in self._consumed or free <= 0 or is_isolating:
             session.promising |= lane.level != DUE
             return Credit(0, pause_s)
-        if self._has_plenty() and (gather_s := session.fetched_at + GATHER_S - time.monotonic()) > 0:
-            return Credit(0, gather_s)
+        if self._has_plenty() and (linger_s := session.fetched_at + LINGER_S - time.monotonic()) > 0:
+            return Credit(0, linger_s)
         if len(lane.member.sessions) == len(self._lanes) == 1:
             return Credit(1 if self._one_by_one else free, self._cluster.options.idle_wait)
         return self._share_of(session, lane, free)
@@ -211,7 +211,7 @@ class Intake:
             # Every empty queue is watched at once, so this may bring one task each beyond the limit.
             return Credit(1, self._cluster.options.idle_wait)
         free -= sum(other.fetching.records for other in sessions if other.fetching and other.promising)
-        if free <= 0 or any(other.fetched_at < session.fetched_at and self._wants_turn(other) for other in sessions):
+        if free <= 0 or any(other.fetched_at < session.fetched_at and self._wants_to_fetch(other) for other in sessions):
             return Credit(0, HOLDING_WAIT_S)
         return Credit(1 if self._one_by_one else free, GLANCE_S)
 
@@ -234,7 +234,7 @@ class Intake:
             return order.index(one.queue) < order.index(other.queue)
         return strategy == "sorted" and one.queue < other.queue
 
-    def _wants_turn(self, session: Session) -> bool:
+    def _wants_to_fetch(self, session: Session) -> bool:
         lane = self._lanes[session.membership.group]
         return session.promising and not session.fetching and lane.queue in self._consumed and not self._is_outranked(lane)
 

@@ -90,18 +90,18 @@ class Member:
             if self._epoch == JOIN:
                 # At every join: a cluster that has lost its data has lost the group's settings, too.
                 self.limits, self._joined_at = prepare_group(self._cluster, self.topic), time.monotonic()
-            answer = self._heartbeat(self._epoch)
+            response = self._heartbeat(self._epoch)
             forgotten = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.GROUP_ID_NOT_FOUND)
-            if self._epoch != JOIN and answer.error_code in forgotten:
+            if self._epoch != JOIN and response.error_code in forgotten:
                 self._epoch = JOIN
                 return 0
-            check(answer.error_code, "Read", f"group {self.topic.name}", answer.error_message)
-            self._epoch = answer.member_epoch
-            if answer.assignment and answer.assignment.topic_partitions:
+            check(response.error_code, "Read", f"group {self.topic.name}", response.error_message)
+            self._epoch = response.member_epoch
+            if response.assignment and response.assignment.topic_partitions:
                 self._is_assigned = True
                 self._cluster.forget()  # the topic may have new partitions
             is_quick = not self._is_assigned and self.is_starting
-            self._beat_at = time.monotonic() + (QUICK_BEAT_S if is_quick else answer.heartbeat_interval_ms / 1000)
+            self._beat_at = time.monotonic() + (QUICK_BEAT_S if is_quick else response.heartbeat_interval_ms / 1000)
         return self._beat_at - time.monotonic()
 
     def _follow_leaders(self) -> float:
@@ -125,12 +125,12 @@ class Member:
                 for key in set(self.sessions) - set(wanted):
                     self.sessions.pop(key).stop()
                 for key in set(wanted) - set(self.sessions):
-                    self.sessions[key] = Session(self.membership, self._look_again, *key)
+                    self.sessions[key] = Session(self.membership, self._refresh_metadata, *key)
                     self.sessions[key].loop.start()
         if None in placement.leaders:
             raise Unavailable(f"a partition of topic {self.topic.name} has no leader")
         return NEVER
 
-    def _look_again(self) -> None:
+    def _refresh_metadata(self) -> None:
         self._cluster.forget()
         self._keeper.wake()

@@ -71,7 +71,7 @@ class Producer:
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
         self._idle: deque[_Identity] = deque(maxlen=IDLE_IDENTITIES_MAX)
-        self._turns = count(os.getpid())
+        self._round_robin = count(os.getpid())
 
     def send(self, topic: Topic, records: Sequence[Outgoing], seconds: float | None = None) -> None:
         """Records with a key go to partition 0, others to each in turn. After Unavailable they may have been written."""
@@ -121,7 +121,7 @@ class Producer:
 
     def _next_partition(self, placement: Placement) -> int:
         led = [partition for partition, leader in enumerate(placement.leaders) if leader is not None] or [0]
-        return led[next(self._turns) % len(led)]
+        return led[next(self._round_robin) % len(led)]
 
     def _identity(self) -> _Identity:
         try:
@@ -129,9 +129,9 @@ class Producer:
                 pass
         except IndexError:
             request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=0)
-            answer = self.cluster.ask_any(request, InitProducerIdResponse)
-            check(answer.error_code, "Write", f"the topics {self.cluster.options.namespace}.*")
-            return _Identity(answer.producer_id, answer.producer_epoch)
+            response = self.cluster.ask_any(request, InitProducerIdResponse)
+            check(response.error_code, "Write", f"the topics {self.cluster.options.namespace}.*")
+            return _Identity(response.producer_id, response.producer_epoch)
         return identity
 
 

@@ -105,18 +105,18 @@ class Reader:
         topics = [FetchTopic(topic=placement.name, topic_id=placement.id, partitions=partitions)]
         request = FetchRequest(max_wait_ms=int(wait_s * 1000), min_bytes=1, max_bytes=max_bytes, topics=topics)
         if wait_s <= 0:
-            answer = self._cluster.ask(placement.leader(partition), request, FetchResponse)
+            response = self._cluster.ask(placement.leader(partition), request, FetchResponse)
         else:
             if self._link is None or self._link.address != placement.leader():
                 self.close()
                 self._link = self._cluster.link(placement.leader())
             if self._interrupted:
                 self._link.interrupt()
-            answer = self._link.ask(request, FetchResponse, wait_s=wait_s)
-        check(answer.error_code, "Read", f"topic {placement.name}")
-        if not answer.responses:
+            response = self._link.ask(request, FetchResponse, wait_s=wait_s)
+        check(response.error_code, "Read", f"topic {placement.name}")
+        if not response.responses:
             raise Unavailable(f"the broker throttles reading topic {placement.name}")
-        return answer.responses[0].partitions[0]
+        return response.responses[0].partitions[0]
 
     def interrupt(self) -> None:
         """From another thread: end the waiting, for good."""

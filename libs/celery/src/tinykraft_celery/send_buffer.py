@@ -16,12 +16,12 @@ MESSAGES_MAX = 2000
 WAIT_S = 5.0
 POLL_S = 0.01
 # During an outage some background thread fails at least this often: after a request's timeout and a backoff.
-OUTAGE_MEMORY_S = REQUEST_TIMEOUT_S + 2
+OUTAGE_WINDOW_S = REQUEST_TIMEOUT_S + 2
 
 
 def is_unreachable(cluster: Cluster) -> bool:
     """Whether the background threads of this process have lately failed to reach the brokers."""
-    return cluster.outage_at > 0 and time.monotonic() < cluster.outage_at + OUTAGE_MEMORY_S
+    return cluster.outage_at > 0 and time.monotonic() < cluster.outage_at + OUTAGE_WINDOW_S
 
 
 class SendBuffer:

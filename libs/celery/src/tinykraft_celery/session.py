@@ -139,13 +139,13 @@ class Session:
     def _fetch(self, credit: Credit, acks: list[Ack], sent_at: float) -> int:
         """How many records came."""
         epoch, self._epoch = self._epoch, INITIAL_EPOCH  # until it is known that the broker has counted this request
-        answer = self._link.ask(self._fetch_request(epoch, credit, acks), ShareFetchResponse, wait_s=credit.wait_s)
-        self._check(answer.error_code, answer.error_message)
+        response = self._link.ask(self._fetch_request(epoch, credit, acks), ShareFetchResponse, wait_s=credit.wait_s)
+        self._check(response.error_code, response.error_message)
         self._epoch = next_epoch(epoch)
-        partitions = [partition for topic in answer.responses for partition in topic.partitions]
+        partitions = [partition for topic in response.responses for partition in topic.partitions]
         with self._mutex:
-            self._locks.lock_s = answer.acquisition_lock_timeout_ms / 1000 or self._locks.lock_s
-            self._answered(acks, {one.partition_index: one.acknowledge_error_code for one in partitions}, sent_at)
+            self._locks.lock_s = response.acquisition_lock_timeout_ms / 1000 or self._locks.lock_s
+            self._on_response(acks, {one.partition_index: one.acknowledge_error_code for one in partitions}, sent_at)
             records = [record for partition in partitions for record in self._acquired(partition)]
             self.fetching, self.promising = None, bool(records) or epoch == INITIAL_EPOCH
             self.membership.holder.fetched(self, records)
@@ -204,18 +204,18 @@ class Session:
             is_renew_ack=any(ack.kind == AcknowledgeType.RENEW for ack in acks),
             topics=[AcknowledgeTopic(topic_id=self._topic_id, partitions=asked)],
         )
-        answer = self._link.ask(request, ShareAcknowledgeResponse)
-        self._check(answer.error_code, answer.error_message)
+        response = self._link.ask(request, ShareAcknowledgeResponse)
+        self._check(response.error_code, response.error_message)
         self._epoch = next_epoch(epoch)
-        partitions = [partition for topic in answer.responses for partition in topic.partitions]
+        partitions = [partition for topic in response.responses for partition in topic.partitions]
         with self._mutex:
-            self._answered(acks, {one.partition_index: one.error_code for one in partitions}, sent_at)
+            self._on_response(acks, {one.partition_index: one.error_code for one in partitions}, sent_at)
             self.membership.holder.fetched(self, [])
         for partition in partitions:
             if partition.error_code not in _NOT_HELD:
                 self._check(partition.error_code, partition.error_message)
 
-    def _answered(self, acks: list[Ack], codes: dict[int, int], sent_at: float) -> None:
+    def _on_response(self, acks: list[Ack], codes: dict[int, int], sent_at: float) -> None:
         for partition in {ack.position.partition for ack in acks}:
             its = [ack for ack in acks if ack.position.partition == partition]
             code = codes.get(partition, ErrorCode.NONE)

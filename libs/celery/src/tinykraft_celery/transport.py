@@ -69,7 +69,7 @@ class Transport(virtual.Transport):  # type: ignore[misc]
         self._rung = threading.Event()
         self._set_rung: Callable[[], None] = self._rung.set
         # For Celery's event loop: the end that it watches, the end that `ring` writes to, and the loop.
-        self._bell: tuple[socket.socket, socket.socket, Any] | None = None
+        self._wakeup: tuple[socket.socket, socket.socket, Any] | None = None
 
     @cached_property
     def _options(self) -> Options:
@@ -99,8 +99,8 @@ class Transport(virtual.Transport):  # type: ignore[misc]
 
     def close_connection(self, connection: Any) -> None:
         super().close_connection(connection)
-        if self._bell is not None:
-            (watched, written, loop), self._bell = self._bell, None
+        if self._wakeup is not None:
+            (watched, written, loop), self._wakeup = self._wakeup, None
             if self._process == os.getpid():  # a child shares the parent's epoll
                 loop.remove(watched)
             watched.close()
@@ -111,9 +111,9 @@ class Transport(virtual.Transport):  # type: ignore[misc]
         """From any thread: a channel may have a message."""
         if not self._rung.is_set():
             self._set_rung()
-            if bell := self._bell:
+            if wakeup := self._wakeup:
                 with suppress(OSError):
-                    bell[1].send(b"!")
+                    wakeup[1].send(b"!")
 
     def _deliver_one(self) -> bool:
         return any(channel.deliver_one() for channel in list(self.channels))
@@ -129,16 +129,16 @@ class Transport(virtual.Transport):  # type: ignore[misc]
                 raise TimeoutError
 
     def register_with_event_loop(self, connection: Any, loop: Any) -> None:
-        if self._bell is None:
+        if self._wakeup is None:
             watched, written = socket.socketpair()
             watched.setblocking(False)
             written.setblocking(False)
-            self._bell = watched, written, loop
-        loop.add_reader(self._bell[0], self._answer_bell, self._bell[0])
+            self._wakeup = watched, written, loop
+        loop.add_reader(self._wakeup[0], self._on_wakeup, self._wakeup[0])
         self._rung.clear()
         self.ring()
 
-    def _answer_bell(self, watched: socket.socket) -> None:
+    def _on_wakeup(self, watched: socket.socket) -> None:
         with suppress(BlockingIOError):
             watched.recv(4096)
         self._rung.clear()

@@ -8,4 +8,9 @@
 Not here: sockets, clocks, files, retries. The owner of a connection brings its own.
 """
 
+from tinykraft_wire._aliases import ALIASES
+from tinykraft_wire.aliases import install
+
 __version__ = "0.1.0"
+
+install(ALIASES)

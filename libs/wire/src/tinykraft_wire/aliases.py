@@ -14,11 +14,10 @@ name, and so do parameters.
 
 import importlib
 import importlib.util
-import pkgutil
 import sys
 from collections.abc import Mapping, Sequence
-from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
+from operator import attrgetter
 from types import CodeType, ModuleType
 from typing import Any
 
@@ -42,8 +41,11 @@ def install(table: Mapping[str, str]) -> None:
         sys.meta_path.insert(0, _FINDER)
 
 
-class _AliasFinder(MetaPathFinder):
-    """The import hook (PEP 451) that serves the tables of all distributions."""
+class _AliasFinder:
+    """The import hook (PEP 451) that serves the tables of all distributions.
+
+    It has no base class from `importlib.abc`, whose import would slow down the start of every program.
+    """
 
     def __init__(self) -> None:
         # Maps the former name of a module to its current one.
@@ -73,19 +75,18 @@ class _AliasFinder(MetaPathFinder):
         return spec
 
 
-class _AliasLoader(Loader):
+class _AliasLoader(SourceFileLoader):
     """Registers the current module under its former name, so that its code does not run a second time."""
 
     def __init__(self, real: ModuleSpec) -> None:
-        self._real = real
+        super().__init__(real.name, real.origin or "")
 
     def exec_module(self, module: ModuleType) -> None:
-        sys.modules[module.__name__] = importlib.import_module(self._real.name)
+        sys.modules[module.__name__] = importlib.import_module(self.name)
 
     def get_code(self, fullname: str) -> CodeType | None:
         """Return the code that `python -m FORMER_NAME` runs."""
-        assert isinstance(self._real.loader, SourceFileLoader)
-        return self._real.loader.get_code(self._real.name)
+        return super().get_code(self.name)
 
 
 class _LoaderWithFormerNames(SourceFileLoader):
@@ -116,7 +117,8 @@ def _add_former_names(module: ModuleType) -> None:
     def find(name: str) -> Any:
         if name not in rows:
             raise AttributeError(f"module {module.__name__!r} has no attribute {name!r}")
-        return pkgutil.resolve_name(rows[name])
+        current_module, _, current_name = rows[name].partition(":")
+        return attrgetter(current_name)(importlib.import_module(current_module))
 
     vars(module).update(__getattr__=find, __dir__=lambda: [*vars(module), *(name for name in rows if "." not in name)])
     for old, new in rows.items():

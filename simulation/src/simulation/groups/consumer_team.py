@@ -34,7 +34,7 @@ class ConsumerTeam(Team[Member]):
 
     def __init__(self, admin: Admin, hosts: Sequence[Host]) -> None:
         super().__init__(admin, hosts)
-        self.ownership = Ownership(self.ledger)
+        self.ownership = Ownership(self.oracle)
         self.classic: float = self.rng.choice(CLASSIC)
         self.instance_ids = [f"instance-{place}" if self.rng.random() < STATIC else None for place in range(PLACES)]
         self.subscriptions: Sequence[Subscription] = SUBSCRIPTIONS
@@ -85,7 +85,7 @@ class ConsumerTeam(Team[Member]):
         if LATER_EVENTS not in self._circle.topics and self.rng.randrange(2):
             self._circle.topics[LATER_EVENTS] = (yield from self.admin.create_topic(LATER_EVENTS, 1)), 1
         elif self._brief is None:
-            self._brief = yield from self.admin.create_topic(f"{EVENTS}-{len(self.ledger.topics)}", 1)
+            self._brief = yield from self.admin.create_topic(f"{EVENTS}-{len(self.oracle.topics)}", 1)
         else:
             yield from self.admin.delete_topic(self._brief)
             self._brief = None
@@ -117,12 +117,12 @@ class ConsumerTeam(Team[Member]):
                 return f"{member.name} is no member, and waits for {member.doing}"
             subscribed = self._partitions_of(member.subscription)
             if others := member.belief.owned - subscribed:
-                return f"{member.name} owns {self.ledger.where(*min(others))}, which it does not subscribe to"
+                return f"{member.name} owns {self.oracle.where(*min(others))}, which it does not subscribe to"
             if isinstance(member, ConsumerMember) and member.belief.owned != member.assigned:
                 return f"{member.name} has partitions to give up"
             owned |= member.belief.owned
             wanted |= subscribed
-        return f"{self.ledger.where(*min(wanted - owned))} has no owner" if wanted - owned else None
+        return f"{self.oracle.where(*min(wanted - owned))} has no owner" if wanted - owned else None
 
     def _partitions_of(self, subscription: Subscription) -> set[Key]:
         """By a broker's metadata: a request that the admin had given up may have made a deleted topic again."""
@@ -138,7 +138,7 @@ class ConsumerTeam(Team[Member]):
     def _unread(self) -> str | None:
         if self.source.unanswered:
             return "the source has batches without an answer"
-        missed = self.ledger.missed(GROUP, [self.topic_id])
+        missed = self.oracle.missed(GROUP, [self.topic_id])
         return f"group {GROUP} has not got {missed[0]} and {len(missed) - 1} more" if missed else None
 
     def check_end(self) -> None:

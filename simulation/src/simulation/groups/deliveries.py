@@ -19,9 +19,9 @@ from typing import NamedTuple
 
 from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgeType
 
-from simulation.groups.houses import DELIVERY_LIMIT, LOCK_MS
+from simulation.groups.clusters import DELIVERY_LIMIT, LOCK_MS
 from simulation.groups.process import REQUEST_TIMEOUT_MS
-from simulation.ledger import broken
+from simulation.oracle import broken
 
 # A broker may still serve a fetch so long after it was sent.
 SERVED_WITHIN_MS = REQUEST_TIMEOUT_MS + 500

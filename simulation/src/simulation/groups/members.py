@@ -20,19 +20,19 @@ from tinykraft_wire.protocol.messages.offset_commit import OffsetCommitRequest
 from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequest
 from tinykraft_wire.protocol.messages.sync_group import SyncGroupRequest
 
-from simulation.consumer import Consumer, Patience, Rejoin
+from simulation.consumer import Consumer, Rejoin, Timeouts
 from simulation.disk_view import Key
-from simulation.groups.houses import HEARTBEAT_MS, SESSION_MS
+from simulation.groups.clusters import HEARTBEAT_MS, SESSION_MS
 from simulation.groups.ownership import Belief, Ownership
 from simulation.groups.process import JOIN_EPOCH, LEAVE_EPOCH, STANDING_MS, STATIC_LEAVE_EPOCH, Process
-from simulation.ledger import broken
+from simulation.oracle import broken
 from simulation.script import RETRY_MS, CheckedClient, Script
 
 GROUP = "readers"
-PATIENCE = Patience(session_ms=SESSION_MS, rebalance_ms=SESSION_MS, heartbeat_ms=HEARTBEAT_MS, fetch_wait_ms=400)
+TIMEOUTS = Timeouts(session_ms=SESSION_MS, rebalance_ms=SESSION_MS, heartbeat_ms=HEARTBEAT_MS, fetch_wait_ms=400)
 IDLE_MS = 100
 # The chance that an unreliable member is slow to give up partitions, and for how long.
-CLINGS, CLINGS_MS = 0.15, (0, 2 * PATIENCE.rebalance_ms)
+CLINGS, CLINGS_MS = 0.15, (0, 2 * TIMEOUTS.rebalance_ms)
 
 
 class Subscription(NamedTuple):
@@ -60,8 +60,8 @@ class Member(Process, Consumer):
 
     def __init__(self, circle: Circle, name: str, instance_id: str | None) -> None:
         team = circle.team
-        super().__init__(team.simulation, team.ledger, name, team.brokers, group=GROUP, topics=circle.topics)
-        self.patience, self.coordinator, self.occurred = PATIENCE, None, circle.occurred
+        super().__init__(team.simulation, team.oracle, name, team.brokers, group=GROUP, topics=circle.topics)
+        self.timeouts, self.coordinator, self.occurred = TIMEOUTS, None, circle.occurred
         self.instance_id = instance_id
         self.belief = Belief(name)
         self._circle = circle
@@ -75,17 +75,17 @@ class Member(Process, Consumer):
         if hasattr(request, "group_instance_id"):
             request.group_instance_id = self.instance_id
         self.doing, superseded = what, self.belief.superseded
-        answer = yield from self.ask_coordinator(request, version_max)
+        response = yield from self.ask_coordinator(request, version_max)
         self.doing = "nothing"
-        if superseded is None or answer is None:
-            return answer
+        if superseded is None or response is None:
+            return response
         if isinstance(request, OffsetCommitRequest):
-            if any(not one.error_code for topic in answer.topics for one in topic.partitions):
+            if any(not one.error_code for topic in response.topics for one in topic.partitions):
                 raise broken(f"{self.name} commits offsets after {superseded}")
             self.occurred["a superseded member's commit is refused"] += 1
-        elif isinstance(request, HeartbeatRequest | ConsumerGroupHeartbeatRequest) and not answer.error_code:
+        elif isinstance(request, HeartbeatRequest | ConsumerGroupHeartbeatRequest) and not response.error_code:
             raise broken(f"{self.name} is still a member after {superseded}")
-        return answer
+        return response
 
     def _confirm(self, sent_ms: int, lease_ms: int) -> None:
         self.lease_ms = lease_ms
@@ -104,15 +104,15 @@ class ClassicMember(Member):
 
     def _ask(self, what: str, request: Request, *, version_max: int | None = None) -> Script:
         sent_ms = self.now_ms
-        answer = yield from super()._ask(what, request, version_max=version_max)
-        if answer is not None and isinstance(request, SyncGroupRequest):
+        response = yield from super()._ask(what, request, version_max=version_max)
+        if response is not None and isinstance(request, SyncGroupRequest):
             self._synced_ms = sent_ms
-        elif answer is not None and isinstance(request, HeartbeatRequest):
-            if not answer.error_code:
+        elif response is not None and isinstance(request, HeartbeatRequest):
+            if not response.error_code:
                 self._confirm(sent_ms, sent_ms + SESSION_MS)
-            elif answer.error_code == ErrorCode.UNKNOWN_MEMBER_ID:
+            elif response.error_code == ErrorCode.UNKNOWN_MEMBER_ID:
                 self.must_join_again(ErrorCode.UNKNOWN_MEMBER_ID)
-        return answer
+        return response
 
     def _check(self, code: int, what: str, *, passing: bool = False) -> bool:
         if code == ErrorCode.FENCED_INSTANCE_ID:
@@ -170,16 +170,16 @@ class ConsumerMember(Member):
             pause_ms = yield from self._beat()
             until_ms = self.now_ms + pause_ms
             yield self.sleep(min(pause_ms, STANDING_MS))
-            while self.now_ms < until_ms and not self._has_news():
+            while self.now_ms < until_ms and not self._has_update():
                 yield self.sleep(min(until_ms - self.now_ms, IDLE_MS))
         self.belief.let_go()
         if self.generation != JOIN_EPOCH:
             self.generation = STATIC_LEAVE_EPOCH if self.instance_id and self.rng.randrange(4) else LEAVE_EPOCH
-            answer = yield from self._ask("to leave", self._heartbeat(), version_max=self._version)
-            self.occurred[f"left with epoch {self.generation}"] += answer is not None and not answer.error_code
+            response = yield from self._ask("to leave", self._heartbeat(), version_max=self._version)
+            self.occurred[f"left with epoch {self.generation}"] += response is not None and not response.error_code
         self.end("has left")
 
-    def _has_news(self) -> bool:
+    def _has_update(self) -> bool:
         is_reconciled = self.belief.owned == self.assigned
         return self._has_stopped_reading or (is_reconciled and not self.is_unsure and self._told_owned != self.assigned)
 
@@ -189,7 +189,7 @@ class ConsumerMember(Member):
         )
         is_full, owned = self.is_unsure or self.generation == JOIN_EPOCH, self.belief.owned
         if is_full:
-            request.rebalance_timeout_ms, request.server_assignor = PATIENCE.rebalance_ms, self._assignor
+            request.rebalance_timeout_ms, request.server_assignor = TIMEOUTS.rebalance_ms, self._assignor
         if is_full or self._told_subscription != self.subscription:
             request.subscribed_topic_names = list(self.subscription.names)
             # Even in a join: without it the coordinator keeps the pattern that this member or its instance id had.
@@ -207,34 +207,34 @@ class ConsumerMember(Member):
     def _beat(self) -> Script:
         """One heartbeat; returns the time until the next."""
         sent_ms, owned_then, request = self.now_ms, set(self.belief.owned), self._heartbeat()
-        answer = yield from self._ask("a heartbeat", request, version_max=self._version)
-        if answer is not None and not answer.error_code:
-            self._take_answer(answer, sent_ms, owned_then)
-            return answer.heartbeat_interval_ms
-        if answer is None:
+        response = yield from self._ask("a heartbeat", request, version_max=self._version)
+        if response is not None and not response.error_code:
+            self._take_response(response, sent_ms, owned_then)
+            return response.heartbeat_interval_ms
+        if response is None:
             self.is_unsure = True
-        elif answer.error_code == ErrorCode.GROUP_ID_NOT_FOUND and self.generation == JOIN_EPOCH:
-            raise broken(f"{self.name} cannot join: {answer.error_message}")
-        elif self.must_join_again(error_of(answer.error_code)):
+        elif response.error_code == ErrorCode.GROUP_ID_NOT_FOUND and self.generation == JOIN_EPOCH:
+            raise broken(f"{self.name} cannot join: {response.error_message}")
+        elif self.must_join_again(error_of(response.error_code)):
             self.belief.let_go()
             self.generation, self.assigned, self.is_unsure = JOIN_EPOCH, set(), True
         return self.rng.randint(*RETRY_MS)
 
-    def _take_answer(self, answer: Any, sent_ms: int, owned_then: set[Key]) -> None:
-        if answer.member_epoch < max(self.generation, 1):
-            raise broken(f"{self.name}: after epoch {self.generation} it is given {answer.member_epoch}")
-        if answer.assignment is None and (self.is_unsure or self.generation == JOIN_EPOCH):
+    def _take_response(self, response: Any, sent_ms: int, owned_then: set[Key]) -> None:
+        if response.member_epoch < max(self.generation, 1):
+            raise broken(f"{self.name}: after epoch {self.generation} it is given {response.member_epoch}")
+        if response.assignment is None and (self.is_unsure or self.generation == JOIN_EPOCH):
             raise broken(f"{self.name}: a full heartbeat is answered without an assignment")
-        self.member_id, self.generation, self.is_unsure = answer.member_id or self.member_id, answer.member_epoch, False
-        if answer.assignment is not None:
-            assigned = {(one.topic_id, index) for one in answer.assignment.topic_partitions for index in one.partitions}
+        self.member_id, self.generation, self.is_unsure = response.member_id or self.member_id, response.member_epoch, False
+        if response.assignment is not None:
+            assigned = {(one.topic_id, index) for one in response.assignment.topic_partitions for index in one.partitions}
             if assigned != self.assigned:
-                self.note(f"epoch {self.generation}: {', '.join(self.ledger.where(*key) for key in sorted(assigned))}")
+                self.note(f"epoch {self.generation}: {', '.join(self.oracle.where(*key) for key in sorted(assigned))}")
                 self.assigned, self._told_owned = assigned, None
                 self.belief.owned |= assigned
         if owned_then <= self.assigned:
             self._at_ease_ms = sent_ms
-        self._confirm(sent_ms, min(sent_ms + SESSION_MS, self._at_ease_ms + PATIENCE.rebalance_ms))
+        self._confirm(sent_ms, min(sent_ms + SESSION_MS, self._at_ease_ms + TIMEOUTS.rebalance_ms))
 
     # Reading.
 

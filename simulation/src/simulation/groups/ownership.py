@@ -11,7 +11,7 @@ stalled or is cut off goes on believing that, and may go on reading, after the c
 from dataclasses import dataclass, field
 
 from simulation.disk_view import Key
-from simulation.ledger import Ledger, broken
+from simulation.oracle import Oracle, broken
 
 
 @dataclass(eq=False)
@@ -32,8 +32,8 @@ class Belief:
 class Ownership:
     """See the module."""
 
-    def __init__(self, ledger: Ledger) -> None:
-        self._ledger = ledger
+    def __init__(self, ledger: Oracle) -> None:
+        self._oracle = ledger
         self.beliefs: list[Belief] = []
         self._last_owners: dict[Key, Belief] = {}
         self.hand_overs = self.supersessions = 0
@@ -44,7 +44,7 @@ class Ownership:
         for other in self.beliefs:
             if other is belief or not (both := belief.owned & other.owned):
                 continue
-            where = self._ledger.where(*min(both))
+            where = self._oracle.where(*min(both))
             if now_ms < min(lease_ms, other.lease_ms):
                 raise broken(f"{where} has two owners: {other.name} and {belief.name}")
             if other.heard_ms < sent_ms and other.superseded is None:

@@ -15,7 +15,7 @@ from tinykraft_wire.client.retriable import RETRIABLE
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.message import Request
 
-from simulation.ledger import broken
+from simulation.oracle import broken
 from simulation.script import CheckedClient, Script, Step
 
 REQUEST_TIMEOUT_MS = 1500
@@ -88,7 +88,7 @@ class Process(CheckedClient):
         host = self.coordinator = self.coordinator or (yield from self.coordinator_of(self.group))
         if host is None:
             return None
-        coordinates = self.ledger.coordinates(host, CONSUMER_OFFSETS, self.group)
+        coordinates = self.oracle.coordinates(host, CONSUMER_OFFSETS, self.group)
         outcome = yield self.asked(request, version_max=version_max, host=host)
         if coordinates and not isinstance(outcome, Exception):
             return outcome

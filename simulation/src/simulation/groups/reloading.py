@@ -15,7 +15,7 @@ from tinykraft.storage.simulated_nodes import Inode
 from tinykraft_wire.record.batch import NO_PRODUCER_ID, iter_batches
 from tinykraft_wire.record.records import Record, iter_records
 
-from simulation.ledger import broken
+from simulation.oracle import broken
 from simulation.world import Host
 
 # What consumer groups, share groups or both keep in records.
@@ -42,10 +42,10 @@ def check_reloading(hosts: Sequence[Host]) -> int:
         if persister is not None:
             shares = persister.coordinator.runtime
             for index, shard in shares.machines.items():
-                twin = type(shard)(persister.coordinator.node, _closed_journal(host, shares, index))
+                reloaded = type(shard)(persister.coordinator.node, _closed_journal(host, shares, index))
                 for record in _records(host, shares.topic.name, index):
-                    twin.replay(record, NO_PRODUCER_ID)
-                _compare(f"{shares.topic.name}-{index} on {host.name}", _states_of(shard), _states_of(twin))
+                    reloaded.replay(record, NO_PRODUCER_ID)
+                _compare(f"{shares.topic.name}-{index} on {host.name}", _states_of(shard), _states_of(reloaded))
                 count += 1
     return count
 

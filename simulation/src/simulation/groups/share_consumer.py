@@ -11,11 +11,11 @@ from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgeType
 from tinykraft_wire.protocol.messages.share_fetch import ShareAcquireMode
 from tinykraft_wire.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 
+from simulation.groups.clusters import LOCK_MS, SESSION_MS
 from simulation.groups.deliveries import Hold
-from simulation.groups.houses import LOCK_MS, SESSION_MS
 from simulation.groups.process import JOIN_EPOCH, LEAVE_EPOCH, STANDING_MS, Process
 from simulation.groups.share_session import GROUP, JOBS, Office, ShareSession
-from simulation.ledger import broken
+from simulation.oracle import broken
 from simulation.script import RETRY_MS, Script
 
 WORK_MS = (1, 60)
@@ -30,7 +30,7 @@ class ShareConsumer(Process):
     """See the module. `assigned`: indexes of the topic's partitions."""
 
     def __init__(self, office: Office, name: str, version: int) -> None:
-        super().__init__(office.team.simulation, office.team.ledger, name, office.team.brokers)
+        super().__init__(office.team.simulation, office.team.oracle, name, office.team.brokers)
         self.group, self.occurred = GROUP, office.occurred
         self.member_id = f"{name}-id"
         self.epoch = JOIN_EPOCH
@@ -66,18 +66,18 @@ class ShareConsumer(Process):
         if self.is_unsure or self.epoch == JOIN_EPOCH:
             request.subscribed_topic_names = [JOBS]
         sent_ms = self.now_ms
-        answer = yield from self.ask_coordinator(request)
-        if answer is None:
+        response = yield from self.ask_coordinator(request)
+        if response is None:
             self.is_unsure = True
-        elif not answer.error_code:
-            if answer.member_epoch < max(self.epoch, 1):
-                raise broken(f"{self.name}: after epoch {self.epoch} it is given {answer.member_epoch}")
-            self.epoch, self.lease_ms, self.is_unsure = answer.member_epoch, sent_ms + SESSION_MS, False
-            if answer.assignment is not None:
-                self.assigned = sorted(index for one in answer.assignment.topic_partitions for index in one.partitions)
+        elif not response.error_code:
+            if response.member_epoch < max(self.epoch, 1):
+                raise broken(f"{self.name}: after epoch {self.epoch} it is given {response.member_epoch}")
+            self.epoch, self.lease_ms, self.is_unsure = response.member_epoch, sent_ms + SESSION_MS, False
+            if response.assignment is not None:
+                self.assigned = sorted(index for one in response.assignment.topic_partitions for index in one.partitions)
                 self.note(f"epoch {self.epoch}: partitions {self.assigned}")
-            return answer.heartbeat_interval_ms
-        elif self.must_join_again(error_of(answer.error_code)):
+            return response.heartbeat_interval_ms
+        elif self.must_join_again(error_of(response.error_code)):
             self.epoch, self.assigned = JOIN_EPOCH, []
         return self.rng.randint(*RETRY_MS)
 

@@ -31,10 +31,10 @@ from tinykraft_wire.protocol.messages.share_fetch import (
 from tinykraft_wire.record.batch import check_crc, iter_batches
 from tinykraft_wire.record.records import Record, iter_records
 
+from simulation.groups.clusters import LOCK_MS
 from simulation.groups.deliveries import Deliveries, Fetch, Hold
-from simulation.groups.houses import LOCK_MS
 from simulation.groups.process import Process
-from simulation.ledger import broken
+from simulation.oracle import broken
 from simulation.script import RETRY_MS, CheckedClient, Script
 
 GROUP, JOBS = "workers", "jobs"
@@ -95,16 +95,16 @@ class ShareSession:
         epochs = {index: office.epoch_at(self._host, index) for index in self._indexes}
         fetch = Fetch(frozenset(self._indexes), member.now_ms)
         office.deliveries.unanswered.append(fetch)
-        answer = yield from self._exchange(request)
-        if answer is None:
+        response = yield from self._exchange(request)
+        if response is None:
             if all(epoch is None for epoch in epochs.values()) and office.epoch_at(self._host, indexes[0]) is None:
                 office.deliveries.unanswered.remove(fetch)
             return False
-        parts = [data for topic in answer.responses for data in topic.partitions]
+        parts = [data for topic in response.responses for data in topic.partitions]
         taken = sum(self._take(data, fetch, epochs.get(data.partition_index)) for data in parts)
         office.deliveries.unanswered.remove(fetch)
-        if taken and answer.acquisition_lock_timeout_ms != LOCK_MS:
-            raise broken(f"{member.name} is told that locks last {answer.acquisition_lock_timeout_ms} ms")
+        if taken and response.acquisition_lock_timeout_ms != LOCK_MS:
+            raise broken(f"{member.name} is told that locks last {response.acquisition_lock_timeout_ms} ms")
         if self._mode is ShareAcquireMode.RECORD_LIMIT and taken > most:
             raise broken(f"{member.name} has asked for at most {most} records, and has got {taken}")
         if not taken and any(data.error_code for data in parts):
@@ -232,9 +232,9 @@ class ShareSession:
                 del self.held[hold.index, hold.offset]
         if verdicts:
             member.note(", ".join(f"{verdict.name} {hold.index}@{hold.offset}" for hold, verdict in verdicts.items()))
-        answer = yield member.asked(request, version_max=self._version, host=self._host, purpose="sharing")
-        if isinstance(answer, Exception) or answer.error_code:
-            self._fail(None if isinstance(answer, Exception) else error_of(answer.error_code))
+        response = yield member.asked(request, version_max=self._version, host=self._host, purpose="sharing")
+        if isinstance(response, Exception) or response.error_code:
+            self._fail(None if isinstance(response, Exception) else error_of(response.error_code))
             return None
         self._epoch += 1
         in_epoch = [hold for hold in held if self._office.epoch_at(self._host, hold.index) in (hold.epoch, None)]
@@ -244,7 +244,7 @@ class ShareSession:
             data.partition_index: error_of(
                 data.acknowledge_error_code if isinstance(request, ShareFetchRequest) else data.error_code
             )
-            for topic in answer.responses
+            for topic in response.responses
             for data in topic.partitions
         }
         for index in sorted({hold.index for hold in verdicts}):
@@ -253,7 +253,7 @@ class ShareSession:
             self._settle(
                 index, codes[index], {hold: one for hold, one in verdicts.items() if hold.index == index}, in_epoch, sent_ms
             )
-        return answer
+        return response
 
     def _fail(self, code: ErrorCode | None) -> None:
         if code is not None:

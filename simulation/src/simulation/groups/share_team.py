@@ -27,7 +27,7 @@ from simulation.groups.deliveries import Deliveries
 from simulation.groups.share_consumer import ShareConsumer
 from simulation.groups.share_session import GROUP, JOBS, Office
 from simulation.groups.team import STARTED_MS, Team
-from simulation.ledger import broken
+from simulation.oracle import broken
 from simulation.producer import Pace
 from simulation.script import RETRY_MS, Script
 from simulation.transactions.history import NAME, History
@@ -39,7 +39,7 @@ from simulation.world import DATA, Host
 # Chances: that the group reads only what is committed, and that a transaction is aborted.
 READ_COMMITTED, ABORTS = 1 / 2, 0.4
 OPEN_MS, BETWEEN_MS = (0, 500), (200, 2000)
-LOOK_EVERY_MS = 1000
+CHECK_EVERY_MS = 1000
 # A run whose faults have left it with fewer goes on.
 CONFIRMED_MIN = 15
 
@@ -57,7 +57,7 @@ class ShareTeam(Team[ShareConsumer]):
         self.writes_transactions = self.is_read_committed or self.rng.randrange(4) == 0
         self.versions: Sequence[int] = (1, 2, 2)
         self.history = History()
-        self.deliveries = Deliveries(JOBS, self.occurred, lambda index: self.ledger.deletable.get((JOBS, index), 0))
+        self.deliveries = Deliveries(JOBS, self.occurred, lambda index: self.oracle.deletable.get((JOBS, index), 0))
         # By partition: the start offsets that the group has shown, each with its time; and its latest lag.
         self._starts: dict[int, list[tuple[int, int]]] = {}
         self._lags: dict[int, int] = {}
@@ -100,7 +100,7 @@ class ShareTeam(Team[ShareConsumer]):
 
     def _check_record(self, member: str, index: int, record: Record) -> None:
         value = record.value or b""
-        self.ledger.claim((self.topic_id, index), record.offset, value)
+        self.oracle.claim((self.topic_id, index), record.offset, value)
         if self.is_read_committed and NAME.match(value):
             self.history.ended(self.history.named_in(value), committed=True, witness=f"{member}, which gets it")
 
@@ -135,27 +135,27 @@ class ShareTeam(Team[ShareConsumer]):
         self.occurred["records deleted"] += 1
 
     def end_of(self, index: int) -> int:
-        return max(self.ledger.partition(self.topic_id, index).known, default=-1) + 1
+        return max(self.oracle.partition(self.topic_id, index).known, default=-1) + 1
 
     # The group's offsets.
 
     def _watch(self) -> Script:
         while not self.is_done:
-            yield self.sleep(LOOK_EVERY_MS)
-            yield from self._look()
+            yield self.sleep(CHECK_EVERY_MS)
+            yield from self._check()
 
-    def _look(self) -> Script:
+    def _check(self) -> Script:
         host = yield from self.coordinator_of(GROUP)
         request = DescribeShareGroupOffsetsRequest(groups=[DescribeShareGroupOffsetsRequestGroup(group_id=GROUP, topics=None)])
-        answer = (yield self.asked(request, host=host)) if host is not None else None
-        if answer is None or isinstance(answer, Exception):
+        response = (yield self.asked(request, host=host)) if host is not None else None
+        if response is None or isinstance(response, Exception):
             return
-        found = [partition for topic in answer.groups[0].topics for partition in topic.partitions]
+        found = [partition for topic in response.groups[0].topics for partition in topic.partitions]
         for one in found:
             if not one.error_code:
                 self._starts.setdefault(one.partition_index, []).append((one.start_offset, self.simulation.clock.now_ms))
                 self._lags[one.partition_index] = one.lag
-        for code in (error_of(one.error_code) for one in (answer.groups[0], *found) if one.error_code):
+        for code in (error_of(one.error_code) for one in (response.groups[0], *found) if one.error_code):
             self.occurred[f"offsets: {code.name}"] += 1
             if code not in RETRIABLE | {ErrorCode.GROUP_ID_NOT_FOUND}:
                 raise broken(f"describing the offsets of group {GROUP} ended in {code.name}")
@@ -177,7 +177,7 @@ class ShareTeam(Team[ShareConsumer]):
             member.keeps, member.verdict = False, None
         yield from self.wait_for(lambda: "a transaction has not ended" if self._is_writing else None)
         ends = {index: self.end_of(index) for index in range(self.partitions)}
-        yield from self._look_until(
+        yield from self._poll_until(
             lambda: [
                 f"the group has not passed {JOBS}-{i}@{end - 1}"
                 for i, end in ends.items()
@@ -187,15 +187,15 @@ class ShareTeam(Team[ShareConsumer]):
         self.source.stopping = True
         yield from self.wait_for(lambda: "the source has batches without an answer" if self.source.unanswered else None)
         self._lags = {}
-        yield from self._look_until(
+        yield from self._poll_until(
             lambda: [f"the lag of {JOBS}-{i} is {self._lags.get(i)}" for i in ends if self._lags.get(i) != 0]
         )
 
-    def _look_until(self, missing: Callable[[], list[str]]) -> Script:
+    def _poll_until(self, missing: Callable[[], list[str]]) -> Script:
         while found := missing():
             self.doing = found[0]
             yield self.sleep(*RETRY_MS)
-            yield from self._look()
+            yield from self._check()
 
     def check_end(self) -> None:
         """When all replicas are in sync. InvariantBroken."""

@@ -31,7 +31,7 @@ class Team(CheckedClient, ABC, Generic[M]):
     pace: Pace
 
     def __init__(self, admin: Admin, hosts: Sequence[Host]) -> None:
-        super().__init__(admin.simulation, admin.ledger, "team", admin.brokers)
+        super().__init__(admin.simulation, admin.oracle, "team", admin.brokers)
         self.request_timeout_ms = admin.request_timeout_ms = REQUEST_TIMEOUT_MS
         self.admin = admin
         self.hosts = hosts
@@ -44,7 +44,7 @@ class Team(CheckedClient, ABC, Generic[M]):
         # Hears that a member is about to do something delicate.
         self.on_delicate: Callable[[], None] = lambda: None
         self.is_done = False
-        self._errands: deque[Script] = deque()
+        self._jobs: deque[Script] = deque()
 
     def set_up(self) -> Script:
         """Create the topic and start the clients; returns the producer."""
@@ -55,7 +55,7 @@ class Team(CheckedClient, ABC, Generic[M]):
         yield from self._prepare()
         self.source = Producer(
             self.simulation,
-            self.ledger,
+            self.oracle,
             "source",
             self.brokers,
             topic=self.topic,
@@ -113,14 +113,14 @@ class Team(CheckedClient, ABC, Generic[M]):
 
     def have_done(self, errand: Script) -> None:
         """Errands are run one after the other."""
-        self._errands.append(errand)
-        if len(self._errands) == 1:
-            self.admin.spawn(self._run_errands())
+        self._jobs.append(errand)
+        if len(self._jobs) == 1:
+            self.admin.spawn(self._run_jobs())
 
-    def _run_errands(self) -> Script:
-        while self._errands:
-            yield from self._errands[0]
-            self._errands.popleft()
+    def _run_jobs(self) -> Script:
+        while self._jobs:
+            yield from self._jobs[0]
+            self._jobs.popleft()
 
     def grow(self) -> Script:
         """Add a partition to the topic, and write to it."""
@@ -145,7 +145,7 @@ class Team(CheckedClient, ABC, Generic[M]):
         self.spawn(self._finish())
 
     def _finish(self) -> Script:
-        yield from self.wait_for(lambda: f"the admin waits for {self.admin.doing}" if self._errands else None)
+        yield from self.wait_for(lambda: f"the admin waits for {self.admin.doing}" if self._jobs else None)
         yield from self._settle()
         self.occurred["coordinator reloaded"] += check_reloading(self.hosts)
         self.is_done = True

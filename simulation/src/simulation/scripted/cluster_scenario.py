@@ -21,13 +21,13 @@ from simulation.world import PORT, Host
 class ScriptedCluster(ScriptedScenario):
     """See the module."""
 
-    house: Cluster
+    under_test: Cluster
     plan: ClusterFaultPlan
 
     def __init__(self, script: Callable[[Self], None], kind: str, seed: int | str) -> None:
         super().__init__(script, kind, seed)
-        self.house.run_ms = 0
-        self.audit = self.house.audit
+        self.under_test.run_ms = 0
+        self.audit = self.under_test.audit
         self._checked_changes = 0
 
     def _run_for(self, duration_ms: int, condition: Callable[[], object]) -> bool:
@@ -35,7 +35,7 @@ class ScriptedCluster(ScriptedScenario):
             changes = sum(host.storage.changes for host in self.hosts)
             if changes != self._checked_changes:
                 self._checked_changes = changes
-                self.house.check()
+                self.under_test.check()
             return condition()
 
         return super()._run_for(duration_ms, checked)

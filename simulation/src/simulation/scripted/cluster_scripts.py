@@ -2,7 +2,7 @@
 
 from tinykraft.metadata.records import decode_record
 from tinykraft.network.simulated import SimulatedNetwork
-from tinykraft.node.doors import SILENCE_MS
+from tinykraft.node.failure_detector import UNREACHABLE_AFTER_MS
 from tinykraft.storage.simulated import LONG_QUEUE_MS
 from tinykraft.storage.simulated_nodes import Directory
 from tinykraft_wire.protocol.messages.metadata_records import PartitionChangeRecord
@@ -112,7 +112,7 @@ def _is_added_to_isr(run: ScriptedCluster, host: Host, key: Key, start: int) -> 
 
 def records_are_deleted(run: ScriptedCluster) -> None:
     """An administrator deletes what both groups have committed, and the log has more."""
-    commits = [run.ledger.commits[group, TOPIC, 0] for group in run.groups]
+    commits = [run.oracle.commits[group, TOPIC, 0] for group in run.groups]
     offset = min(one.sent[one.settled] for one in commits)
     run.wait_until("there are later records", lambda: run.committed_end(run.partition) > offset)
     run.complete("deleted records", run.admin, run.admin.delete_records(*run.partition, offset))
@@ -125,7 +125,7 @@ def coordinator_dies_with_a_commit(run: ScriptedCluster) -> None:
     """Only the coordinator has the last commit."""
     key = run.offsets_partition(GROUP)
     coordinator = run.leader(key)
-    run.wait_for_more("commits on their way", lambda: run.ledger.commits[GROUP, TOPIC, 0].count)
+    run.wait_for_more("commits on their way", lambda: run.oracle.commits[GROUP, TOPIC, 0].count)
     run.isolate(coordinator)
     run.let_pass(ROUND_MS)
     run.kill(coordinator)
@@ -145,7 +145,7 @@ def coordinator_dies_after_pruning(run: ScriptedCluster) -> None:
         run.kill(coordinator)
         run.wait_for_new_leader(key, coordinator)
         run.wait_for_observer()
-    run.wait_for_more("acknowledged commits", lambda: run.ledger.settled(GROUP, TOPIC, 0))
+    run.wait_for_more("acknowledged commits", lambda: run.oracle.settled(GROUP, TOPIC, 0))
 
 
 # The quorum.
@@ -227,10 +227,10 @@ def _cut_all_off(run: ScriptedCluster) -> bool:
     for host in run.hosts:
         run.cut_connections(host, run.others(host)[0])
         run.cut_connections(host, run.others(host)[1])
-    run.let_pass(SILENCE_MS + 100)
+    run.let_pass(UNREACHABLE_AFTER_MS + 100)
     run.wires.heal()
     run.wait_until("a controller is active", lambda: any(one.controller.active for one in brokers))
-    has_findings = any(one.controller.active and one.doors.recently_closed() for one in brokers)
+    has_findings = any(one.controller.active and one.failure_detector.recently_closed() for one in brokers)
     run.wait_until("there is a new controller", lambda: run.audit.quorum_epoch > epoch)
     run.let_pass(ROUND_MS)
     return has_findings

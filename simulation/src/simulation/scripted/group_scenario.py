@@ -34,7 +34,7 @@ class ScriptedTeam(ScriptedCluster):
 
     def _set_up_team(self, team: ConsumerTeam | ShareTeam) -> Script:
         team.is_supervised, team.pace = False, team.pace._replace(pause_ms_max=400)
-        self.house.served_within_ms = SERVED_WITHIN_MS
+        self.under_test.served_within_ms = SERVED_WITHIN_MS
         self._arrange()
         yield from super()._set_up_team(team)
 

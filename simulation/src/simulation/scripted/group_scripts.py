@@ -2,9 +2,9 @@
 
 from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgeType
 
+from simulation.groups.clusters import HEARTBEAT_MS, LOCK_MS
 from simulation.groups.deliveries import SERVED_WITHIN_MS
-from simulation.groups.houses import HEARTBEAT_MS, LOCK_MS
-from simulation.groups.members import PATIENCE
+from simulation.groups.members import TIMEOUTS
 from simulation.groups.team import PLACES
 from simulation.scripted.group_scenario import ScriptedConsumerGroup, ScriptedShareGroup
 
@@ -34,7 +34,7 @@ def member_never_lets_go(run: ScriptedConsumerGroup) -> None:
 def member_lets_go_too_late(run: ScriptedConsumerGroup) -> None:
     """It lets go while a heartbeat is on its way, and is removed before the next one can say so."""
     owner = run.begin_a_hand_over()
-    run.let_pass(PATIENCE.rebalance_ms - 2 * HEARTBEAT_MS)
+    run.let_pass(TIMEOUTS.rebalance_ms - 2 * HEARTBEAT_MS)
     run.wait_until(f"{owner.name} has sent a heartbeat", lambda: owner.doing == "a heartbeat")
     owner.is_stalled = True
     owner.belief.owned &= owner.assigned

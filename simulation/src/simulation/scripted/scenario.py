@@ -11,7 +11,7 @@ from typing import Any, Self
 from tinykraft.storage.simulated_nodes import Inode
 
 from simulation.disk_view import Key
-from simulation.ledger import InvariantBroken
+from simulation.oracle import InvariantBroken
 from simulation.producer import Pace
 from simulation.scenario import Scenario
 from simulation.script import Client, Script
@@ -80,13 +80,13 @@ class ScriptedScenario(Scenario):
         generations = {(one.group, one.generation) for one in self.consumers}
         if len(generations) != len(self.groups) or not all(one.positions for one in self.consumers):
             return False
-        return all(self.ledger.settled(one.group, *partition) >= 0 for one in self.consumers for partition in one.positions)
+        return all(self.oracle.settled(one.group, *partition) >= 0 for one in self.consumers for partition in one.positions)
 
     # Waiting.
 
     def wait_until(self, state: str, condition: Callable[[], object]) -> None:
         """Run until the very event after which the condition holds. Stuck when it does not come."""
-        limit_ms = min(WAIT_MS_MAX, self.house.served_within_ms)
+        limit_ms = min(WAIT_MS_MAX, self.under_test.served_within_ms)
         if not self._run_for(limit_ms, condition):
             raise Stuck(f"the script has waited in vain for {limit_ms} ms until {state}")
         self.simulation.note("script", state)
@@ -116,7 +116,7 @@ class ScriptedScenario(Scenario):
 
     def wait_for_observer(self) -> None:
         """Run until the observer has checked all topics and groups once more."""
-        self.wait_for_more("checks by the observer", lambda: self.observer.looks, 2)
+        self.wait_for_more("checks by the observer", lambda: self.observer.checks, 2)
 
     # States.
 
@@ -157,7 +157,7 @@ class ScriptedScenario(Scenario):
     def lose_an_acknowledgement(self, leader: Host) -> None:
         """Keep the leader's responses from the idempotent producer, until a consumer has read a record that it waits for."""
         producer = next(one for one in self.producers if one.topic == TOPIC and one.idempotent)
-        records, prefix = self.ledger.partition(*self.partition), f"{producer.lanes[0].name}/".encode()
+        records, prefix = self.oracle.partition(*self.partition), f"{producer.lanes[0].name}/".encode()
         start = max(records.known) + 1
         self.wires.part(leader.name, producer.name)
 

@@ -1,7 +1,7 @@
 """Scripts of faults for a single broker."""
 
 from simulation.disk_view import checkpoint
-from simulation.ledger import RECOVERY_POINTS
+from simulation.oracle import RECOVERY_POINTS
 from simulation.scripted.scenario import TOPIC, ScriptedScenario
 
 # Less than the header of a batch.
@@ -11,12 +11,12 @@ TORN_BYTES = 40
 def broker_dies_after_answering(run: ScriptedScenario) -> None:
     """What was answered a moment before the process died is there afterwards: a deletion, a record, a commit."""
     [broker] = run.hosts
-    run.wait_until("a topic is deleted", lambda: run.ledger.deleted)
+    run.wait_until("a topic is deleted", lambda: run.oracle.deleted)
     run.wait_for_more("acknowledged records", lambda: run.acknowledged)
     run.kill(broker)
     broker.start()
     run.wait_for_observer()
-    run.wait_for_more("acknowledged commits", lambda: run.ledger.settled("mail", TOPIC, 0))
+    run.wait_for_more("acknowledged commits", lambda: run.oracle.settled("mail", TOPIC, 0))
     run.kill(broker)
     with run.consumers_paused():
         broker.start()
@@ -38,7 +38,7 @@ def broker_dies_within_a_write(run: ScriptedScenario) -> None:
     segment.content += segment.content[:TORN_BYTES]
     run.kill(broker)
     broker.start()
-    run.wait_for_more("acknowledged records", lambda: len(run.ledger.partition(*run.partition).acknowledged), 10)
+    run.wait_for_more("acknowledged records", lambda: len(run.oracle.partition(*run.partition).acknowledged), 10)
     run.kill(broker)
 
 

@@ -8,10 +8,10 @@ from tinykraft_wire.protocol.messages.end_txn import EndTxnRequest
 from tinykraft_wire.protocol.messages.produce import ProduceRequest
 
 from simulation.disk_view import checkpoint
-from simulation.ledger import RECOVERY_POINTS
+from simulation.oracle import RECOVERY_POINTS
 from simulation.replicas import LATEST
 from simulation.scripted.transaction_scenario import ScriptedTransactions
-from simulation.transactions.worker import GROUP, OUTPUTS, PATIENCE, Moment
+from simulation.transactions.worker import GROUP, OUTPUTS, TIMEOUTS, Moment
 from simulation.world import DATA
 
 # Several round trips, and less than any time-out.
@@ -28,7 +28,7 @@ def leader_dies_with_an_unreplicated_marker(run: ScriptedTransactions) -> None:
     leader, worker.stops_at = run.leader(key), None
     run.wait_for_marker(key)
     run.isolate(leader)
-    run.let_pass(PATIENCE.fetch_wait_ms + SERVED_MS)
+    run.let_pass(TIMEOUTS.fetch_wait_ms + SERVED_MS)
     run.kill(leader)
     run.wires.heal()
     run.wait_for_new_leader(key, leader)

@@ -10,14 +10,14 @@ from uuid import UUID
 
 from tinykraft.core import Result
 from tinykraft.metadata.records import TRANSACTION_FEATURE
-from tinykraft.transaction.decisions import Answer, Decision, Situation
+from tinykraft.transaction.decisions import Decision, ResponseData, Situation
 from tinykraft.transaction.metadata import LAST_CLIENT_EPOCH, State
 from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft_wire.protocol.messages.list_transactions import ListTransactionsRequest
 from tinykraft_wire.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest, UpgradeType
 
 from simulation.admin import Admin
-from simulation.ledger import broken
+from simulation.oracle import broken
 from simulation.producer import Pace, Producer
 from simulation.replicas import LATEST
 from simulation.script import RETRY_MS, CheckedClient, Script
@@ -45,14 +45,14 @@ class Application(CheckedClient):
     """See the module. The first worker speaks the older protocol, the second version 2."""
 
     def __init__(self, admin: Admin, hosts: Sequence[Host]) -> None:
-        super().__init__(admin.simulation, admin.ledger, "application", admin.brokers)
+        super().__init__(admin.simulation, admin.oracle, "application", admin.brokers)
         self.request_timeout_ms = REQUEST_TIMEOUT_MS
         self._admin = admin
         self._hosts = hosts
         self.history = History()
         self.late = LateRequests(self.simulation, self.history, self.brokers)
         self.topic_ids: dict[str, UUID] = {}
-        self.shop = Shop(self.simulation, self.ledger, self.brokers, self.topic_ids, self.history, self.late, lambda *told: None)
+        self.shop = Shop(self.simulation, self.oracle, self.brokers, self.topic_ids, self.history, self.late, lambda *told: None)
         # Whether the workers share the partitions as a group, and what is done to each new worker.
         self.as_group = False
         self.on_worker: Callable[[Worker], None] = lambda worker: None
@@ -73,7 +73,7 @@ class Application(CheckedClient):
         self._supervise()
         self._source = Producer(
             self.simulation,
-            self.ledger,
+            self.oracle,
             "source",
             self.brokers,
             topic=INPUTS,
@@ -123,14 +123,16 @@ class Application(CheckedClient):
         def decide(situation: Situation) -> Decision:
             current, epoch = situation.settled(), LAST_CLIENT_EPOCH - left
             if current.state is State.ONGOING or current.producer_epoch >= epoch:
-                return Result(Answer())
-            return Result(Answer(), [current.initialised(current.producer_id, epoch, -1, current.timeout_ms, situation.now_ms)])
+                return Result(ResponseData())
+            return Result(
+                ResponseData(), [current.initialised(current.producer_id, epoch, -1, current.timeout_ms, situation.now_ms)]
+            )
 
         def submit(host: Host) -> None:
             if host.broker is not None and host.ready:
                 with contextlib.suppress(KafkaError):  # It is not the coordinator.
                     shard = host.broker.services.transactions.runtime.find(transactional_id)
-                    shard.submit(transactional_id, decide, lambda answer: None)
+                    shard.submit(transactional_id, decide, lambda response: None)
 
         for host in self._hosts:
             host.clock.call_soon(partial(submit, host))
@@ -138,8 +140,8 @@ class Application(CheckedClient):
     def set_level(self, level: int) -> Script:
         """Try once to change the cluster's `transaction.version`. The workers keep their protocols."""
         update = FeatureUpdateKey(feature=TRANSACTION_FEATURE, max_version_level=level, upgrade_type=UpgradeType.SAFE_DOWNGRADE)
-        answer = yield self.asked(UpdateFeaturesRequest(feature_updates=[update]))
-        self.history.occurred[f"transaction.version={level}"] += not isinstance(answer, Exception) and not answer.error_code
+        response = yield self.asked(UpdateFeaturesRequest(feature_updates=[update]))
+        self.history.occurred[f"transaction.version={level}"] += not isinstance(response, Exception) and not response.error_code
 
     # The end.
 
@@ -174,16 +176,16 @@ class Application(CheckedClient):
             return "the application has not started, or requests are without an answer"
         doing = {worker.name: worker.doing for worker in self.everybody if not worker.left}
         for index in range(PARTITIONS):
-            for offset in self.ledger.partition(self.topic_ids[INPUTS], index).known:
+            for offset in self.oracle.partition(self.topic_ids[INPUTS], index).known:
                 if (index, offset) not in self.history.processed:
                     return f"input {offset} of partition {index} has no committed output; the workers wait for {doing}"
         return f"the workers wait for {doing}" if any(worker.transaction for worker in self.everybody) else None
 
     def _open_at(self, host: str) -> Script:
-        answer = yield self.asked(ListTransactionsRequest(state_filters=[*OPEN_STATES]), host=host)
-        if isinstance(answer, Exception) or answer.error_code:
+        response = yield self.asked(ListTransactionsRequest(state_filters=[*OPEN_STATES]), host=host)
+        if isinstance(response, Exception) or response.error_code:
             return f"{host} does not list its transactions"
-        return next((f"{one.transactional_id} stays {one.transaction_state}" for one in answer.transaction_states), None)
+        return next((f"{one.transactional_id} stays {one.transaction_state}" for one in response.transaction_states), None)
 
     def check_end(self) -> None:
         """When all replicas are in sync. InvariantBroken."""

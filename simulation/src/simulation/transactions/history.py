@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from simulation.ledger import broken
+from simulation.oracle import broken
 
 # Every output and every committed offset begins with the name of its transaction.
 NAME = re.compile(rb"txn-(\d+):")

@@ -19,7 +19,7 @@ from simulation.transactions.history import History, Identity
 from simulation.world import Simulation
 
 # Of each transactional id: those of its last two or three transactions.
-KEPT_MAX = 16
+RETAINED_MAX = 16
 OWN_EPOCHS_SINCE = 5
 
 
@@ -46,7 +46,7 @@ class LateRequests(Client):
         self.under_way = 0
 
     def keep(self, transactional_id: str, sent: Sent) -> None:
-        self.kept.setdefault(transactional_id, deque(maxlen=KEPT_MAX)).append(sent)
+        self.kept.setdefault(transactional_id, deque(maxlen=RETAINED_MAX)).append(sent)
 
     def deliver_any(self, transactional_id: str) -> None:
         allowed = [sent for sent in self.kept.get(transactional_id, ()) if self._is_withstood(sent)]
@@ -69,8 +69,8 @@ class LateRequests(Client):
             self.under_way -= 1
             if not isinstance(outcome, Exception):
                 self._history.occurred[what] += 1
-                answer = outcome.responses[0].partition_responses[0] if isinstance(outcome, ProduceResponse) else outcome
-                self._history.occurred[f"{what} refused"] += bool(getattr(answer, "error_code", 0))
+                response = outcome.responses[0].partition_responses[0] if isinstance(outcome, ProduceResponse) else outcome
+                self._history.occurred[f"{what} refused"] += bool(getattr(response, "error_code", 0))
 
         self.note(f"{what} to {sent.host}")
         self.under_way += 1

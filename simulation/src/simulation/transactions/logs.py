@@ -12,7 +12,7 @@ from tinykraft_wire.record.batch import iter_batches
 from tinykraft_wire.record.markers import read_marker
 from tinykraft_wire.record.records import Record, iter_records
 
-from simulation.ledger import broken
+from simulation.oracle import broken
 from simulation.replicas import LATEST
 from simulation.transactions.history import History
 from simulation.transactions.worker import OUTPUTS

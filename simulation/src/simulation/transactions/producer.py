@@ -26,7 +26,7 @@ from tinykraft_wire.protocol.messages.txn_offset_commit import (
 from tinykraft_wire.record.builder import build_batch
 
 from simulation.consumer import REJOIN
-from simulation.ledger import broken
+from simulation.oracle import broken
 from simulation.producer import BY_ID_SINCE
 from simulation.script import GROUP_KEY, RETRY_MS, TRANSACTION_KEY, CheckedClient, Script, all_of
 from simulation.transactions.history import History, Identity, Output, Place, Transaction
@@ -102,8 +102,8 @@ class TransactionalProducer:
             producer_id=self.identity.producer_id,
             producer_epoch=self.identity.epoch,
         )
-        answer = yield from self._ask(request, self.protocol.init_producer_id)
-        self._become(Identity(answer.producer_id, answer.producer_epoch))
+        response = yield from self._ask(request, self.protocol.init_producer_id)
+        self._become(Identity(response.producer_id, response.producer_epoch))
 
     def _become(self, identity: Identity) -> None:
         if identity.producer_id == self.identity.producer_id and identity.epoch <= self.identity.epoch:
@@ -182,12 +182,12 @@ class TransactionalProducer:
     def _is_written(self, outputs: Sequence[Output], outcome: Any, *, may_be_gap: bool) -> bool:
         if not isinstance(outcome, Response):
             return False
-        answer = outcome.responses[0].partition_responses[0]  # type: ignore[attr-defined]
+        response = outcome.responses[0].partition_responses[0]  # type: ignore[attr-defined]
         also = frozenset({ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER} if may_be_gap else ())
-        if not self._has_succeeded("Produce", error_of(answer.error_code), also):
+        if not self._has_succeeded("Produce", error_of(response.error_code), also):
             return False
-        self._client.note(f"{outputs[0].value.decode()} is at {answer.base_offset}")
-        for offset, output in enumerate(outputs, answer.base_offset):
+        self._client.note(f"{outputs[0].value.decode()} is at {response.base_offset}")
+        for offset, output in enumerate(outputs, response.base_offset):
             self._history.stored(output.value, offset)
         return True
 
@@ -209,8 +209,8 @@ class TransactionalProducer:
         )
         is_fenced = self._is_fenced()
 
-        def code_of(answer: Any) -> int:
-            return max(int(partition.error_code) for partition in answer.topics[0].partitions)
+        def code_of(response: Any) -> int:
+            return max(int(partition.error_code) for partition in response.topics[0].partitions)
 
         yield from self._ask(request, self.protocol.txn_offset_commit, code_of, group=group)
         if is_fenced:
@@ -223,11 +223,11 @@ class TransactionalProducer:
         if not commit or self._is_fenced():
             self._history.ended(transaction, committed=False, witness=f"{name}, which {'is fenced' if commit else 'aborts it'}")
         self._client.note(f"{'commits' if commit else 'aborts'} {transaction.name}")
-        answer = yield from self._ask(EndTxnRequest(**self._who, committed=commit), self.protocol.end_txn)
+        response = yield from self._ask(EndTxnRequest(**self._who, committed=commit), self.protocol.end_txn)
         self._history.ended(transaction, committed=commit, witness=f"the coordinator's answer to {name}")
         self._history.occurred[f"{'commit' if commit else 'abort'} in {self.protocol.name}"] += 1
         if not self.protocol.adds:
-            self._become(Identity(answer.producer_id, answer.producer_epoch))
+            self._become(Identity(response.producer_id, response.producer_epoch))
 
     def _is_fenced(self) -> bool:
         is_fenced = self._history.is_fenced(self.identity)
@@ -245,13 +245,13 @@ class TransactionalProducer:
         while True:
             client.doing, pause_ms = what, RETRY_MS
             host = self._coordinators.pop(key_type, None) or (yield from client.coordinator_of(key, key_type))
-            answer = (yield from self._exchange(Sent(request, version, host))) if host is not None else None
-            if answer is not None:
-                code = error_of(code_of(answer))
+            response = (yield from self._exchange(Sent(request, version, host))) if host is not None else None
+            if response is not None:
+                code = error_of(code_of(response))
                 if code not in RETRIABLE or code is ErrorCode.CONCURRENT_TRANSACTIONS:
                     self._coordinators[key_type], pause_ms = host, CONCURRENT_RETRY_MS
                 if self._has_succeeded(what, code, REJOIN if group is not None else frozenset()):
-                    return answer
+                    return response
             yield client.sleep(*pause_ms)
 
     def _exchange(self, sent: Sent) -> Script:
@@ -259,7 +259,7 @@ class TransactionalProducer:
         client = self._client
         if sent not in self._late.kept.get(self.transactional_id, ()):
             self._late.keep(self.transactional_id, sent)
-        coordinates = client.ledger.coordinates(sent.host, TRANSACTION_STATE, self.transactional_id)
+        coordinates = client.oracle.coordinates(sent.host, TRANSACTION_STATE, self.transactional_id)
         outcome = yield client.asked(sent.request, version_max=sent.version, host=sent.host)
         if isinstance(outcome, Response):
             is_doubtful = sent.fits_any_transaction and isinstance(sent.request, EndTxnRequest) and not coordinates

@@ -16,12 +16,12 @@ from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest,
 from tinykraft_wire.record.batch import iter_batches
 from tinykraft_wire.record.records import iter_records
 
-from simulation.ledger import broken
+from simulation.oracle import broken
 from simulation.replicas import LATEST
 from simulation.routes import Leader
 from simulation.script import RETRY_MS, CheckedClient, Script
 from simulation.transactions.history import Output, Place
-from simulation.transactions.worker import PATIENCE, REQUEST_TIMEOUT_MS, Shop
+from simulation.transactions.worker import REQUEST_TIMEOUT_MS, TIMEOUTS, Shop
 
 READ_COMMITTED = 1
 DELETE_RETENTION_MS = 3000
@@ -109,17 +109,17 @@ class Reader(CheckedClient):
         wanted = FetchPartition(partition=self._place[1], fetch_offset=offset, partition_max_bytes=self.rng.choice(FETCH_BYTES))
         wanted.current_leader_epoch = leader.epoch
         request = FetchRequest(
-            max_wait_ms=PATIENCE.fetch_wait_ms,
+            max_wait_ms=TIMEOUTS.fetch_wait_ms,
             min_bytes=1,
             isolation_level=READ_COMMITTED,
             topics=[FetchTopic(topic_id=self._topic_id, partitions=[wanted])],
         )
-        answer = yield self.asked(request, host=leader.host)
-        if not isinstance(answer, FetchResponse):
+        response = yield self.asked(request, host=leader.host)
+        if not isinstance(response, FetchResponse):
             return None
-        data = answer.responses[0].partitions[0]
+        data = response.responses[0].partitions[0]
         code = error_of(data.error_code)
-        is_replaced = code is ErrorCode.OFFSET_OUT_OF_RANGE and not self.ledger.leads(self._topic_id, self._place[1], leader.host)
+        is_replaced = code is ErrorCode.OFFSET_OUT_OF_RANGE and not self.oracle.leads(self._topic_id, self._place[1], leader.host)
         if code is not ErrorCode.NONE and code not in RETRIABLE and not is_replaced:
             raise broken(f"{self.name}: a fetch at {offset} ended in {code.name}")
         return data if code is ErrorCode.NONE else None

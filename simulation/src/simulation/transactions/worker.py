@@ -17,8 +17,8 @@ from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.heartbeat import HeartbeatRequest
 from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics
 
-from simulation.consumer import NAMED_UNTIL, REJOIN, Consumer, Patience, Rejoin
-from simulation.ledger import Ledger, broken
+from simulation.consumer import NAMED_UNTIL, REJOIN, Consumer, Rejoin, Timeouts
+from simulation.oracle import Oracle, broken
 from simulation.replicas import LATEST
 from simulation.script import RETRY_MS, CheckedClient, Script
 from simulation.transactions.history import History, Output, Place, Transaction
@@ -30,7 +30,7 @@ INPUTS, OUTPUTS, GROUP = "inputs", "outputs", "workers"
 # Of each of these two topics.
 PARTITIONS = 2
 LATEST_KEYS = 4
-PATIENCE = Patience(session_ms=2000, rebalance_ms=2000, heartbeat_ms=400, fetch_wait_ms=500)
+TIMEOUTS = Timeouts(session_ms=2000, rebalance_ms=2000, heartbeat_ms=400, fetch_wait_ms=500)
 REQUEST_TIMEOUT_MS = 1500
 # A transaction has at most so many inputs of a partition, one of these drawn for each.
 INPUTS_MAX = (2, 4, 100)
@@ -52,7 +52,7 @@ class Shop:
     """What all clients of the application share. `reached` hears of every moment of every worker."""
 
     simulation: Simulation
-    ledger: Ledger
+    ledger: Oracle
     brokers: str | Sequence[str]
     topic_ids: Mapping[str, UUID]
     history: History
@@ -67,12 +67,12 @@ def stable_offsets(client: CheckedClient, history: History, indexes: Sequence[in
         return None
     floors = {index: history.committed_offset(index) for index in indexes}
     group = OffsetFetchRequestGroup(group_id=GROUP, topics=[OffsetFetchRequestTopics(name=INPUTS, partition_indexes=[*indexes])])
-    coordinates = client.ledger.coordinates(host, CONSUMER_OFFSETS, GROUP)
-    answer = yield client.asked(OffsetFetchRequest(groups=[group], require_stable=True), version_max=NAMED_UNTIL, host=host)
-    if isinstance(answer, Exception):
+    coordinates = client.oracle.coordinates(host, CONSUMER_OFFSETS, GROUP)
+    response = yield client.asked(OffsetFetchRequest(groups=[group], require_stable=True), version_max=NAMED_UNTIL, host=host)
+    if isinstance(response, Exception):
         return None
-    found: list[Any] = [partition for topic in answer.groups[0].topics for partition in topic.partitions]
-    for code in (error_of(one.error_code) for one in (answer.groups[0], *found) if one.error_code):
+    found: list[Any] = [partition for topic in response.groups[0].topics for partition in topic.partitions]
+    for code in (error_of(one.error_code) for one in (response.groups[0], *found) if one.error_code):
         if code not in RETRIABLE:
             raise broken(f"{client.name}: OffsetFetch ended in {code.name}")
         history.occurred[code.name] += 1
@@ -93,7 +93,7 @@ class Worker(Consumer):
     def __init__(self, shop: Shop, name: str, transactional_id: str, protocol: Protocol, index: int | None) -> None:
         topics = {INPUTS: (shop.topic_ids[INPUTS], PARTITIONS)}
         super().__init__(shop.simulation, shop.ledger, name, shop.brokers, group=GROUP, topics=topics)
-        self.patience, self.request_timeout_ms = PATIENCE, REQUEST_TIMEOUT_MS
+        self.timeouts, self.request_timeout_ms = TIMEOUTS, REQUEST_TIMEOUT_MS
         self.producer = TransactionalProducer(
             self, shop.history, shop.late, transactional_id=transactional_id, protocol=protocol, topic_ids=shop.topic_ids
         )
@@ -136,7 +136,7 @@ class Worker(Consumer):
         yield from super()._join() if self._index is None else self._find_positions([(INPUTS, self._index)])
 
     def _beat(self) -> Script:
-        if self._index is None and self.simulation.clock.now_ms - self._heard_ms >= self.patience.heartbeat_ms:
+        if self._index is None and self.simulation.clock.now_ms - self._heard_ms >= self.timeouts.heartbeat_ms:
             yield from super()._beat()
 
     def _find_positions(self, assigned: list[tuple[str, int]]) -> Script:
@@ -203,7 +203,7 @@ class Worker(Consumer):
     def _reach(self, moment: Moment) -> Script:
         self._shop.reached(self, moment)
         now_ms = self.simulation.clock.now_ms
-        if self._index is None and self.coordinator is not None and now_ms - self._sent_ms >= self.patience.heartbeat_ms:
+        if self._index is None and self.coordinator is not None and now_ms - self._sent_ms >= self.timeouts.heartbeat_ms:
             # Kafka's consumers have a thread for this. What the group has to say is heard after the transaction.
             self._sent_ms = now_ms
             request = HeartbeatRequest(group_id=GROUP, generation_id=self.generation, member_id=self.member_id)

@@ -122,19 +122,19 @@ class ClassicMembers:
         group = self._consumers.find(request.group_id)
         wanted = request.members if version >= LEAVE_MEMBERS_SINCE else [MemberIdentity(member_id=request.member_id)]
         leaving: dict[str, ConsumerMember] = {}
-        answers = [MemberResponse(member_id=one.member_id, group_instance_id=one.group_instance_id) for one in wanted]
-        for answer in answers:
-            member_id = answer.member_id or group.static_members.get(answer.group_instance_id or "", "")
+        responses = [MemberResponse(member_id=one.member_id, group_instance_id=one.group_instance_id) for one in wanted]
+        for result in responses:
+            member_id = result.member_id or group.static_members.get(result.group_instance_id or "", "")
             try:
-                leaving[member_id] = self._consumers.known_member(group, member_id, answer.group_instance_id)
+                leaving[member_id] = self._consumers.known_member(group, member_id, result.group_instance_id)
             except KafkaError as error:
-                answer.error_code = error.code
+                result.error_code = error.code
         if leaving:
             self._consumers.remove_members(group, list(leaving.values()), "it left")
         if version >= LEAVE_MEMBERS_SINCE:
-            response = LeaveGroupResponse(members=answers)
+            response = LeaveGroupResponse(members=responses)
         else:
-            response = LeaveGroupResponse(error_code=answers[0].error_code)
+            response = LeaveGroupResponse(error_code=responses[0].error_code)
         self._reply_when_committed(reply, response, lambda code: LeaveGroupResponse(error_code=code))
 
 

@@ -57,7 +57,7 @@ class States:
         new = [(topic, index) for topic, index in start_offsets if index not in initialized.get(topic, ())]
         noted = StatePartitions(_with(initializing, new), initialized, deleting - {topic for topic, _ in start_offsets})
 
-        def answered(codes: Codes) -> None:
+        def on_response(codes: Codes) -> None:
             for partition, code in codes.items():
                 # A state that is newer than the group: the group's records were lost, and it goes on where it was.
                 if code is ErrorCode.FENCED_STATE_EPOCH and start_offsets[partition] == NO_START:
@@ -66,7 +66,7 @@ class States:
             now = StatePartitions(_without(noted.initializing, made), _with(initialized, made), noted.deleting)
             self._note(group, now, lambda code: done(code, codes))
 
-        ask = partial(self._persister().initialize, group.group_id, group.epoch, start_offsets, answered)
+        ask = partial(self._persister().initialize, group.group_id, group.epoch, start_offsets, on_response)
         self._note(group, noted, lambda code: ask() if code is ErrorCode.NONE else done(code, {}))
 
     def delete(self, group: ShareGroup, topic_ids: frozenset[UUID], done: OnOutcome) -> None:
@@ -76,13 +76,13 @@ class States:
         topics = [topic for topic_id in sorted(topic_ids) if (topic := self._image().topic_by_id(topic_id)) is not None]
         partitions = [(topic.topic_id, index) for topic in topics for index in sorted(topic.partitions)]
 
-        def answered(all_codes: Codes) -> None:
+        def on_response(all_codes: Codes) -> None:
             # The states of a deleted topic go with it.
             codes: Codes = {one: code for one, code in all_codes.items() if code is not ErrorCode.UNKNOWN_TOPIC_OR_PARTITION}
             left = {topic for (topic, _), code in codes.items() if code is not ErrorCode.NONE}
             self._note(group, noted._replace(deleting=noted.deleting - (topic_ids - left)), lambda code: done(code, codes))
 
-        ask = partial(self._persister().delete, group.group_id, partitions, answered)
+        ask = partial(self._persister().delete, group.group_id, partitions, on_response)
         self._note(group, noted, lambda code: ask() if code is ErrorCode.NONE else done(code, {}))
 
     def restore(self, group: ShareGroup) -> None:

@@ -14,7 +14,7 @@ from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 from tinykraft.server.transactional import known_error, submit
 from tinykraft.transaction import decisions
-from tinykraft.transaction.decisions import Answer
+from tinykraft.transaction.decisions import ResponseData
 from tinykraft.transaction.metadata import VERSION_0, Producer
 
 PRODUCER_FENCED_SINCE = 2
@@ -26,8 +26,8 @@ def handle(
     if not broker.authorizer.allows(context, READ_GROUP, request.group_id):
         return AddOffsetsToTxnResponse(error_code=ErrorCode.GROUP_AUTHORIZATION_FAILED)
 
-    def respond(answer: Answer) -> None:
-        error = known_error(answer.error, knows_fenced=context.api_version >= PRODUCER_FENCED_SINCE)
+    def respond(response: ResponseData) -> None:
+        error = known_error(response.error, knows_fenced=context.api_version >= PRODUCER_FENCED_SINCE)
         context.respond(AddOffsetsToTxnResponse(error_code=error))
 
     # The topic is created only when the producer goes on to look for the group's coordinator.

@@ -23,7 +23,7 @@ from tinykraft.metadata.topic_names import INTERNAL
 from tinykraft.server.services import DEFERRED, BrokerServices, Reply, RequestContext
 from tinykraft.server.transactional import known_error, submit
 from tinykraft.transaction import decisions
-from tinykraft.transaction.decisions import Answer
+from tinykraft.transaction.decisions import ResponseData
 from tinykraft.transaction.metadata import VERSION_0, VERSION_2, Producer, TopicPartition
 
 PRODUCER_FENCED_SINCE, FROM_BROKERS_SINCE = 2, 4
@@ -78,9 +78,9 @@ def _add(
         on_results(_results(transaction, lambda key: refused.get(key, ErrorCode.OPERATION_NOT_ATTEMPTED)))
         return
 
-    def answered(answer: Answer) -> None:
-        error = known_error(answer.error, knows_fenced=version >= PRODUCER_FENCED_SINCE)
-        on_results(_results(transaction, lambda key: ErrorCode.TRANSACTION_ABORTABLE if key in answer.missing else error))
+    def on_response(response: ResponseData) -> None:
+        error = known_error(response.error, knows_fenced=version >= PRODUCER_FENCED_SINCE)
+        on_results(_results(transaction, lambda key: ErrorCode.TRANSACTION_ABORTABLE if key in response.missing else error))
 
     producer = Producer(transaction.producer_id, transaction.producer_epoch)
     if transaction.verify_only:
@@ -88,7 +88,7 @@ def _add(
     else:
         protocol = VERSION_2 if version >= FROM_BROKERS_SINCE else VERSION_0
         decide = partial(decisions.add_partitions, producer=producer, partitions=partitions, version=protocol)
-    submit(broker, transaction.transactional_id, decide, answered)
+    submit(broker, transaction.transactional_id, decide, on_response)
 
 
 def _refusals(

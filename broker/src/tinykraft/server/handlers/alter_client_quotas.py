@@ -16,7 +16,7 @@ log = logging.getLogger("tinykraft.server")
 
 def handle(request: AlterClientQuotasRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
     has_no_effect = any(op.key in WITHOUT_EFFECT and not op.remove for entry in request.entries for op in entry.ops)
-    if has_no_effect and broker.missing.is_news(context.client_host, QUOTAS):
+    if has_no_effect and broker.missing.is_first_report(context.client_host, QUOTAS):
         log.warning("%s", QUOTAS)
     submit_in_parts(request, context, broker, Lists("entries", "entries"), key=lambda entry: entity_of(entry.entity))
     return DEFERRED

@@ -39,17 +39,17 @@ def _checked(
     """The response's topics, with the errors that are known already, and the offsets of the other partitions."""
     topics, start_offsets = [], {}
     for asked in request.topics:
-        answer = AlterShareGroupOffsetsResponseTopic(topic_name=asked.topic_name)
-        topics.append(answer)
+        response = AlterShareGroupOffsetsResponseTopic(topic_name=asked.topic_name)
+        topics.append(response)
         topic, refusal = None, KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, NO_SUCH_PARTITION)
         try:
             topic = find_topic(asked.topic_name, READ_TOPIC, context, broker)
-            answer.topic_id = topic.topic_id
+            response.topic_id = topic.topic_id
         except KafkaError as error:
             refusal = error
         for one in asked.partitions:
             result = AlterShareGroupOffsetsResponsePartition(partition_index=one.partition_index)
-            answer.partitions.append(result)
+            response.partitions.append(result)
             if topic is None or one.partition_index not in topic.partitions:
                 result.error_code, result.error_message = refusal.code, refusal.message
             elif one.start_offset < NO_START:

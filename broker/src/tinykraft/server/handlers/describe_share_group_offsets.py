@@ -33,7 +33,7 @@ from tinykraft.server.services import DEFERRED, BrokerServices, Reply, RequestCo
 from tinykraft.server.share_admin import check_request, find_topic, shares_of
 from tinykraft.share.ports import UNSET, Outcomes, TopicPartition
 
-Answer = DescribeShareGroupOffsetsResponsePartition
+PartitionResponse = DescribeShareGroupOffsetsResponsePartition
 
 
 def handle(request: DescribeShareGroupOffsetsRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
@@ -94,45 +94,45 @@ class _Lookup:
     def __init__(self, group: DescribeShareGroupOffsetsResponseGroup, broker: BrokerServices, done: Callable[[], None]) -> None:
         self._group, self._broker, self._done = group, broker, done
         # The partitions that exist, with the names of their topics.
-        self._answers: dict[TopicPartition, tuple[str, Answer]] = {}
+        self._results: dict[TopicPartition, tuple[str, PartitionResponse]] = {}
         self._leaders_left = 0
 
     def add(self, name: str, indexes: list[int], context: RequestContext) -> None:
-        answers = [Answer(partition_index=index, start_offset=UNSET) for index in indexes]
-        result = DescribeShareGroupOffsetsResponseTopic(topic_name=name, partitions=answers)
+        responses = [PartitionResponse(partition_index=index, start_offset=UNSET) for index in indexes]
+        result = DescribeShareGroupOffsetsResponseTopic(topic_name=name, partitions=responses)
         self._group.topics.append(result)
         try:
             topic = find_topic(name, DESCRIBE_TOPIC, context, self._broker)
         except KafkaError as error:
-            for answer in answers if error.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED else ():
-                answer.error_code, answer.error_message = error.code, error.message
+            for response in responses if error.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED else ():
+                response.error_code, response.error_message = error.code, error.message
             return
         result.topic_id = topic.topic_id
-        for place, answer in enumerate(answers):
-            if answer.partition_index in topic.partitions:
+        for place, response in enumerate(responses):
+            if response.partition_index in topic.partitions:
                 # A partition that is named twice has one answer in both places.
-                answers[place] = self._answers.setdefault((topic.topic_id, answer.partition_index), (name, answer))[1]
+                responses[place] = self._results.setdefault((topic.topic_id, response.partition_index), (name, response))[1]
 
     def begin(self) -> None:
         """A mere question does not create `__share_group_state`."""
-        if self._answers and self._group.group_id and SHARE_GROUP_STATE in self._broker.metadata.image.topics:
-            self._broker.persister.summarize(self._group.group_id, self._answers, self._summarized)
+        if self._results and self._group.group_id and SHARE_GROUP_STATE in self._broker.metadata.image.topics:
+            self._broker.persister.summarize(self._group.group_id, self._results, self._summarized)
         else:
             self._done()
 
     def _summarized(self, outcomes: Outcomes) -> None:
         # By leader, topic and partition: the answer, and what to take from the end offset for its lag.
-        lagging: dict[int, dict[str, dict[int, tuple[Answer, int]]]] = {}
-        for partition, (name, answer) in self._answers.items():
+        lagging: dict[int, dict[str, dict[int, tuple[PartitionResponse, int]]]] = {}
+        for partition, (name, response) in self._results.items():
             code, state = outcomes[partition]
-            answer.start_offset, answer.leader_epoch = state.start_offset, state.leader_epoch
+            response.start_offset, response.leader_epoch = state.start_offset, state.leader_epoch
             if code is ErrorCode.COORDINATOR_NOT_AVAILABLE:
-                answer.error_code = code
+                response.error_code = code
             elif UNSET not in (state.start_offset, state.delivery_complete_count):
-                leader, _ = self._broker.leader_of(name, answer.partition_index)
+                leader, _ = self._broker.leader_of(name, response.partition_index)
                 finished = state.start_offset + state.delivery_complete_count
-                lagging.setdefault(leader, {}).setdefault(name, {})[answer.partition_index] = answer, finished
-                answer.error_code = ErrorCode.LEADER_NOT_AVAILABLE
+                lagging.setdefault(leader, {}).setdefault(name, {})[response.partition_index] = response, finished
+                response.error_code = ErrorCode.LEADER_NOT_AVAILABLE
         self._leaders_left = len(lagging)
         for leader, topics in lagging.items():
             asked = [
@@ -143,13 +143,13 @@ class _Lookup:
         if not lagging:
             self._done()
 
-    def _listed(self, topics: dict[str, dict[int, tuple[Answer, int]]], outcome: Outcome) -> None:
+    def _listed(self, topics: dict[str, dict[int, tuple[PartitionResponse, int]]], outcome: Outcome) -> None:
         """What a leader does not answer keeps its LEADER_NOT_AVAILABLE."""
         for topic in outcome.topics if isinstance(outcome, ListOffsetsResponse) else ():
             for end in topic.partitions:
-                answer, finished = topics[topic.name][end.partition_index]
-                answer.error_code = end.error_code
-                answer.lag = UNSET if end.error_code else end.offset - finished
+                response, finished = topics[topic.name][end.partition_index]
+                response.error_code = end.error_code
+                response.lag = UNSET if end.error_code else end.offset - finished
         self._leaders_left -= 1
         if self._leaders_left == 0:
             self._done()

@@ -7,16 +7,16 @@ from tinykraft_wire.protocol.messages.end_txn import EndTxnRequest, EndTxnRespon
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 from tinykraft.server.transactional import known_error, submit
 from tinykraft.transaction import decisions
-from tinykraft.transaction.decisions import Answer
+from tinykraft.transaction.decisions import ResponseData
 from tinykraft.transaction.metadata import Producer
 
 PRODUCER_FENCED_SINCE, VERSION_2_SINCE = 2, 5
 
 
 def handle(request: EndTxnRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
-    def respond(answer: Answer) -> None:
-        error = known_error(answer.error, knows_fenced=context.api_version >= PRODUCER_FENCED_SINCE)
-        producer_id, epoch = answer.producer
+    def respond(response: ResponseData) -> None:
+        error = known_error(response.error, knows_fenced=context.api_version >= PRODUCER_FENCED_SINCE)
+        producer_id, epoch = response.producer
         context.respond(EndTxnResponse(error_code=error, producer_id=producer_id, producer_epoch=epoch))
 
     end = decisions.end_in_version_2 if context.api_version >= VERSION_2_SINCE else decisions.end_in_version_0

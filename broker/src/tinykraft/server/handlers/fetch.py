@@ -75,7 +75,7 @@ def handle(request: FetchRequest, context: RequestContext, broker: BrokerService
         if replica_id >= 0
         else ConsumerReader(asked, broker.replicas, read_committed=request.isolation_level == READ_COMMITTED)
     )
-    PendingFetch(request, context, broker, asked, reader).look()
+    PendingFetch(request, context, broker, asked, reader).try_complete()
     return DEFERRED
 
 
@@ -126,7 +126,7 @@ class PendingFetch:
         self._arrived_ms = broker.clock.monotonic_ms()
         self._reads = broker.logs.cached_reads()
         self._is_new = True
-        self._looks_again = False
+        self._is_retrying = False
         # Whether to answer now with what is available, and whether the request is answered or its client gone.
         self._is_due = min(request.max_wait_ms, MAX_WAIT_MS) <= 0
         self._is_over = False
@@ -134,7 +134,7 @@ class PendingFetch:
 
     # Waiting.
 
-    def look(self) -> None:
+    def try_complete(self) -> None:
         """Answer when enough is available, or else wait."""
         if not self._is_over:
             self._reader.leave()
@@ -158,18 +158,18 @@ class PendingFetch:
         if self._is_new:
             self._is_new = False
             self._reader.arrived(found, self._arrived_ms)
-        self._reader.looked(found)
+        self._reader.after_read(found)
         size = sum(map(_SIZE, found))
         # After more than one turn it must not wait: it would have missed what happened to its first partitions meanwhile.
         is_full = len(found) >= FILLED_PER_TURN and sum(map(self._is_filled, found)) >= FILLED_PER_TURN
         if self._is_due or size >= self._min_bytes or is_full or self._is_urgent(found):
-            self._answer(found, size)
-        elif self._reads.waited and not self._looks_again:
+            self._respond(found, size)
+        elif self._reads.waited and not self._is_retrying:
             # Records may have arrived meanwhile, before this request was listening.
-            self._looks_again = True
-            self.look()
+            self._is_retrying = True
+            self.try_complete()
         else:
-            self._looks_again = False
+            self._is_retrying = False
             self._wait(found, self._min_bytes - size)
 
     def _wait(self, found: Sequence[Found], lacking: int) -> None:
@@ -178,12 +178,12 @@ class PendingFetch:
             if self._min_bytes <= 1:  # who waits for more would get less
                 wait_ms = self._broker.replicas.lull.join(wait_ms, self._finish)
             self._timer = self._broker.clock.call_at(self._arrived_ms + wait_ms, self._finish)
-        self._reader.wait(found, lacking, self.look, self._finish)
+        self._reader.wait(found, lacking, self.try_complete, self._finish)
 
     def _finish(self) -> None:
         """Answer with what is available."""
         self._is_due = True
-        self.look()
+        self.try_complete()
 
     def _is_urgent(self, found: Sequence[Found]) -> bool:
         """Whether something must be reported at once, or nothing can arrive."""
@@ -274,18 +274,18 @@ class PendingFetch:
 
     # Answering.
 
-    def _answer(self, found: Sequence[Found], size: int) -> None:
+    def _respond(self, found: Sequence[Found], size: int) -> None:
         """All partitions in a full fetch; in an incremental one only those with news."""
         self._end()
         if self._quota is not None and not self._charge(self._quota, size):
-            self._answer_nothing()
+            self._respond_empty()
             return
-        self._broker.replicas.figures.served(size, to_follower=self._reader.is_follower)
+        self._broker.replicas.metrics.served(size, to_follower=self._reader.is_follower)
         topics: dict[tuple[uuid.UUID, str], FetchableTopicResponse] = {}
         leaders: set[int] = set()
         session, is_incremental = self._asked.session, self._asked.is_incremental
         for one in found:
-            if not _is_news(one, is_incremental=is_incremental):
+            if not _must_report(one, is_incremental=is_incremental):
                 continue
             topic_id, name, index = one.key
             topic = topics.get((topic_id, name))
@@ -319,7 +319,7 @@ class PendingFetch:
         quota.record(size)
         return True
 
-    def _answer_nothing(self) -> None:
+    def _respond_empty(self) -> None:
         """A session goes on as if nothing had been read. None begins, since the client would miss its first, full response."""
         session = self._asked.session
         if session is not None and not self._asked.is_incremental:
@@ -360,7 +360,7 @@ def _aborted(one: Found) -> list[AbortedTransaction]:
     return [AbortedTransaction(producer_id=entry.producer_id, first_offset=entry.first_offset) for entry in one.aborted]
 
 
-def _is_news(one: Found, *, is_incremental: bool) -> bool:
+def _must_report(one: Found, *, is_incremental: bool) -> bool:
     """Whether it must be reported; remembers it as reported. After an error everything is news (the high watermark is -1).
 
     The last stable offset moves only together with the high watermark or the log start offset.

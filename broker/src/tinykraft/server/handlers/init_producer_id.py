@@ -13,23 +13,23 @@ from tinykraft.metadata.features import why_no_transactions
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 from tinykraft.server.transactional import known_error, submit
 from tinykraft.transaction import decisions
-from tinykraft.transaction.decisions import Answer
+from tinykraft.transaction.decisions import ResponseData
 from tinykraft.transaction.metadata import NO_PRODUCER, Producer
 
 PRODUCER_FENCED_SINCE = 4
 
 
 def handle(request: InitProducerIdRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
-    def respond(answer: Answer) -> None:
-        error = known_error(answer.error, knows_fenced=context.api_version >= PRODUCER_FENCED_SINCE)
-        producer_id, epoch = answer.producer
+    def respond(response: ResponseData) -> None:
+        error = known_error(response.error, knows_fenced=context.api_version >= PRODUCER_FENCED_SINCE)
+        producer_id, epoch = response.producer
         context.respond(InitProducerIdResponse(error_code=error, producer_id=producer_id, producer_epoch=epoch))
 
     def allocated(error: ErrorCode, producer_id: int) -> None:
-        respond(Answer(error, Producer(producer_id, 0) if error is ErrorCode.NONE else NO_PRODUCER))
+        respond(ResponseData(error, Producer(producer_id, 0) if error is ErrorCode.NONE else NO_PRODUCER))
 
     if refusal := _denial(request, context, broker) or _refusal(request, context, broker):
-        respond(Answer(refusal))
+        respond(ResponseData(refusal))
     elif request.transactional_id is None:
         broker.producer_ids.next_id(allocated)
     else:

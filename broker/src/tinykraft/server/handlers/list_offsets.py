@@ -39,17 +39,17 @@ def handle(request: ListOffsetsRequest, context: RequestContext, broker: BrokerS
     response = ListOffsetsResponse(topics=[ListOffsetsTopicResponse(name=topic.name) for topic in request.topics])
     searches: deque[Lookup] = deque()
     read_committed = request.isolation_level == READ_COMMITTED and request.replica_id == CONSUMER
-    for topic, answers in zip(request.topics, response.topics, strict=True):
+    for topic, responses in zip(request.topics, response.topics, strict=True):
         is_allowed = broker.authorizer.allows(context, DESCRIBE_TOPIC, topic.name)
         for item in topic.partitions:
             lookup = Lookup(topic.name, item, context.api_version, broker, read_committed=read_committed)
-            answers.partitions.append(lookup.answer)
+            responses.partitions.append(lookup.response)
             if not is_allowed:
-                lookup.answer.error_code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+                lookup.response.error_code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
             elif named[topic.name, item.partition_index] > 1:
-                lookup.answer.error_code = ErrorCode.INVALID_REQUEST
+                lookup.response.error_code = ErrorCode.INVALID_REQUEST
             elif item.timestamp < 0 and SPECIAL_SINCE.get(item.timestamp, NEVER) > context.api_version:
-                lookup.answer.error_code = ErrorCode.UNSUPPORTED_VERSION
+                lookup.response.error_code = ErrorCode.UNSUPPORTED_VERSION
             elif item.timestamp >= 0 or item.timestamp == MAX_TIMESTAMP:
                 searches.append(lookup)
             else:
@@ -67,7 +67,9 @@ class Lookup:
         self._read_committed = read_committed
         self._topic, self._item, self._version, self._broker = topic, item, version, broker
         self._knows_high_watermark = False
-        self.answer = ListOffsetsPartitionResponse(partition_index=item.partition_index, timestamp=-1, offset=-1, leader_epoch=-1)
+        self.response = ListOffsetsPartitionResponse(
+            partition_index=item.partition_index, timestamp=-1, offset=-1, leader_epoch=-1
+        )
 
     def begin(self) -> Search | None:
         """Fill in the answer, or return the search that will `complete` it."""
@@ -83,22 +85,22 @@ class Lookup:
                 return partition.log.max_timestamp_offset(end_offset)
             self._fill(_boundary(partition, timestamp, end_offset))
         except KafkaError as error:
-            self.answer.error_code = error.code
+            self.response.error_code = error.code
         return None
 
     def complete(self, search: Search) -> Iterator[None]:
         try:
             self._fill((yield from search))
         except KafkaError as error:
-            self.answer.error_code = error.code
+            self.response.error_code = error.code
 
     def _fill(self, found: TimestampOffset | None) -> None:
         if not self._knows_high_watermark and (found is None or self._item.timestamp == LATEST):
             old = self._version < NOT_AVAILABLE_SINCE
             raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE if old else ErrorCode.OFFSET_NOT_AVAILABLE)
         if found is not None:
-            self.answer.timestamp, self.answer.offset = found.timestamp, found.offset
-            self.answer.leader_epoch = found.leader_epoch if self._version >= LEADER_EPOCH_SINCE else -1
+            self.response.timestamp, self.response.offset = found.timestamp, found.offset
+            self.response.leader_epoch = found.leader_epoch if self._version >= LEADER_EPOCH_SINCE else -1
 
 
 class Searches:
@@ -144,7 +146,7 @@ class Searches:
         except Exception:
             log.exception("a search by time failed")
             while self._due:
-                self._due.pop().answer.error_code = ErrorCode.UNKNOWN_SERVER_ERROR
+                self._due.pop().response.error_code = ErrorCode.UNKNOWN_SERVER_ERROR
             self.proceed()
 
 

@@ -34,7 +34,7 @@ IDS_SINCE = 12
 CREATE_VERSION = 7
 CREATE_TIMEOUT_MS = 30_000
 # How long a response waits in a cluster of several nodes, so that this node first notices lost connections (docs/adr/0014).
-NEWS_MS = 3
+RESPONSE_DELAY_MS = 3
 # Topics that are created automatically at the same time; further ones wait for the client's next request.
 CREATING_MAX = 1000
 # Topics and partitions that one step describes; a topic is not divided.
@@ -45,7 +45,7 @@ def handle(request: MetadataRequest, context: RequestContext, broker: BrokerServ
     if context.api_version < IDS_SINCE and any(item.name is None or item.topic_id != ZERO_UUID for item in request.topics or []):
         return _refusal(request)
 
-    def answer() -> None:
+    def respond() -> None:
         # Most responses take one step, which does not wait for background work.
         steps = _answer(request, context, broker)
         if next(steps, steps) is None:
@@ -53,10 +53,10 @@ def handle(request: MetadataRequest, context: RequestContext, broker: BrokerServ
             broker.slices.add(steps)
 
     if len(broker.metadata.image.brokers) <= 1:
-        answer()
+        respond()
     else:
         # When another node is just dying, the client may have noticed sooner than this node.
-        broker.clock.call_at(broker.clock.monotonic_ms() + NEWS_MS, answer)
+        broker.clock.call_at(broker.clock.monotonic_ms() + RESPONSE_DELAY_MS, respond)
     return DEFERRED
 
 

@@ -29,8 +29,8 @@ def handle(request: OffsetDeleteRequest, context: RequestContext, broker: Broker
 
     def respond(response: OffsetDeleteResponse) -> None:
         if response.error_code == ErrorCode.NONE:
-            for answer, unknown in zip(response.topics, refused, strict=True):
-                answer.partitions += unknown
+            for result, unknown in zip(response.topics, refused, strict=True):
+                result.partitions += unknown
         context.respond(response)
 
     broker.groups.offset_delete(request, respond)

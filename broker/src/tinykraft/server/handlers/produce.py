@@ -143,7 +143,7 @@ def _append_all(
     unchecked: Unchecked, admissions: Admissions, request: ProduceRequest, context: RequestContext, broker: BrokerServices
 ) -> Steps[Reply]:
     """Answer when every partition has committed its batch (with acks=1: fsynced it) or failed."""
-    answers: list[TopicProduceResponse] = []
+    responses: list[TopicProduceResponse] = []
     wait = broker.replicas.when_committed if request.acks == ALL_REPLICAS else broker.replicas.when_flushed
     # The batches that wait, and the appending itself.
     left = 1
@@ -159,13 +159,13 @@ def _append_all(
         if left == 0:
             context.respond(
                 ProduceResponse(
-                    responses=answers, throttle_time_ms=context.throttle_ms, node_endpoints=_leaders(answers, context, broker)
+                    responses=responses, throttle_time_ms=context.throttle_ms, node_endpoints=_leaders(responses, context, broker)
                 )
             )
 
     count = 0
     for topic in request.topic_data:
-        answers.append(TopicProduceResponse(name=topic.name, topic_id=topic.topic_id))
+        responses.append(TopicProduceResponse(name=topic.name, topic_id=topic.topic_id))
         for data in topic.partition_data:
             rules = unchecked.get(id(data))
             if count and (rules is not None or count % PARTITIONS_PER_STEP == 0):
@@ -174,7 +174,7 @@ def _append_all(
             if rules is not None:
                 data.records = yield from check_ahead(cast("Buffer", data.records), rules, broker.clock.wall_ms())
             answer = PartitionProduceResponse(index=data.index, base_offset=-1)
-            answers[-1].partition_responses.append(answer)
+            responses[-1].partition_responses.append(answer)
             name = _name_of(topic, context, broker)
             appended = _append(name, data, request, context, broker, admission=admissions.get(id(data)), answer=answer)
             data.records = None  # a converted batch may be a thousand times what was sent
@@ -183,7 +183,7 @@ def _append_all(
                 left += 1
                 wait(*appended, request.timeout_ms, partial(settled, appended[0], answer))
     if request.acks == 0:
-        failed = [p.error_code for topic in answers for p in topic.partition_responses if p.error_code]
+        failed = [p.error_code for topic in responses for p in topic.partition_responses if p.error_code]
         if failed:
             raise CloseConnection(f"an acks=0 produce failed with {ErrorCode(failed[0]).name}")
         return NO_RESPONSE
@@ -192,7 +192,7 @@ def _append_all(
         DEFERRED
         if left
         else ProduceResponse(
-            responses=answers, throttle_time_ms=context.throttle_ms, node_endpoints=_leaders(answers, context, broker)
+            responses=responses, throttle_time_ms=context.throttle_ms, node_endpoints=_leaders(responses, context, broker)
         )
     )
 
@@ -215,7 +215,7 @@ def _append(
         partition = _find(name, data, request, context, broker)
         info = broker.replicas.append(partition, batch, request.acks, admission)
     except KafkaError as refusal:
-        error = broker.refused_batches.answer(name or "", data.index, batch, refusal)
+        error = broker.refused_batches.error_to_report(name or "", data.index, batch, refusal)
         answer.error_code = error.code
         answer.error_message = error.message
         if isinstance(error, RecordValidationError):
@@ -257,15 +257,15 @@ def _find(
     return partition
 
 
-def _leaders(answers: list[TopicProduceResponse], context: RequestContext, broker: BrokerServices) -> list[NodeEndpoint]:
+def _leaders(responses: list[TopicProduceResponse], context: RequestContext, broker: BrokerServices) -> list[NodeEndpoint]:
     """The endpoints of the leaders that the producer should have asked (KIP-951)."""
     if context.api_version < LEADERS_SINCE:
         return []
     nodes = {
-        answer.current_leader.leader_id
-        for topic in answers
-        for answer in topic.partition_responses
-        if answer.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+        response.current_leader.leader_id
+        for topic in responses
+        for response in topic.partition_responses
+        if response.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
     }
     if not nodes:
         return []

@@ -138,7 +138,7 @@ class PendingShareFetch:
                 yield
             if self._may_acquire:
                 self._open(key)
-        self._look_again()
+        self._retry_completion()
 
     def _open(self, key: SharePartitionKey) -> None:
         cached = self._session.partitions[key]
@@ -152,11 +152,11 @@ class PendingShareFetch:
         self._errors[key] = error
         self._is_due |= error.code is ErrorCode.NOT_LEADER_OR_FOLLOWER
         if leader := self._leaders.pop(key, None):
-            leader.leave(self._look)
+            leader.leave(self._try_complete)
 
     # Waiting.
 
-    def _look(self) -> None:
+    def _try_complete(self) -> None:
         """Answer when enough is available, or else wait."""
         if self._is_over or self._is_busy:
             return
@@ -164,18 +164,18 @@ class PendingShareFetch:
             if leader.error is not None:
                 self._fail(key, leader.error)
             elif leader.is_closed or not leader.is_current:
-                leader.leave(self._look)
+                leader.leave(self._try_complete)
                 self._open(key)
         self._is_busy = True
         self._reads.run(self._read, self._take)
 
-    def _look_again(self) -> None:
+    def _retry_completion(self) -> None:
         self._is_busy = False
-        self._look()
+        self._try_complete()
 
     def _finish(self) -> None:
         self._is_due = True
-        self._look()
+        self._try_complete()
 
     def _superseded(self) -> None:
         """Its session has ended, or has another fetch on another connection."""
@@ -196,13 +196,13 @@ class PendingShareFetch:
         is_due |= self._request.min_bytes <= 0 and any(leader.is_ready for leader in self._leaders.values())
         acquired = self._acquire(found) if is_enough or is_due else {}
         if acquired or is_due:
-            self._answer(acquired)
+            self._respond(acquired)
         elif found and is_enough:
             self._reads_far = True
             self._wait()
-            self._broker.clock.call_soon(self._look_again)
+            self._broker.clock.call_soon(self._retry_completion)
         elif any(leader.is_closed for leader in self._leaders.values()):
-            self._broker.clock.call_soon(self._look_again)
+            self._broker.clock.call_soon(self._retry_completion)
         else:
             self._is_busy = False
             self._wait()
@@ -211,7 +211,7 @@ class PendingShareFetch:
         if self._timer is None:
             self._timer = self._broker.clock.call_at(self._deadline_ms, self._finish)
         for leader in self._leaders.values():
-            leader.wait(self._look)
+            leader.wait(self._try_complete)
 
     def _end(self) -> None:
         self._is_over, self._may_acquire = True, False
@@ -222,7 +222,7 @@ class PendingShareFetch:
             self._timer.cancel()
             self._timer = None
             for leader in self._leaders.values():
-                leader.leave(self._look)
+                leader.leave(self._try_complete)
 
     # Reading and acquiring.
 
@@ -274,7 +274,7 @@ class PendingShareFetch:
 
     # Answering.
 
-    def _answer(self, partitions: dict[SharePartitionKey, PartitionData]) -> None:
+    def _respond(self, partitions: dict[SharePartitionKey, PartitionData]) -> None:
         """Those with records, errors or acknowledgements; the others only the first time, and after an error."""
         self._end()
         self._charge(self._size)
@@ -309,7 +309,7 @@ class PendingShareFetch:
 
     def _charge(self, size: int) -> None:
         """Acquired records are always sent, since each delivery counts; the client waits afterwards."""
-        self._broker.replicas.figures.served(size, to_follower=False)
+        self._broker.replicas.metrics.served(size, to_follower=False)
         if self._quota is not None:
             self._quota.record(size)
             self._broker.throttle(self._context, CONSUMER_BYTE_RATE, self._quota.throttle_ms(0))

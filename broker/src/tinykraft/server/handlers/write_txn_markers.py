@@ -20,7 +20,7 @@ from tinykraft.authorizer.port import ALTER_CLUSTER, CLUSTER_ACTION
 from tinykraft.clock.slices import Steps, finish
 from tinykraft.log.transactions import TxnMarker
 from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
-from tinykraft.replication.waiting import OnAnswer
+from tinykraft.replication.waiting import OnResponse
 from tinykraft.server.services import DEFERRED, PARTITIONS_AT_ONCE, PARTITIONS_PER_STEP, BrokerServices, Reply, RequestContext
 
 # How long a marker waits for the replicas: the default of Kafka's request.timeout.ms.
@@ -70,25 +70,25 @@ def _write_all(request: WriteTxnMarkersRequest, context: RequestContext, broker:
     return DEFERRED if left else _response(codes)
 
 
-def _write(marker: TxnMarker, topic: str, index: int, broker: BrokerServices, answer: OnAnswer) -> None:
+def _write(marker: TxnMarker, topic: str, index: int, broker: BrokerServices, response: OnResponse) -> None:
     """Append one marker; `answer` is called once."""
     partition = broker.replicas.partitions.get((topic, index))
     if partition is None:
         # Kafka says so also of a partition that other brokers have.
-        answer(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+        response(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     elif marker.producer_id < 0 or marker.producer_epoch < 0:
         # Kafka fails to build such a batch, and has no code for that.
-        answer(ErrorCode.UNKNOWN_SERVER_ERROR)
+        response(ErrorCode.UNKNOWN_SERVER_ERROR)
     elif topic == CONSUMER_OFFSETS:
         append = partial(broker.replicas.append_marker, partition, marker)
-        broker.groups.complete_transaction(index, marker.producer_id, committed=marker.committed, append=append, done=answer)
+        broker.groups.complete_transaction(index, marker.producer_id, committed=marker.committed, append=append, done=response)
     else:
         try:
             info = broker.replicas.append_marker(partition, marker)
         except KafkaError as error:
-            answer(error.code)
+            response(error.code)
             return
-        broker.replicas.when_committed(partition, info, COMMIT_TIMEOUT_MS, answer)
+        broker.replicas.when_committed(partition, info, COMMIT_TIMEOUT_MS, response)
 
 
 def _response(codes: Codes) -> WriteTxnMarkersResponse:

@@ -115,9 +115,9 @@ class AccessTokens:
             self._url, urlencode(form).encode(), {"Authorization": f"Basic {basic}", "Accept": "application/json"}
         )
         try:
-            answer = json.loads(document)
-            token = str(answer["access_token"])
-            return token, float(answer.get("expires_in") or _seconds_left(token))
+            response = json.loads(document)
+            token = str(response["access_token"])
+            return token, float(response.get("expires_in") or _seconds_left(token))
         except (ValueError, KeyError, TypeError):
             raise OSError("its response is not JSON with an access_token") from None
 

@@ -211,7 +211,7 @@ class Exchange:
                 frame = next(frames, None)
                 if frame is None:
                     return
-                asked, response = self._answer(frame)
+                asked, response = self._read_response(frame)
             except (BadFrame, MalformedMessage) as error:
                 self.fail(f"the response does not follow Kafka's protocol: {error}")
                 return
@@ -219,7 +219,7 @@ class Exchange:
             # Last, because the callback may send another request.
             asked.on_done(response)
 
-    def _answer(self, frame: memoryview) -> tuple[_Asked, Response]:
+    def _read_response(self, frame: memoryview) -> tuple[_Asked, Response]:
         """The response and its request. MalformedMessage."""
         correlation_id = int.from_bytes(frame[:4], "big", signed=True)
         if not self._in_flight or self._in_flight[0].correlation_id != correlation_id:

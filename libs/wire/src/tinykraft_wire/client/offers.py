@@ -24,33 +24,33 @@ SHARE_FEATURE = "share.version"
 # Kafka 4.2's, which can renew a lock.
 SHARE_FETCH_VERSION = 2
 _REQUEST = ApiVersionsRequest(client_software_name="tinykraft-wire", client_software_version="0")
-Question = Callable[[ApiVersionsResponse], bool | None]
+Condition = Callable[[ApiVersionsResponse], bool | None]
 
 
 def offers_consumer_groups(bootstrap_servers: str, security: ClientSecurity, timeout_s: float) -> bool | None:
     """What the first broker that answers says; None when none does in time, or lets this client in."""
-    return _first_answer(has_consumer_groups, bootstrap_servers, security, timeout_s)
+    return _first_result(has_consumer_groups, bootstrap_servers, security, timeout_s)
 
 
 def offers_share_groups(bootstrap_servers: str, security: ClientSecurity, timeout_s: float) -> bool | None:
     """As `offers_consumer_groups`."""
-    return _first_answer(has_share_groups, bootstrap_servers, security, timeout_s)
+    return _first_result(has_share_groups, bootstrap_servers, security, timeout_s)
 
 
-def _first_answer(has: Question, bootstrap_servers: str, security: ClientSecurity, timeout_s: float) -> bool | None:
+def _first_result(has: Condition, bootstrap_servers: str, security: ClientSecurity, timeout_s: float) -> bool | None:
     """All are asked at once, so that one that hangs delays nothing."""
     servers = bootstrap_servers.replace(",", " ").split()
-    answers: queue.SimpleQueue[bool | None] = queue.SimpleQueue()
+    results: queue.SimpleQueue[bool | None] = queue.SimpleQueue()
     for server in servers:
-        threading.Thread(target=lambda at: answers.put(_ask(has, at, security, timeout_s)), args=(server,), daemon=True).start()
+        threading.Thread(target=lambda at: results.put(_ask(has, at, security, timeout_s)), args=(server,), daemon=True).start()
     deadline = time.monotonic() + timeout_s
     for _ in servers:
         try:
-            answer = answers.get(timeout=max(0.0, deadline - time.monotonic()))
+            result = results.get(timeout=max(0.0, deadline - time.monotonic()))
         except queue.Empty:
             break
-        if answer is not None:
-            return answer
+        if result is not None:
+            return result
     return None
 
 
@@ -72,7 +72,7 @@ def _has(versions: ApiVersionsResponse, api: int, version: int, feature: str) ->
     return apis.get(api, -1) >= version and levels.get(feature, 0) >= 1
 
 
-def _ask(has: Question, server: str, security: ClientSecurity, timeout_s: float) -> bool | None:
+def _ask(has: Condition, server: str, security: ClientSecurity, timeout_s: float) -> bool | None:
     address = server.rpartition("://")[2]
     host, _, port = (address if ":" in address.rpartition("]")[2] else f"{address}:{DEFAULT_PORT}").rpartition(":")
     try:

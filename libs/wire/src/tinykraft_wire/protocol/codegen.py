@@ -13,7 +13,7 @@ ELEMENTS_MAX = 250_000
 UVARINT_BYTES_MAX = 5
 # Compact lengths allow more, but Kafka reads no longer strings, and older versions have two bytes for a length.
 STRING_BYTES_MAX = 2**15 - 1
-UUIDS_KEPT = 4096
+UUIDS_CACHED = 4096
 FIXED = {
     "boolean": ("?", 1),
     "int8": ("b", 1),
@@ -63,7 +63,7 @@ def write_uvarint(out: bytearray, value: int) -> None:
     out.append(value)
 
 
-@lru_cache(maxsize=UUIDS_KEPT)
+@lru_cache(maxsize=UUIDS_CACHED)
 def read_uuid(raw: bytes) -> uuid.UUID:
     """The same topic ids come in every request. A UUID is slow to make, and slow to compare with anything but itself."""
     return uuid.UUID(bytes=raw)

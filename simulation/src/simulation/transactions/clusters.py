@@ -59,8 +59,8 @@ class TransactionsAlone(Alone):
 
     def __init__(self, simulation: Simulation, kind: str) -> None:
         super().__init__(simulation, kind, SETTINGS | FLUSHED)
-        self.ledger.new_leaders_catch_up = True
+        self.oracle.new_leaders_catch_up = True
 
 
-def house_of(simulation: Simulation, kind: str) -> Cluster | Alone:
+def cluster_of(simulation: Simulation, kind: str) -> Cluster | Alone:
     return TransactionsCluster(simulation, kind) if kind in CLUSTER_KINDS else TransactionsAlone(simulation, kind)

@@ -5,8 +5,8 @@ listener if it is no voter. So when a connection with a node is lost, this node 
 (docs/adr/0010):
 
 - refused twice, or closed immediately: the process is dead;
-- no response for `SILENCE_MS`, long enough to resend a lost packet: the node cannot be reached, and is considered dead. The
-  last moments of that time belong to a new knock, so that a network that has healed meanwhile is noticed;
+- no response for `UNREACHABLE_AFTER_MS`, long enough to resend a lost packet: the node is unreachable, and considered dead. The
+  last moments of that time belong to a new probe, so that a network that has healed meanwhile is noticed;
 - no address, or an error of this node's own: nothing is known, and the session time-out decides.
 
 Not in Kafka, which waits for broker.session.timeout.ms; safe, because fencing and pre-votes are.
@@ -23,22 +23,22 @@ from tinykraft.network.port import Network
 
 log = logging.getLogger("tinykraft.node")
 # TCP repeats an unanswered request for a connection after one second.
-SILENCE_MS = 1_500
+UNREACHABLE_AFTER_MS = 1_500
 # The second knock comes soon. Behind a refusal it need not wait long for an answer: a container that ends loses its address next.
-SECOND_KNOCK_AFTER_MS = 50
-SECOND_KNOCK_MS = 150
+SECOND_PROBE_AFTER_MS = 50
+SECOND_PROBE_MS = 150
 # A name is looked up within this time, or the knock says nothing; one that was found before always is (`network/names.py`).
 RESOLVE_MS = 150
 # A connection that stays open for this long was accepted by the node.
 STAYS_OPEN_MS = 20
 # A door found closed is believed to be so for a while, unless the node is heard.
-REMEMBERED_MS = 2_000
+CONSIDERED_DEAD_MS = 2_000
 # Errors that come from the other side, or from the way to it. All others but a reset are this node's own.
 REFUSALS = frozenset({errno.ECONNREFUSED, errno.EHOSTUNREACH})
 OnClosed = Callable[[int], None]
 
 
-class Answer(Enum):
+class ProbeResult(Enum):
     """What became of a knock."""
 
     OPEN = "open"
@@ -46,31 +46,31 @@ class Answer(Enum):
     ENDED = "ended"
     # Reset after a long wait, as in a full backlog: whatever ended it came later, and the next knock will tell.
     BROKEN_OFF = "broken off"
-    SILENCE = "silence"
+    NO_RESPONSE = "no response"
     NONE = "none"
 
 
 # The answers after which the door counts as closed: to the first knock, to one behind a connection that ended, to one behind a
 # refusal, and to one that confirms an earlier finding.
-Proof = tuple[Answer, ...]
+Proof = tuple[ProbeResult, ...]
 FIRST: Proof = ()
-AFTER_AN_END: Proof = (Answer.REFUSED, Answer.ENDED)
-AFTER_A_REFUSAL: Proof = (Answer.REFUSED, Answer.ENDED, Answer.SILENCE)
-CONFIRMING: Proof = (Answer.REFUSED, Answer.SILENCE)
+AFTER_AN_END: Proof = (ProbeResult.REFUSED, ProbeResult.ENDED)
+AFTER_A_REFUSAL: Proof = (ProbeResult.REFUSED, ProbeResult.ENDED, ProbeResult.NO_RESPONSE)
+CONFIRMING: Proof = (ProbeResult.REFUSED, ProbeResult.NO_RESPONSE)
 
 
-class _Knock(asyncio.BufferedProtocol):
+class _Probe(asyncio.BufferedProtocol):
     """One connection, made to see whether it can be. `answered` is called once, unless the knock is cancelled."""
 
-    def __init__(self, clock: Clock, patience_ms: int, answered: Callable[[Answer], None]) -> None:
+    def __init__(self, clock: Clock, timeout_ms: int, on_result: Callable[[ProbeResult], None]) -> None:
         self._clock = clock
-        self._patience_ms = patience_ms
-        self._answered = answered
+        self._timeout_ms = timeout_ms
+        self._on_result = on_result
         self._transport: asyncio.BaseTransport | None = None
         self._over = False
         self._timer: Timer | None = None
         self._began_ms = clock.monotonic_ms()
-        self._wait(RESOLVE_MS, lambda: self._answer(Answer.NONE))
+        self._wait(RESOLVE_MS, lambda: self._finish(ProbeResult.NONE))
 
     def cancel(self) -> None:
         self._over = True
@@ -87,30 +87,30 @@ class _Knock(asyncio.BufferedProtocol):
         """
         if not self._over:
             self._began_ms = self._clock.monotonic_ms()
-            self._wait(self._patience_ms - STAYS_OPEN_MS, self._last_moments)
+            self._wait(self._timeout_ms - STAYS_OPEN_MS, self._last_moments)
 
     def _last_moments(self) -> None:
-        self._wait(STAYS_OPEN_MS, lambda: self._answer(Answer.SILENCE))
+        self._wait(STAYS_OPEN_MS, lambda: self._finish(ProbeResult.NO_RESPONSE))
 
     def failed(self, error: OSError) -> None:
         if error.errno == errno.ECONNRESET:
             # The connection was in the backlog when an ending process closed its listener.
-            at_once = self._clock.monotonic_ms() - self._began_ms <= SECOND_KNOCK_MS
-            self._answer(Answer.ENDED if at_once else Answer.BROKEN_OFF)
+            at_once = self._clock.monotonic_ms() - self._began_ms <= SECOND_PROBE_MS
+            self._finish(ProbeResult.ENDED if at_once else ProbeResult.BROKEN_OFF)
         else:
-            self._answer(Answer.REFUSED if error.errno in REFUSALS else Answer.NONE)
+            self._finish(ProbeResult.REFUSED if error.errno in REFUSALS else ProbeResult.NONE)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         if self._over:
             transport.close()
             return
         self._transport = transport
-        self._wait(STAYS_OPEN_MS, lambda: self._answer(Answer.OPEN))
+        self._wait(STAYS_OPEN_MS, lambda: self._finish(ProbeResult.OPEN))
 
     def connection_lost(self, exc: Exception | None) -> None:
         """A connection that ends at once was made by a proxy, or by a process that was ending."""
         self._transport = None
-        self._answer(Answer.ENDED)
+        self._finish(ProbeResult.ENDED)
 
     def get_buffer(self, sizehint: int) -> memoryview:
         return memoryview(bytearray(1))
@@ -123,13 +123,13 @@ class _Knock(asyncio.BufferedProtocol):
             self._timer.cancel()
         self._timer = self._clock.call_at(self._clock.monotonic_ms() + delay_ms, callback)
 
-    def _answer(self, what: Answer) -> None:
+    def _finish(self, what: ProbeResult) -> None:
         if not self._over:
             self.cancel()
-            self._answered(what)
+            self._on_result(what)
 
 
-class Doors:
+class FailureDetector:
     """The listeners of the other voters, and of brokers that register. `on_closed(node id)` is called for each found closed."""
 
     def __init__(self, network: Network, clock: Clock, addresses: Mapping[int, tuple[str, int]], on_closed: OnClosed) -> None:
@@ -138,7 +138,7 @@ class Doors:
         self._addresses = dict(addresses)
         self._on_closed = on_closed
         # Under way, or due.
-        self._knocking: dict[int, _Knock | Timer] = {}
+        self._probing: dict[int, _Probe | Timer] = {}
         self._closed_at_ms: dict[int, int] = {}
         # Nodes that were alive when they were last heard: only their end is news.
         self._alive: dict[int, None] = {}
@@ -152,16 +152,16 @@ class Doors:
 
     def suspect(self, node_id: int) -> None:
         """A connection with the node has ended: knock, unless that is being done."""
-        if node_id in self._addresses and node_id not in self._knocking and not self._stopped:
-            self._knock(node_id, FIRST)
+        if node_id in self._addresses and node_id not in self._probing and not self._stopped:
+            self._probe(node_id, FIRST)
 
     def confirm(self, node_id: int) -> None:
         """Its door was found closed a moment ago: one short knock says whether it still is."""
-        knock = self._knocking.pop(node_id, None)
-        if knock is not None:
-            knock.cancel()
+        probe = self._probing.pop(node_id, None)
+        if probe is not None:
+            probe.cancel()
         if not self._stopped:
-            self._knock(node_id, CONFIRMING)
+            self._probe(node_id, CONFIRMING)
 
     def heard(self, node_id: int) -> None:
         """The node is alive: what a knock from before finds out is about its former life, or its former address.
@@ -171,46 +171,46 @@ class Doors:
         if node_id in self._addresses:
             self._alive[node_id] = None
         self._closed_at_ms.pop(node_id, None)
-        knock = self._knocking.pop(node_id, None)
-        if knock is not None:
-            knock.cancel()
+        probe = self._probing.pop(node_id, None)
+        if probe is not None:
+            probe.cancel()
             self.suspect(node_id)
 
     def in_doubt(self, node_id: int) -> bool:
         """Whether its connections have ended and nobody has heard it since: it may be dead, or known to be."""
-        return node_id in self._knocking or node_id in self.recently_closed()
+        return node_id in self._probing or node_id in self.recently_closed()
 
     def recently_closed(self) -> list[int]:
         """Nodes whose doors were found closed a moment ago."""
-        since = self._clock.monotonic_ms() - REMEMBERED_MS
+        since = self._clock.monotonic_ms() - CONSIDERED_DEAD_MS
         return sorted(node_id for node_id, at_ms in self._closed_at_ms.items() if at_ms >= since)
 
     def stop(self) -> None:
         self._stopped = True
-        for knock in self._knocking.values():
-            knock.cancel()
-        self._knocking.clear()
+        for probe in self._probing.values():
+            probe.cancel()
+        self._probing.clear()
 
-    def _knock(self, node_id: int, proof: Proof) -> None:
-        patience_ms = SECOND_KNOCK_MS if Answer.SILENCE in proof else SILENCE_MS - SECOND_KNOCK_MS
-        knock = _Knock(self._clock, patience_ms, lambda answer: self._knocked(node_id, answer, proof))
-        self._knocking[node_id] = knock
-        self._network.connect(*self._addresses[node_id], lambda: knock, knock.failed, on_resolved=knock.resolved)
+    def _probe(self, node_id: int, proof: Proof) -> None:
+        timeout_ms = SECOND_PROBE_MS if ProbeResult.NO_RESPONSE in proof else UNREACHABLE_AFTER_MS - SECOND_PROBE_MS
+        probe = _Probe(self._clock, timeout_ms, lambda result: self._probed(node_id, result, proof))
+        self._probing[node_id] = probe
+        self._network.connect(*self._addresses[node_id], lambda: probe, probe.failed, on_resolved=probe.resolved)
 
-    def _knocked(self, node_id: int, answer: Answer, proof: Proof) -> None:
-        del self._knocking[node_id]
-        (self.silent.add if answer is Answer.SILENCE else self.silent.discard)(node_id)
-        if answer is Answer.OPEN:
+    def _probed(self, node_id: int, result: ProbeResult, proof: Proof) -> None:
+        del self._probing[node_id]
+        (self.silent.add if result is ProbeResult.NO_RESPONSE else self.silent.discard)(node_id)
+        if result is ProbeResult.OPEN:
             self.heard(node_id)
-        elif answer in proof:
+        elif result in proof:
             self._closed(node_id)
-        elif answer is Answer.SILENCE:
-            self._knock(node_id, CONFIRMING)
-        elif answer is not Answer.NONE:
+        elif result is ProbeResult.NO_RESPONSE:
+            self._probe(node_id, CONFIRMING)
+        elif result is not ProbeResult.NONE:
             # Its next life may be about to listen.
-            at_ms = self._clock.monotonic_ms() + SECOND_KNOCK_AFTER_MS
-            second = AFTER_A_REFUSAL if answer is Answer.REFUSED else AFTER_AN_END
-            self._knocking[node_id] = self._clock.call_at(at_ms, lambda: self._knock(node_id, second))
+            at_ms = self._clock.monotonic_ms() + SECOND_PROBE_AFTER_MS
+            second = AFTER_A_REFUSAL if result is ProbeResult.REFUSED else AFTER_AN_END
+            self._probing[node_id] = self._clock.call_at(at_ms, lambda: self._probe(node_id, second))
 
     def _closed(self, node_id: int) -> None:
         if node_id in self._alive:

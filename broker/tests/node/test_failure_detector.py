@@ -10,18 +10,18 @@ from collections.abc import Callable
 import pytest
 from tinykraft.clock.simulated import SimulatedClock
 from tinykraft.network.port import ProtocolFactory
-from tinykraft.node.doors import (
-    REMEMBERED_MS,
+from tinykraft.node.failure_detector import (
+    CONSIDERED_DEAD_MS,
     RESOLVE_MS,
-    SECOND_KNOCK_AFTER_MS,
-    SECOND_KNOCK_MS,
-    SILENCE_MS,
+    SECOND_PROBE_AFTER_MS,
+    SECOND_PROBE_MS,
     STAYS_OPEN_MS,
-    Doors,
+    UNREACHABLE_AFTER_MS,
+    FailureDetector,
 )
 
 # How long a death takes to be found out at most, when the port refuses.
-WITHIN_MS = SECOND_KNOCK_AFTER_MS + SECOND_KNOCK_MS
+WITHIN_MS = SECOND_PROBE_AFTER_MS + SECOND_PROBE_MS
 Made = tuple[ProtocolFactory, Callable[[OSError], None]]
 
 
@@ -47,7 +47,7 @@ class World:
         # The names that are being looked up; none wait as a rule.
         self.names_are_slow = False
         self.lookups: list[Callable[[], None]] = []
-        self.doors = Doors(self, self.clock, {2: ("b2", 9093), 3: ("b3", 9093)}, self.closed.append)  # type: ignore[arg-type]
+        self.failure_detector = FailureDetector(self, self.clock, {2: ("b2", 9093), 3: ("b3", 9093)}, self.closed.append)  # type: ignore[arg-type]
 
     def connect(
         self,
@@ -73,9 +73,9 @@ class World:
 
     def die(self) -> None:
         """Node 2 refuses twice."""
-        self.doors.suspect(2)
+        self.failure_detector.suspect(2)
         self.refuse()
-        self.turn(SECOND_KNOCK_AFTER_MS)
+        self.turn(SECOND_PROBE_AFTER_MS)
         self.refuse()
 
     def open(self) -> asyncio.BaseProtocol:
@@ -91,23 +91,23 @@ def world() -> World:
 
 
 def test_two_refusals_mean_dead(world: World) -> None:
-    world.doors.suspect(2)
+    world.failure_detector.suspect(2)
     assert world.addresses == [("b2", 9093)]
     world.refuse()
     assert world.closed == []
     world.turn(WITHIN_MS)
     world.refuse()
-    assert (world.closed, world.doors.recently_closed()) == ([2], [2])
+    assert (world.closed, world.failure_detector.recently_closed()) == ([2], [2])
     world.turn(60_000)
     assert world.knocks == []
 
 
 def test_a_broker_that_is_no_voter_has_a_door_as_well(world: World) -> None:
-    world.doors.suspect(4)
+    world.failure_detector.suspect(4)
     assert not world.addresses
     for host in ("b4", "c4"):
-        world.doors.add(4, host, 9092)
-        world.doors.suspect(4)
+        world.failure_detector.add(4, host, 9092)
+        world.failure_detector.suspect(4)
         world.open()
         world.turn(STAYS_OPEN_MS)
     assert world.addresses == [("b4", 9092), ("c4", 9092)]
@@ -115,8 +115,8 @@ def test_a_broker_that_is_no_voter_has_a_door_as_well(world: World) -> None:
 
 def test_silence_is_an_answer(world: World) -> None:
     """A machine that is gone refuses nothing. It takes longer than a lost packet does."""
-    world.doors.suspect(2)
-    world.turn(SILENCE_MS - 1)
+    world.failure_detector.suspect(2)
+    world.turn(UNREACHABLE_AFTER_MS - 1)
     assert (len(world.knocks), world.closed) == (2, [])
     world.turn(1)
     assert world.closed == [2]
@@ -128,7 +128,7 @@ def test_silence_is_an_answer(world: World) -> None:
 
 def test_silence_behind_a_refusal(world: World) -> None:
     """A container that ends: its process is gone, then its address."""
-    world.doors.suspect(2)
+    world.failure_detector.suspect(2)
     world.refuse()
     world.turn(WITHIN_MS)
     assert world.closed == [2]
@@ -136,9 +136,9 @@ def test_silence_behind_a_refusal(world: World) -> None:
 
 def test_silence_behind_a_connection_that_was_cut(world: World) -> None:
     """The network has ended it, and not the node: a refusal it was not."""
-    world.doors.suspect(2)
+    world.failure_detector.suspect(2)
     world.open().connection_lost(ConnectionResetError())
-    world.turn(SILENCE_MS - SECOND_KNOCK_MS)
+    world.turn(UNREACHABLE_AFTER_MS - SECOND_PROBE_MS)
     assert world.closed == []
     world.open()
     world.turn(60_000)
@@ -147,8 +147,8 @@ def test_silence_behind_a_connection_that_was_cut(world: World) -> None:
 
 def test_an_answer_that_was_not_read_in_time_is_no_silence(world: World) -> None:
     """This process was stopped: its timer is due, and so are the answers in its sockets, which are read afterwards."""
-    world.doors.suspect(2)
-    world.turn(SILENCE_MS - STAYS_OPEN_MS)
+    world.failure_detector.suspect(2)
+    world.turn(UNREACHABLE_AFTER_MS - STAYS_OPEN_MS)
     del world.knocks[0]
     world.open()
     world.turn(60_000)
@@ -159,22 +159,22 @@ def test_an_answer_that_was_not_read_in_time_is_no_silence(world: World) -> None
 def test_one_short_knock_confirms_what_was_found(world: World, answer: str) -> None:
     world.die()
     world.closed.clear()
-    world.doors.confirm(2)
+    world.failure_detector.confirm(2)
     if answer == "open":
         world.open()
     elif answer == "refused":
         world.refuse()
         assert world.closed == [2]
-    world.turn(SECOND_KNOCK_MS)
-    assert world.closed == world.doors.recently_closed() == ([] if answer == "open" else [2])
+    world.turn(SECOND_PROBE_MS)
+    assert world.closed == world.failure_detector.recently_closed() == ([] if answer == "open" else [2])
 
 
 def test_a_name_that_is_looked_up_is_no_silence(world: World) -> None:
     world.names_are_slow = True
-    world.doors.suspect(2)
+    world.failure_detector.suspect(2)
     world.turn(RESOLVE_MS - 1)
     world.lookups.pop()()
-    world.turn(SILENCE_MS - 1)
+    world.turn(UNREACHABLE_AFTER_MS - 1)
     assert world.closed == []
     world.open()
     world.turn(60_000)
@@ -184,49 +184,49 @@ def test_a_name_that_is_looked_up_is_no_silence(world: World) -> None:
 @pytest.mark.parametrize("late", [True, False], ids=["late", "never"])
 def test_a_name_that_is_not_found_in_time_proves_nothing(world: World, late: bool) -> None:
     world.names_are_slow = True
-    world.doors.suspect(2)
+    world.failure_detector.suspect(2)
     world.turn(RESOLVE_MS)
-    assert not world.doors.in_doubt(2), "clients are sent to it meanwhile"
+    assert not world.failure_detector.in_doubt(2), "clients are sent to it meanwhile"
     if late:
         world.lookups.pop()()
         world.refuse()
     world.turn(60_000)
-    assert (world.closed, world.doors.recently_closed()) == ([], [])
+    assert (world.closed, world.failure_detector.recently_closed()) == ([], [])
 
 
 @pytest.mark.parametrize("number", [socket.EAI_AGAIN, socket.EAI_NONAME, errno.EMFILE, errno.ENETUNREACH])
 def test_other_errors_prove_nothing(world: World, number: int) -> None:
     for _ in range(3):
-        world.doors.suspect(2)
+        world.failure_detector.suspect(2)
         world.refuse(number)
         world.turn(60_000)
-    assert (world.closed, world.doors.in_doubt(2)) == ([], False)
+    assert (world.closed, world.failure_detector.in_doubt(2)) == ([], False)
 
 
 @pytest.mark.parametrize("is_dead", [True, False], ids=["dead", "alive"])
 def test_after_a_reset_the_second_knock_decides(world: World, is_dead: bool) -> None:
     """A killed process may close its listener after its connections, with the first knock in the backlog."""
-    world.doors.suspect(2)
+    world.failure_detector.suspect(2)
     world.refuse(errno.ECONNRESET)
-    assert (world.closed, world.doors.in_doubt(2)) == ([], True)
-    world.turn(SECOND_KNOCK_AFTER_MS)
+    assert (world.closed, world.failure_detector.in_doubt(2)) == ([], True)
+    world.turn(SECOND_PROBE_AFTER_MS)
     if is_dead:
         world.refuse()
     else:
         world.open()
         world.turn(60_000)
-    assert (world.closed, world.doors.in_doubt(2)) == ([2] if is_dead else [], is_dead)
+    assert (world.closed, world.failure_detector.in_doubt(2)) == ([2] if is_dead else [], is_dead)
 
 
 @pytest.mark.parametrize("is_dead", [True, False])
 def test_knocks_that_are_reset_after_a_wait_prove_nothing(world: World, is_dead: bool) -> None:
     """They wait in a full backlog, while something on the way resets connections."""
-    world.doors.suspect(2)
+    world.failure_detector.suspect(2)
     for _ in range(2):
-        world.turn(SECOND_KNOCK_MS + 1)
+        world.turn(SECOND_PROBE_MS + 1)
         world.refuse(errno.ECONNRESET)
-        world.turn(SECOND_KNOCK_AFTER_MS)
-    assert (world.closed, world.doors.in_doubt(2)) == ([], True)
+        world.turn(SECOND_PROBE_AFTER_MS)
+    assert (world.closed, world.failure_detector.in_doubt(2)) == ([], True)
     if is_dead:
         world.refuse()
     else:
@@ -236,17 +236,17 @@ def test_knocks_that_are_reset_after_a_wait_prove_nothing(world: World, is_dead:
 
 
 def test_an_open_door(world: World) -> None:
-    world.doors.suspect(2)
+    world.failure_detector.suspect(2)
     world.open()
     world.turn(STAYS_OPEN_MS)
     assert world.transport.closed
     world.turn(60_000)
-    assert (world.closed, world.knocks, world.doors.recently_closed()) == ([], [], [])
+    assert (world.closed, world.knocks, world.failure_detector.recently_closed()) == ([], [], [])
 
 
 def test_the_second_knock_may_be_answered(world: World) -> None:
     """A process that starts again is no dead one."""
-    world.doors.suspect(2)
+    world.failure_detector.suspect(2)
     world.refuse()
     world.turn(WITHIN_MS // 2)
     world.open()
@@ -256,82 +256,82 @@ def test_the_second_knock_may_be_answered(world: World) -> None:
 
 def test_a_connection_that_ends_at_once_is_somebody_elses(world: World) -> None:
     """A proxy, or a listener that its dying process still has."""
-    world.doors.suspect(2)
+    world.failure_detector.suspect(2)
     for _ in range(2):
         protocol = world.open()
         protocol.connection_lost(None)
-        world.turn(SECOND_KNOCK_AFTER_MS)
+        world.turn(SECOND_PROBE_AFTER_MS)
     assert world.closed == [2]
 
 
 def test_one_knocking_at_a_time(world: World) -> None:
     for _ in range(5):
-        world.doors.suspect(2)
+        world.failure_detector.suspect(2)
     assert len(world.knocks) == 1
-    world.doors.suspect(3)
+    world.failure_detector.suspect(3)
     assert world.addresses[1:] == [("b3", 9093)]
-    world.doors.suspect(9)
+    world.failure_detector.suspect(9)
     assert len(world.knocks) == 2, "nobody knows where 9 is"
 
 
 def test_what_was_found_is_forgotten_after_a_while(world: World) -> None:
     world.die()
-    assert world.doors.recently_closed() == [2]
-    world.turn(REMEMBERED_MS + 1)
-    assert world.doors.recently_closed() == []
+    assert world.failure_detector.recently_closed() == [2]
+    world.turn(CONSIDERED_DEAD_MS + 1)
+    assert world.failure_detector.recently_closed() == []
 
 
 def test_who_is_heard_is_there(world: World) -> None:
     world.die()
-    world.doors.heard(2)
-    assert world.doors.recently_closed() == []
+    world.failure_detector.heard(2)
+    assert world.failure_detector.recently_closed() == []
 
 
 @pytest.mark.parametrize("refused", [False, True], ids=["first knock", "second knock"])
 def test_a_knock_from_before_its_return_is_not_held_against_it(world: World, refused: bool) -> None:
     """It has another address now: the old one stays silent."""
-    world.doors.suspect(2)
+    world.failure_detector.suspect(2)
     if refused:
         world.refuse()
-    world.turn(SECOND_KNOCK_AFTER_MS // 2)
-    world.doors.heard(2)
-    world.turn(SILENCE_MS - 1)
+    world.turn(SECOND_PROBE_AFTER_MS // 2)
+    world.failure_detector.heard(2)
+    world.turn(UNREACHABLE_AFTER_MS - 1)
     assert world.closed == []
     world.knocks = world.knocks[-1:]
     world.open()
     world.turn(60_000)
-    assert (world.closed, world.doors.in_doubt(2)) == ([], False)
+    assert (world.closed, world.failure_detector.in_doubt(2)) == ([], False)
 
 
 def test_old_news_do_not_hide_a_death(world: World) -> None:
-    world.doors.suspect(2)
-    world.doors.heard(2)
-    world.turn(SILENCE_MS)
+    world.failure_detector.suspect(2)
+    world.failure_detector.heard(2)
+    world.turn(UNREACHABLE_AFTER_MS)
     assert world.closed == [2]
 
 
 def test_it_is_in_doubt_until_it_is_heard(world: World) -> None:
     """From the end of its connections on, and as long as nobody opens."""
-    assert not world.doors.in_doubt(2)
-    world.doors.suspect(2)
-    assert [world.doors.in_doubt(one) for one in (2, 3)] == [True, False]
-    world.turn(SILENCE_MS)
-    assert world.closed == [2] and world.doors.in_doubt(2)
-    world.doors.heard(2)
-    assert not world.doors.in_doubt(2)
+    assert not world.failure_detector.in_doubt(2)
+    world.failure_detector.suspect(2)
+    assert [world.failure_detector.in_doubt(one) for one in (2, 3)] == [True, False]
+    world.turn(UNREACHABLE_AFTER_MS)
+    assert world.closed == [2] and world.failure_detector.in_doubt(2)
+    world.failure_detector.heard(2)
+    assert not world.failure_detector.in_doubt(2)
     world.knocks.clear()
-    world.doors.suspect(2)
+    world.failure_detector.suspect(2)
     world.open()
     world.turn(STAYS_OPEN_MS)
-    assert not world.doors.in_doubt(2)
+    assert not world.failure_detector.in_doubt(2)
 
 
 def test_stopped_it_says_nothing(world: World) -> None:
-    world.doors.suspect(2)
-    world.doors.stop()
+    world.failure_detector.suspect(2)
+    world.failure_detector.stop()
     world.refuse()
     world.turn(60_000)
-    world.doors.suspect(2)
+    world.failure_detector.suspect(2)
     assert (world.closed, world.knocks) == ([], [])
 
 
@@ -345,7 +345,7 @@ def test_a_death_is_told_once(world: World, caplog: pytest.LogCaptureFixture) ->
     closed()
     assert (caplog.messages, world.closed) == ([], [2]), "it has never been there"
     for _ in range(2):
-        world.doors.heard(2)
+        world.failure_detector.heard(2)
         for _ in range(3):
             closed()
     assert len(world.closed) == 7, "whoever decides is told each time"

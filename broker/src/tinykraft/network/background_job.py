@@ -10,7 +10,7 @@ from collections.abc import Callable
 log = logging.getLogger("tinykraft.network")
 
 
-class Errand:
+class BackgroundJob:
     """See the module. A failure of the job is logged, once until it changes; its text must hold no secret."""
 
     def __init__(self, name: str, job: Callable[[], None]) -> None:

@@ -7,7 +7,7 @@ from tinykraft.metadata.image import PartitionImage
 
 
 @dataclass(slots=True)
-class PartitionFigures:
+class PartitionMetrics:
     """Of all partitions together. Bytes are those of record batches."""
 
     bytes_in: int = 0

@@ -23,7 +23,7 @@ ALIASES = {"localhost": "127.0.0.1"}
 
 
 @dataclass(frozen=True)
-class Origin:
+class Location:
     """A copy has another `directory`, or another `formatted_ms`: the time at which its meta.properties was written.
 
     `own`: the addresses of this node's controller. `others`: the other voters, as id@host:port.
@@ -35,7 +35,7 @@ class Origin:
     others: list[str]
 
 
-def check_origin(config: BrokerConfig, storage: Storage) -> None:
+def check_location(config: BrokerConfig, storage: Storage) -> None:
     """Note where the formatted directory runs now. DirectoryError when it is a copy that would join the original's cluster."""
     path = posixpath.join(config.log_directory, FILE)
     before, now = _read(storage, path), _present(config, storage)
@@ -57,7 +57,7 @@ def check_origin(config: BrokerConfig, storage: Storage) -> None:
         log.warning("failed to write %s: %s", path, error)
 
 
-def _present(config: BrokerConfig, storage: Storage) -> Origin:
+def _present(config: BrokerConfig, storage: Storage) -> Location:
     voters = [one for one in config.voters if one.node_id == config.node_id]
     own = {_address(one.host, one.port) for one in voters}
     for one in config.listeners:
@@ -66,17 +66,17 @@ def _present(config: BrokerConfig, storage: Storage) -> Origin:
             own.add(_address(voters[0].host if voters and one.host in ANY_HOST else one.host, one.port))
     others = [f"{one.node_id}@{_address(one.host, one.port)}" for one in config.voters if one.node_id != config.node_id]
     formatted_ms = storage.modified_ms(posixpath.join(config.log_directory, MetaProperties.FILE))
-    return Origin(posixpath.normpath(config.log_directory), formatted_ms, sorted(own), sorted(others))
+    return Location(posixpath.normpath(config.log_directory), formatted_ms, sorted(own), sorted(others))
 
 
 def _address(host: str, port: int) -> str:
     return f"{ALIASES.get(host, host)}:{port}"
 
 
-def _read(storage: Storage, path: str) -> Origin | None:
+def _read(storage: Storage, path: str) -> Location | None:
     """None when there is no file, or it is damaged."""
     try:
         found = json.loads(storage.read(path))
-        return Origin(found["directory"], found["formatted_ms"], [*map(str, found["own"])], [*map(str, found["others"])])
+        return Location(found["directory"], found["formatted_ms"], [*map(str, found["own"])], [*map(str, found["others"])])
     except (FileNotFoundError, ValueError, KeyError, TypeError):
         return None

@@ -3,7 +3,7 @@
 from simulation import alone, cluster
 from simulation.alone import Alone
 from simulation.cluster import Cluster
-from simulation.transactions.houses import FLUSHED
+from simulation.transactions.clusters import FLUSHED
 from simulation.world import Simulation
 
 SESSION_MS, HEARTBEAT_MS = 2000, 400
@@ -57,8 +57,8 @@ class GroupsAlone(Alone):
 
     def __init__(self, simulation: Simulation, kind: str) -> None:
         super().__init__(simulation, kind, SETTINGS | FLUSHED)
-        self.ledger.new_leaders_catch_up = True
+        self.oracle.new_leaders_catch_up = True
 
 
-def house_of(simulation: Simulation, kind: str) -> Cluster | Alone:
+def cluster_of(simulation: Simulation, kind: str) -> Cluster | Alone:
     return GroupsCluster(simulation, kind) if kind in CLUSTER_KINDS else GroupsAlone(simulation, kind)

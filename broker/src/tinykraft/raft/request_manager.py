@@ -10,20 +10,20 @@ DOUBLINGS_MAX = 10
 Kind = type[Vote] | type[BeginEpoch] | type[EndEpoch] | type[Fetch]
 
 
-class Questions:
+class RequestManager:
     """The questions of one role in one epoch. Times are monotonic milliseconds."""
 
     def __init__(self) -> None:
         self._open: dict[tuple[int, type], Request] = {}
         self._not_before: dict[int, int] = {}
-        self._unanswered: dict[int, int] = {}
+        self._failures: dict[int, int] = {}
         # The next peer to ask for the leader.
-        self.turn = 0
+        self.next_peer = 0
 
     def clear(self) -> None:
         self._open.clear()
         self._not_before.clear()
-        self._unanswered.clear()
+        self._failures.clear()
 
     def put(self, peer: int, request: Request) -> None:
         self._open[peer, type(request)] = request
@@ -36,7 +36,7 @@ class Questions:
         if self._open.get((peer, type(request))) is not request:
             return False
         del self._open[peer, type(request)]
-        self._unanswered[peer] = 0 if answered else min(self._unanswered.get(peer, 0) + 1, DOUBLINGS_MAX)
+        self._failures[peer] = 0 if answered else min(self._failures.get(peer, 0) + 1, DOUBLINGS_MAX)
         return True
 
     def pause(self, peer: int, until_ms: int) -> None:
@@ -48,4 +48,4 @@ class Questions:
 
     def back_off(self, peer: int, now: int, first_ms: int, longest_ms: int) -> None:
         """No answer: pause, and longer each time."""
-        self.pause(peer, now + min(first_ms << self._unanswered.get(peer, 0), longest_ms))
+        self.pause(peer, now + min(first_ms << self._failures.get(peer, 0), longest_ms))

@@ -25,7 +25,7 @@ from simulation.world import DATA, Host
 NO_OFFSET = -1
 NO_EPOCH = -1
 # Per group and partition, in a simulation that runs for hours: no broker answers with an older one.
-COMMITS_KEPT = 1000
+COMMITS_RETAINED = 1000
 CLEAN_MARKER = f"{DATA}/.kafka_cleanshutdown"
 RECOVERY_POINTS = f"{DATA}/recovery-point-offset-checkpoint"
 
@@ -79,8 +79,8 @@ class Commits:
         return later | late | ({NO_OFFSET} if settled < 0 else set())
 
     def forget_old(self) -> None:
-        """Keep the last COMMITS_KEPT, and those that may still apply."""
-        oldest, kept = self.count - COMMITS_KEPT, {self.settled, *self.doubted}
+        """Keep the last COMMITS_RETAINED, and those that may still apply."""
+        oldest, kept = self.count - COMMITS_RETAINED, {self.settled, *self.doubted}
         self.sent = {number: offset for number, offset in self.sent.items() if number >= oldest or number in kept}
 
 
@@ -94,7 +94,7 @@ class Topic:
 
 
 @dataclass
-class Ledger:
+class Oracle:
     """See the module. `note` writes into the trace."""
 
     note: Callable[[str, str], None]
@@ -109,7 +109,7 @@ class Ledger:
     processed: dict[str, dict[Key, set[int]]] = field(default_factory=dict)
     idempotent: set[str] = field(default_factory=set)
     # Whether a broker may answer with outdated metadata, because other brokers decide.
-    answers_lag: bool = False
+    responses_lag: bool = False
     # Whether a new leader may begin with a lower high watermark, since it waits for followers or for an fsync.
     new_leaders_catch_up: bool = False
     high_watermarks_by_epoch: dict[tuple[UUID, int, int], int] = field(default_factory=dict)

@@ -1,7 +1,7 @@
 """With flush.messages=1 a leader holds appends back until as many have come as waited together before."""
 
 import pytest
-from tinykraft.replication.gathering import GATHER_BYTES, GATHER_MS
+from tinykraft.replication.group_commit import LINGER_BYTES, LINGER_MS
 from tinykraft.replication.partition import ALL_REPLICAS, NEVER, FollowerFetch
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.metadata_records import PartitionRecord, TopicRecord
@@ -44,7 +44,7 @@ def four() -> Producers:
     """Four have waited together, and have their acknowledgements."""
     producers = Producers()
     producers.write(4)
-    producers.cluster.tick(GATHER_MS)
+    producers.cluster.tick(LINGER_MS)
     assert producers.write(0) == 4
     producers.acknowledged.clear()
     return producers
@@ -66,19 +66,19 @@ def test_what_is_held_reaches_neither_disk_nor_follower(four: Producers) -> None
 
 def test_nobody_waits_twice_for_producers_that_have_left(four: Producers) -> None:
     assert four.write(1) == 0
-    four.cluster.tick(GATHER_MS)
+    four.cluster.tick(LINGER_MS)
     assert [four.write(0), four.write(1)] == [1, 2]
 
 
 def test_a_large_batch_is_not_held(four: Producers) -> None:
-    assert four.write(1, GATHER_BYTES) == 1
+    assert four.write(1, LINGER_BYTES) == 1
 
 
 def test_what_is_held_goes_on_when_the_setting_is_taken_back(four: Producers) -> None:
     four.write(1)
     four.partition.limits.flush_messages = 1000
     four.write(1)
-    four.cluster.tick(GATHER_MS)
+    four.cluster.tick(LINGER_MS)
     assert four.write(0) == 2
 
 
@@ -94,7 +94,7 @@ def test_a_follower_that_has_all_but_what_is_held_is_caught_up(four: Producers) 
 def test_a_batch_that_is_sent_again_holds_nothing_back(four: Producers) -> None:
     batch = build_batch([(None, b"once")], 0, producer_id=7, producer_epoch=0, base_sequence=0)
     four.cluster[1].replicas.append(four.partition, batch, ALL_REPLICAS)
-    four.cluster.tick(GATHER_MS)
+    four.cluster.tick(LINGER_MS)
     four.write(1)
     four.partition.writers = 4
     assert four.cluster[1].replicas.append(four.partition, batch, ALL_REPLICAS).duplicate

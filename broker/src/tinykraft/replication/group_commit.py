@@ -2,7 +2,7 @@
 
 Producers that wait for each acknowledgement fall into two groups: one waits while the other is written, and each pays for a
 round. So a leader holds appends back, from its fsync and from its followers, until it has as many as waited together before.
-A lone producer is never held. Bounds: `GATHER_MS` and `GATHER_BYTES`.
+A lone producer is never held. Bounds: `LINGER_MS` and `LINGER_BYTES`.
 """
 
 from collections.abc import Callable
@@ -12,9 +12,9 @@ from tinykraft.clock.port import Clock, Timer
 from tinykraft.replication.partition import NEVER, Partition
 
 # About one round on a fast disk, and the time that its producers need to come back.
-GATHER_MS = 3
+LINGER_MS = 3
 # So much is worth a round of its own.
-GATHER_BYTES = 64 * 1024
+LINGER_BYTES = 64 * 1024
 
 
 @dataclass(slots=True)
@@ -27,7 +27,7 @@ class _Group:
     size: int = 0
 
 
-class Gatherer:
+class GroupCommit:
     """See the module. `on_released` hears of a partition whose appends may go on."""
 
     def __init__(self, clock: Clock, on_released: Callable[[Partition], None]) -> None:
@@ -44,14 +44,14 @@ class Gatherer:
             if wanted == 1:
                 self._on_released(partition)
                 return
-            timer = self._clock.call_at(self._clock.monotonic_ms() + GATHER_MS, lambda: self._release(partition))
+            timer = self._clock.call_at(self._clock.monotonic_ms() + LINGER_MS, lambda: self._release(partition))
             group = self._groups[partition] = _Group(timer, wanted)
             partition.held_from = first_offset
         partition.mark()
         partition.writers = max(partition.writers, waiting)
         group.count += 1
         group.size += size
-        if group.count >= max(group.wanted, waiting) or group.size >= GATHER_BYTES:
+        if group.count >= max(group.wanted, waiting) or group.size >= LINGER_BYTES:
             self._release(partition)
 
     def _release(self, partition: Partition) -> None:

@@ -20,7 +20,7 @@ REMOVALS: dict[type[Record], type[Record]] = {
 }
 
 
-def kept_change(record: Record) -> tuple[Key, Record | None] | None:
+def passthrough_change(record: Record) -> tuple[Key, Record | None] | None:
     """What a record sets, or removes when that is None; None for a record that sets nothing of this kind."""
     cls = REMOVALS.get(type(record), type(record))
     if cls not in FIELDS:

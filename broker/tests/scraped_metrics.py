@@ -3,7 +3,7 @@
 from prometheus_client.parser import text_string_to_metric_families
 
 
-class Figures(dict[str, float]):
+class ScrapedMetrics(dict[str, float]):
     """Samples as they are written, without quotes: `name` or `name{label=value,…}`. `families`: the type of each metric."""
 
     def __init__(self, text: str) -> None:

@@ -20,7 +20,7 @@ from tinykraft.storage.simulated import CrashMode
 from simulation.audit import Audit
 from simulation.coordinator_state import stored_state
 from simulation.disk_view import OFFSETS_TOPIC, Key
-from simulation.ledger import NO_OFFSET, Commits, InvariantBroken, Ledger, Topic, broken
+from simulation.oracle import NO_OFFSET, Commits, InvariantBroken, Oracle, Topic, broken
 from simulation.replicas import COMPACTED
 from simulation.world import Host
 
@@ -28,13 +28,13 @@ from simulation.world import Host
 VALUE_HEAD = 64
 
 
-class ClusterLedger(Ledger):
+class ClusterOracle(Oracle):
     """See the module."""
 
     def __init__(self, note: Callable[[str, str], None], audit: Audit, offsets_partitions: int) -> None:
         super().__init__(note)
         self.audit = audit
-        self.answers_lag = self.new_leaders_catch_up = True
+        self.responses_lag = self.new_leaders_catch_up = True
         # Whether retention is limited: then records missing at the start of a log are not lost.
         self.expires = False
         self._offsets_partitions = offsets_partitions
@@ -59,7 +59,7 @@ class ClusterLedger(Ledger):
             self.weak.setdefault((topic_id, index), set()).update(values)
             return
         super().acknowledged(topic_id, index, base_offset, values, acks)
-        self.audit.look()
+        self.audit.scan()
 
     def claim(self, key: Key, offset: int, value: bytes) -> None:
         try:
@@ -88,13 +88,13 @@ class ClusterLedger(Ledger):
         self.audit.committed.get(key, {}).pop(offset, None)
 
     def place_of(self, topic_id: UUID, index: int, value: bytes) -> int | None:
-        self.audit.look()
+        self.audit.scan()
         return self.audit.place_of((topic_id, index), value)
 
     # Leaders.
 
     def leads(self, topic_id: UUID, index: int, host: str) -> bool:
-        self.audit.look()
+        self.audit.scan()
         partition = self.audit.view.partitions.get((topic_id, index))
         return partition is not None and partition.leader >= 0 and self.audit.hosts[partition.leader].name == host
 
@@ -106,7 +106,7 @@ class ClusterLedger(Ledger):
     # Groups.
 
     def coordinates(self, host: str, topic: str, key: str) -> bool:
-        self.audit.look()
+        self.audit.scan()
         return self._coordinates(host, key, topic) is not None
 
     def _coordinates(self, host: str, key: str, topic: str = OFFSETS_TOPIC) -> int | None:
@@ -118,13 +118,13 @@ class ClusterLedger(Ledger):
         return None
 
     def asks(self, host: str, group: str) -> int | None:
-        self.audit.look()
+        self.audit.scan()
         return self._coordinates(host, group)
 
     def committed(
         self, group: str, topic: str, index: int, offset: int, *, since: int, host: str = "", asked: int | None = None
     ) -> None:
-        self.audit.look()
+        self.audit.scan()
         epoch = self._coordinates(host, group)
         if epoch is not None and epoch == asked and not self.forgiving:
             super().committed(group, topic, index, offset, since=since)
@@ -138,7 +138,7 @@ class ClusterLedger(Ledger):
 
     def topic_made(self, topic_id: UUID, topic: Topic) -> None:
         super().topic_made(topic_id, topic)
-        self.audit.look()
+        self.audit.scan()
         if topic_id not in self.audit.view.topics:
             raise broken(f"topic {topic.name} ({topic_id}) was made, and is not in the committed metadata")
         # A request for an earlier topic of this name, which had timed out, may have been carried out after that was deleted.
@@ -150,18 +150,18 @@ class ClusterLedger(Ledger):
 
     def topic_deleted(self, topic_id: UUID) -> None:
         super().topic_deleted(topic_id)
-        self.audit.look()
+        self.audit.scan()
         if topic_id in self.audit.view.topics:
             raise broken(f"topic {self.topics[topic_id].name} ({topic_id}) was deleted, and is in the committed metadata")
 
     def described(self, found: Mapping[UUID, tuple[str, int]], made: Mapping[UUID, int], deleted: set[UUID]) -> None:
         """A broker may lag behind: only the answers after all faults have ended are checked."""
-        if not self.answers_lag:
+        if not self.responses_lag:
             super().described(found, made, deleted)
 
     # Retention.
 
-    def look_at_starts(self) -> None:
+    def check_starts(self) -> None:
         """Without retention, no log loses records at its start that no client has deleted."""
         for node_id, disk in self.audit.disks.items() if not self.expires else ():
             for key, log in disk.logs.items():
@@ -204,7 +204,7 @@ class ClusterLedger(Ledger):
     def missed(self, group: str, topics: Iterable[UUID]) -> list[str]:
         """As in `ledger`; called when all replicas are in sync, so that losses beyond the budget are known by now."""
         if self.forgiving:
-            self.audit.look()
+            self.audit.scan()
             for key, partition in self.audit.view.partitions.items():
                 if key in self.partitions and partition.leader >= 0:
                     log = self.audit.disks[partition.leader].logs[key]

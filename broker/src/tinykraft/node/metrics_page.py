@@ -87,16 +87,16 @@ def _logins(page: Page, acceptor: Acceptor) -> None:
 
 
 def _traffic(page: Page, replicas: ReplicaManager) -> None:
-    figures = replicas.figures
+    metrics = replicas.metrics
     name = "kafka_server_brokertopicmetrics"
-    page.counter(f"{name}_messagesin_total", "Appended records.", figures.messages_in)
-    page.counter(f"{name}_bytesin_total", "Appended record batches.", figures.bytes_in)
-    page.counter(f"{name}_bytesout_total", "Record batches for consumers.", figures.bytes_out)
-    page.counter(f"{name}_replicationbytesout_total", "Record batches for followers.", figures.replication_bytes_out)
+    page.counter(f"{name}_messagesin_total", "Appended records.", metrics.messages_in)
+    page.counter(f"{name}_bytesin_total", "Appended record batches.", metrics.bytes_in)
+    page.counter(f"{name}_bytesout_total", "Record batches for consumers.", metrics.bytes_out)
+    page.counter(f"{name}_replicationbytesout_total", "Record batches for followers.", metrics.replication_bytes_out)
     name = "kafka_server_replicamanager"
-    page.counter(f"{name}_isrshrinks_total", "Replicas that left the ISR of a partition led here.", figures.isr_shrinks)
-    page.counter(f"{name}_isrexpands_total", "Replicas that joined the ISR of a partition led here.", figures.isr_expands)
-    page.counter("tinykraft_leader_elections_total", "Partitions that this node has taken over from another.", figures.elections)
+    page.counter(f"{name}_isrshrinks_total", "Replicas that left the ISR of a partition led here.", metrics.isr_shrinks)
+    page.counter(f"{name}_isrexpands_total", "Replicas that joined the ISR of a partition led here.", metrics.isr_expands)
+    page.counter("tinykraft_leader_elections_total", "Partitions that this node has taken over from another.", metrics.elections)
 
 
 def _partitions(page: Page, replicas: ReplicaManager, others: Iterable[int], now_ms: int) -> None:
@@ -145,21 +145,21 @@ def _stable_offsets(page: Page, broker: Broker) -> None:
 
 def _transactions(page: Page, coordinator: TransactionCoordinator) -> None:
     """Of the transactional ids that this node coordinates."""
-    figures, shards = coordinator.figures, coordinator.runtime.machines.values()
+    metrics, shards = coordinator.metrics, coordinator.runtime.machines.values()
     deliveries = [ending.markers for shard in shards for ending in shard.endings.values()]
     page.gauge("tinykraft_transactional_ids", "Ids coordinated here.", sum(len(shard.transactions) for shard in shards))
-    page.gauge("tinykraft_transactional_id_bytes", "Their memory, as it counts for its limit.", figures.id_bytes)
+    page.gauge("tinykraft_transactional_id_bytes", "Their memory, as it counts for its limit.", metrics.id_bytes)
     stages = {"ongoing": sum(len(shard.ongoing) for shard in shards), "prepared": len(deliveries)}
     page.gauge("tinykraft_transactions_open", "Transactions that are not complete.", stages, "state")
-    outcomes = {"commit": figures.commits, "abort": figures.aborts}
+    outcomes = {"commit": metrics.commits, "abort": metrics.aborts}
     page.counter("tinykraft_transactions_total", "Completed transactions.", outcomes, "outcome")
-    page.counter("tinykraft_transaction_timeouts_total", "Transactions that were aborted for their time-out.", figures.timeouts)
+    page.counter("tinykraft_transaction_timeouts_total", "Transactions that were aborted for their time-out.", metrics.timeouts)
     name = "kafka_coordinator_transaction_transactionmarkerchannelmanager"
     unsent, unwritten = sum(bool(one.unsent) for one in deliveries), sum(not one.remaining for one in deliveries)
     page.gauge(f"{name}_unknowndestinationqueuesize", "Transactions with a marker that no leader has taken.", unsent)
     page.gauge(f"{name}_logappendretryqueuesize", "Transactions that lack only their last record.", unwritten)
     name = "kafka_server_transaction_coordinator_metrics_partition_load_time_max"
-    page.gauge(name, "The longest time from an election until its ids were served.", figures.load_ms_max)
+    page.gauge(name, "The longest time from an election until its ids were served.", metrics.load_ms_max)
 
 
 def _share_partitions(page: Page, broker: Broker) -> None:
@@ -171,9 +171,9 @@ def _share_partitions(page: Page, broker: Broker) -> None:
     windows = [leader.state.spans for leader in manager.leaders() if leader.state is not None] if manager else []
     in_flight = sum(window.end - window.start for window in windows)
     page.gauge("tinykraft_share_records_in_flight", "From the first unfinished record to the last one given out.", in_flight)
-    counts = {kind.name.capitalize(): manager.figures.acknowledged[kind] if manager else 0 for kind in AcknowledgeType}
+    counts = {kind.name.capitalize(): manager.metrics.acknowledged[kind] if manager else 0 for kind in AcknowledgeType}
     page.counter("kafka_server_sharegroupmetrics_recordacknowledgements_total", "Acknowledged records.", counts, "ackType")
-    timeouts = manager.figures.lock_timeouts if manager else 0
+    timeouts = manager.metrics.lock_timeouts if manager else 0
     page.counter("tinykraft_share_lock_timeouts_total", "Records whose lock ended before they were acknowledged.", timeouts)
 
 

@@ -1,0 +1,6 @@
+"""Former import paths of this package, and their current ones. `tinykraft_wire.aliases` explains the rows."""
+
+ALIASES = {
+    "tinykraft_wire.client.offers:Question": "tinykraft_wire.client.offers:Condition",
+    "tinykraft_wire.protocol.codegen:UUIDS_KEPT": "tinykraft_wire.protocol.codegen:UUIDS_CACHED",
+}
