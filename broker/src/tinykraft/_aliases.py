@@ -71,8 +71,10 @@ ALIASES = {
     "tinykraft.server.certificates:LOOK_MS": "tinykraft.server.certificates:CHECK_MS",
     "tinykraft.server.client_quotas:CLIENT_ID_KEPT": "tinykraft.server.client_quotas:CLIENT_ID_PREFIX_LENGTH",
     "tinykraft.server.connection:Connection.awaits_answer": "awaits_response",
+    "tinykraft.server.connection_quotas:Client.awaits_answer": "awaits_response",
     "tinykraft.server.fetch_readers:ConsumerReader.looked": "after_read",
     "tinykraft.server.fetch_readers:FollowerReader.looked": "after_read",
+    "tinykraft.server.fetch_readers:Reader.looked": "after_read",
     "tinykraft.server.handlers.describe_share_group_offsets:Answer": (
         "tinykraft.server.handlers.describe_share_group_offsets:PartitionResponse"
     ),

@@ -148,7 +148,7 @@ class Watch:
         self._snapshot_ms = 0
         self._signature: object = None
         self.changes: deque[Values] = deque(maxlen=changes_max)
-        self.snapshot()
+        self.poll()
 
     def poll(self) -> None:
         signature, now_ms = self._cluster.signature(), self._simulation.clock.now_ms

@@ -47,8 +47,9 @@ from tinykraft.peers import Peers
 from tinykraft.raft.driver import RaftDriver
 from tinykraft.raft.election_store import ElectionStateError, ElectionStore
 from tinykraft.replication.fetcher import FetchLimits, ReplicaFetcher
+from tinykraft.replication.local_partitions import dynamic_broker_settings
 from tinykraft.replication.log_ends import has_lost_a_leader, log_ends
-from tinykraft.replication.manager import ReplicaManager, dynamic_broker_settings
+from tinykraft.replication.manager import ReplicaManager
 from tinykraft.server.acceptor import Acceptor
 from tinykraft.server.api_table import BROKER, CONTROLLER
 from tinykraft.server.fetch_sessions import FetchSessions

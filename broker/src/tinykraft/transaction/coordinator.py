@@ -29,7 +29,7 @@ class TransactionCoordinator:
 
     def __init__(self, config: BrokerConfig, topic: CoordinatorLog, slices: Slices, node: Node) -> None:
         self.runtime = CoordinatorRuntime(topic, slices, self._make_shard)
-        self.metrics = node.metrics_page
+        self.metrics = node.figures
         self._config = config
         self._slices = slices
         self._node = node
